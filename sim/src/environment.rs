@@ -11,6 +11,7 @@ pub mod disk;
 pub mod dns;
 pub(crate) mod etcd;
 pub mod machine;
+pub(crate) mod mapped;
 pub(crate) mod members;
 pub(crate) mod network;
 pub mod requests;

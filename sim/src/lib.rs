@@ -27,8 +27,11 @@
 //!   durable: corruption of the newest writes looks like a torn tail. Slow operations, full disks.
 //!   Failed syncs of files and directories, after which the machine loses power, or the next
 //!   process reads data that never reaches the disk.
+//! - **Damage** to the files and the mapped values of running and stopped members, which they must
+//!   repair. It hits any file of a member that the cluster can spare, and the segments of all members
+//!   as long as each record keeps a copy. `verify` and `salvage` read the directories before starts.
 //! - **Processes**: kills and power losses at any moment, of one member or all; graceful stops,
-//!   pauses, late timers, slow encoding of snapshots.
+//!   pauses, late timers, slow encoding of snapshots, background tasks that panic.
 //! - **Hosts**: each process gets flags, and probes its host with the daemon's code. Memory and disk
 //!   sizes differ, and in runs with a full store they may be its limit. Directories have either
 //!   layout, with its locks and its guard. `-wal-dir` is on the same disk.
@@ -82,8 +85,14 @@
 //! - `early_ttls` and `late_leases` allow an expiry the error of the clocks, or the time without a log.
 //! - `slow_leaders`: a leader cannot tell a slow network from slow followers. Writes must still succeed.
 //! - `missing_names`: etcd's format of the member list has no name for a member that has not started.
+//! - `outdated_rosters`: the membership has changed so much that a damaged member finds no quorum.
+//!   It then counts as lost.
 //!
 //! # Known faults
+//! - `known_strict_verdicts`: `verify` calls a directory unusable if a compacted value, or an entry
+//!   that a snapshot covers, is damaged. But the member starts without its peers.
+//! - `known_unmarked_log_ends`: a member acknowledges entries in a log file whose end marker it could
+//!   not create, or has lost with the power. No start would miss that file, so no fault deletes it.
 //! - `known_late_changes`: a continuous backup gives a change the time at which the followed member
 //!   applied it. If that member was catching up, a restore to a time silently lacks older changes.
 //! - `known_missed_quorums`: the status asks only the client URLs that its endpoints list. At one member
@@ -103,6 +112,7 @@
 //! - Members that lose their data before the cluster has formed;
 //!   two processes with copies of one directory; older copies of so many directories that no quorum
 //!   is left without them.
+//! - Damage to the files of a single member; the signal at a read beyond the end of a truncated file.
 //! - Backups with a login, with `-local` or with `-keep`; errors of the backup's own disk; a restore
 //!   while the follower writes; a restored cluster of several members.
 //! - Media errors; `quorate join`, a `-wal-dir` that is lost alone, and

@@ -6,6 +6,7 @@
 
 mod backups;
 mod careless;
+mod damage;
 mod features;
 mod hosts;
 mod migration;
@@ -180,6 +181,10 @@ options! {
     wipe_mean_ms,
     /// How often an operator deletes or truncates files, or takes a running member's directory away.
     file_losses,
+    /// Episodes of damage to the files or the mapped values of one member or all.
+    damaged_files,
+    /// Whether `verify` and `salvage` read the directories of stopped members.
+    verifies,
     /// Mean time between two copies of a member's data, and from a copy until the member is started
     /// from it.
     old_copy_mean_ms,
@@ -380,8 +385,6 @@ options! {
     /// Whether disk faults last. The minority of the liveness phase then stays connected with hung
     /// disks. In `lockstep`, runs without another last phase end with sick disks.
     lasting_faults,
-    /// Whether such a run of `lockstep` finally damages the files of all members.
-    damaged_files,
     /// Whether the operator repeats membership changes, and retires the old URL of a moved member.
     careless_changes,
     /// Whether members run with `-strict-reconfig-check=false`. Random runs then remove no member.
@@ -464,6 +467,7 @@ impl Options {
         options.draw_careless(seed);
         options.draw_outages(seed);
         options.draw_hosts(seed);
+        options.draw_damage(seed);
         // Such a cluster is unavailable most of the time, so its clients hurry when it is not.
         if options.slow_ppm >= 5000 || options.down_ms >= 5000 {
             options.think_mean_ms = options.think_mean_ms.min(50) / 2;
@@ -637,6 +641,7 @@ impl Options {
         self.power_mean_ms /= 2;
         self.triggers /= 4;
         self.file_losses /= 2;
+        self.damaged_files = self.damaged_files * 3 / 4;
         self.aimed_triggers = 0;
         if self.unchecked_changes > 0 {
             (self.unchecked_changes, self.election_ms) = (0, self.heartbeat_ms * 10);

@@ -43,6 +43,7 @@ mod replicated_state;
 mod restarts;
 mod restores;
 mod rules;
+pub(crate) mod salvage;
 mod snapshots;
 pub(crate) mod status;
 mod store_model;
@@ -115,6 +116,7 @@ pub struct Oracles {
     restarts: restarts::Restarts,
     restores: restores::Restores,
     pub(crate) backups: backups::BackupHistory,
+    salvages: salvage::Salvages,
     etcd_snapshots: etcd_snapshots::EtcdSnapshots,
     v3: v3::V3Oracles,
     history: forced_start::History,
@@ -158,6 +160,7 @@ impl Oracles {
             restarts: restarts::Restarts::default(),
             restores: restores::Restores::default(),
             backups: backups::BackupHistory::default(),
+            salvages: salvage::Salvages::default(),
             etcd_snapshots: etcd_snapshots::EtcdSnapshots::default(),
             v3: v3::V3Oracles::new(members),
             history: forced_start::History::default(),
@@ -181,6 +184,12 @@ impl Oracles {
         stats.early_ttls = self.ttl.excused;
         stats.late_leases = self.v3.late_leases();
         stats.missing_names = self.replicated.excused;
+    }
+
+    /// Counts the results of `salvage` that were compared with a member's state.
+    pub(crate) const fn count_salvages(&self, stats: &mut Stats) {
+        stats.salvages_compared = self.salvages.compared;
+        stats.salvages_with_losses = self.salvages.compared_incomplete;
     }
 
     /// Sets the clock drift and the election timeout from the options of the run.
@@ -461,6 +470,12 @@ impl Oracles {
         outputs: &[Output],
     ) -> Result<(), Violation> {
         self.health[node].on_outputs(outputs, self.time);
+        self.lost_directories.on_outputs(node, outputs);
+        if let Some(rules) = &mut self.rules
+            && self.lost_directories.has_noticed(node)
+        {
+            rules.forget(node);
+        }
         match (&mut self.rules, machine.as_node()) {
             (Some(rules), Some(member)) => rules.on_outputs(node, member, outputs, self.time),
             _ => Ok(()),
@@ -587,6 +602,7 @@ impl Oracles {
         self.v3.model.on_publish(view);
         self.releases.on_publish(node, view);
         self.replicated.on_publish(node, view)?;
+        self.compare_salvages()?;
         self.v3.admission.on_publish(node, view, self.time)?;
         self.v3.renewals.on_publish(node, view, self.time)?;
         self.swapped_directories.on_publish(node, view)?;

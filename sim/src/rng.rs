@@ -45,6 +45,10 @@ pub enum RngStream {
     FileLossOptions = 141,
     /// The losses of files themselves.
     FileLosses = 142,
+    /// The options for damage that members must repair.
+    DamageOptions = 143,
+    /// That damage itself.
+    Damage = 144,
     /// The options for mistakes with directories and flags.
     Careless = 61,
     /// Those mistakes themselves.

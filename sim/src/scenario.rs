@@ -34,6 +34,7 @@ impl Scenario {
         let options = options.normalized();
         let mut plan = Plan::draw(&options, &mut SimRng::new(seed, RngStream::Faults));
         plan.add_file_losses(&options, seed);
+        plan.add_damage(&options, seed);
         plan.add_careless(&options, seed);
         plan.add_triggered(&options, seed);
         Self { seed, options, plan }

@@ -90,7 +90,7 @@ fn swarm_finds_no_violation_and_covers_all_counters() {
         // A start rarely meets both a small memory and damage to each of its snapshots.
         let optional = matches!(name, "torn_tails" | "unknown_dropped" | "rebuilds_too_large");
         // Few clusters begin with one member, or shrink to one. Few leaders stay long enough to
-        // give up on a lost snapshot. Few runs end with damaged values, or with failed tasks.
+        // give up on a lost snapshot. Few runs have values in segments, where they can be damaged.
         // Few runs fill their store, and each process of those has another limit.
         // Fragments need a megabyte of values, which is too costly for many runs.
         // Few runs end with a forced start.
@@ -105,7 +105,9 @@ fn swarm_finds_no_violation_and_covers_all_counters() {
                 | "values_damaged"
                 | "task_retries"
                 | "task_restarts"
-                | "task_panics"
+                | "damaged_reads"
+                | "loop_restarts"
+                | "restarts_for_peers"
                 | "fragments"
                 | "default_quotas_full"
                 | "quotas_extended"

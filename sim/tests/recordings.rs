@@ -10,6 +10,7 @@ use quorate_core::internal::{Input, Output};
 use quorate_core::node::{MemberCopy, Node};
 use quorate_core::storage::dump::StateSnapshot;
 use quorate_core::tools::recording::{Recorder, Recording, RecordingHeader, Redactor, Replayer};
+use sim::options::Options;
 use sim::runner::FailedRun;
 use sim::scenario::Scenario;
 use sim::worlds::WorldKind;
@@ -142,7 +143,7 @@ fn assert_same_runs<W: NodeWrapper + Default + 'static>(seeds: Range<u64>) {
         let mut scenario = Scenario::draw(seed);
         // A copy has its values on the heap, where damage to their files does not reach them.
         if TypeId::of::<W>() == TypeId::of::<CopyingWrapper>() {
-            scenario.options.damaged_files = 0;
+            scenario = Scenario::with(seed, Options { damaged_files: 0, ..scenario.options });
         }
         MAY_REDACT.set(scenario.options.v3_wide + scenario.options.v3_tenants == 0);
         let expected = WorldKind::Lockstep.run(&scenario, false);

@@ -8,10 +8,12 @@
 
 mod content;
 mod crash;
+pub mod damage;
 mod file;
 mod layout;
 pub mod loss;
 mod rot;
+pub(crate) mod segments;
 mod startable;
 mod system;
 

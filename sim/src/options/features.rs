@@ -30,8 +30,6 @@ impl Options {
         self.operations = if rng.below(3) == 0 || self.manual_learners > 0 { 80 } else { 0 };
         self.lasting_faults = u64::from(rng.below(3) > 0);
         self.careless_changes = rng.below(2);
-        // Only runs with a small log have segments.
-        self.damaged_files = u64::from(self.lasting_faults == 0 || self.log_bytes > 0);
     }
 
     /// Replaces some v2 clients with tenants, who have users, a quota, or both.

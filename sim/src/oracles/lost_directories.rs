@@ -7,7 +7,7 @@
 use quorate_core::base::disk::{DiskErrorKind, OpOutput};
 use quorate_core::base::note::Note;
 use quorate_core::interface::View;
-use quorate_core::internal::Input;
+use quorate_core::internal::{Input, Output};
 
 use super::Violation;
 use crate::environment::machine::Machine;
@@ -29,6 +29,8 @@ struct Process {
     deadline: Option<u64>,
     /// The end of the log at that time.
     last_allowed: Option<u64>,
+    /// Whether a log file is gone. That counts as a lost directory only if the member writes to it.
+    has_lost_log_file: bool,
     has_noticed: bool,
     has_reported: bool,
 }
@@ -59,6 +61,17 @@ impl LostDirectories {
         }
     }
 
+    pub(crate) fn on_log_loss(&mut self, node: usize) {
+        self.processes[node].has_lost_log_file = true;
+    }
+
+    /// A member that misses its log file closes its connections at once.
+    pub(super) fn on_outputs(&mut self, node: usize, outputs: &[Output]) {
+        let process = &mut self.processes[node];
+        let closes = |output: &Output| matches!(output, Output::Peers(peers) if peers.is_empty());
+        process.has_noticed |= process.has_lost_log_file && outputs.iter().any(closes);
+    }
+
     fn is_lost(&self, node: usize) -> bool {
         self.processes[node].deadline.is_some()
     }
@@ -84,7 +97,7 @@ impl LostDirectories {
 
     pub(super) fn on_publish(&mut self, node: usize, view: &View) -> Result<(), Violation> {
         self.processes[node].has_reported = view.activity().is_directory_lost;
-        if view.activity().is_directory_lost && !self.is_lost(node) {
+        if view.activity().is_directory_lost && !self.is_lost(node) && !self.has_noticed(node) {
             let detail = "reports a lost directory, but has it".to_owned();
             return Err(Violation::safety(NAME, node, detail));
         }

@@ -92,6 +92,11 @@ impl ReplicatedState {
         self.due.push(0);
     }
 
+    /// The first view that was published at an index, if it is still retained.
+    pub(super) fn view_at(&self, index: u64) -> Option<&View> {
+        self.views.get(&index).map(|first| &first.view)
+    }
+
     /// Records that a member begins to encode a snapshot at this index.
     pub(super) fn on_snapshot(&mut self, index: u64) {
         self.snapshots.insert(index);
@@ -290,7 +295,7 @@ fn replicated_fields(member: &Member) -> impl PartialEq + Debug {
     (id, (!client_urls.is_empty()).then_some(name), peer_urls, client_urls, learner)
 }
 
-fn compare_v2(here: &StoreImage, there: &StoreImage) -> Result<(), String> {
+pub(super) fn compare_v2(here: &StoreImage, there: &StoreImage) -> Result<(), String> {
     same("digest of the v2 store", here.digest(), there.digest()).map_err(|digests| {
         let describe = |it: StoreDiff| format!("{} is {} here, and {}", it.what, it.one, it.other);
         here.difference(there).map_or(digests, describe)

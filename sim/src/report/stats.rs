@@ -265,8 +265,34 @@ counters! {
     records_fetched,
     /// Logs that were discarded for a repair.
     log_resets,
-    /// Runs that ended with damage to the files of all members.
-    all_damaged,
+    /// Damaged members whose files were intact again before the faults ended.
+    members_repaired,
+    /// Damage to members that the cluster could not spare.
+    shared_damage,
+    /// Damaged members that had to be replaced, because their rosters led to no quorum.
+    outdated_rosters,
+    /// Reads of clients that met a damaged value.
+    damaged_reads,
+    /// Restarts of members whose event loop met a damaged value.
+    loop_restarts,
+    /// Restarts of members that had lost their log file, once the peers could restore it.
+    restarts_for_peers,
+    /// Losses of the newest log file that were omitted, because no marker recorded that file.
+    known_unmarked_log_ends,
+    /// Directories that `verify` has read.
+    verified,
+    /// Those with damage that a start does not need.
+    verified_degraded,
+    /// Those from which the member cannot serve.
+    verified_unusable,
+    /// Those of them from which the member did start without its peers.
+    known_strict_verdicts,
+    /// Directories that `salvage` has read.
+    salvages,
+    /// Results of it that were compared with the state of a member.
+    salvages_compared,
+    /// Those of them that had losses.
+    salvages_with_losses,
     /// Mapped values that were damaged under a running member.
     values_damaged,
     /// Tasks that met a damaged value, and ran again.
@@ -492,6 +518,9 @@ pub const CEILINGS: &[(&str, u64)] = &[
     ("untold", 2),
     // No member can tell unreachable peers from lost ones.
     ("foundings_interrupted", 4),
+    ("outdated_rosters", 3),
+    ("known_unmarked_log_ends", 5),
+    ("known_strict_verdicts", 10),
     ("operations_disturbed", 1),
     ("requests_overtaken", 1),
     ("divergences_copied", 6),

@@ -8,6 +8,7 @@
 //! entry that cannot apply does nothing, for example if its host is already down or does not exist.
 
 mod careless;
+mod damage;
 mod display;
 mod draw;
 mod lost_files;
@@ -20,6 +21,7 @@ use serde::{Deserialize, Serialize};
 pub use triggered::{Effect, EventKinds, TriggeredFault};
 
 use crate::environment::disk::Rot;
+use crate::environment::disk::damage::Damage;
 use crate::environment::disk::loss::FileLoss;
 use crate::environment::dns::DnsFault;
 pub use crate::environment::members::WrongList;
@@ -144,7 +146,19 @@ pub enum Fault {
         /// Until descriptors are available again.
         length_us: u64,
     },
-    /// Data on a disk is corrupted permanently. This affects at most a minority of the hosts.
+    /// Files or mapped values of a member are damaged, if the cluster can repair that.
+    Damage {
+        /// The host.
+        host: usize,
+        /// The damage.
+        damage: Damage,
+    },
+    /// The next background task of a process panics, as if it had a bug.
+    TaskBug {
+        /// The host.
+        host: usize,
+    },
+    /// Short for [`Self::Damage`] by [`Damage::Rot`].
     Rot {
         /// The host.
         host: usize,
@@ -360,6 +374,8 @@ impl Fault {
             | Self::Stall { host, .. }
             | Self::FailSync { host }
             | Self::NoFiles { host, .. }
+            | Self::Damage { host, .. }
+            | Self::TaskBug { host }
             | Self::Rot { host, .. }
             | Self::Misread { host, .. }
             | Self::WrongList { host, .. }

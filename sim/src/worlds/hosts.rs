@@ -4,6 +4,7 @@
 //! A world runs the processes and injects the faults. This module decides, for both worlds, which
 //! faults are allowed and whether a process had a reason to exit.
 
+mod damage;
 mod data;
 mod exit;
 mod faults;
@@ -13,6 +14,7 @@ mod lost_files;
 mod membership;
 pub(crate) mod operator;
 mod quorum;
+pub(crate) mod repairs;
 pub(crate) mod splits;
 pub(crate) mod status;
 mod triggers;
@@ -54,7 +56,7 @@ const MAX_RESTARTS: u32 = 3;
 /// How a host lost data.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum DataLoss {
-    /// A part of its data was damaged.
+    /// A part of its data was damaged, and no peer can repair that.
     Corrupted,
     /// All of its data was deleted.
     Wiped,
@@ -89,6 +91,11 @@ pub(crate) struct HostState {
     pub(crate) boot: BootObserver,
     /// A data loss that may prevent every later start.
     permanent_loss: Option<DataLoss>,
+    /// Damage that the member must repair. Until then, it does not count toward a quorum.
+    unrepaired: Option<damage::Unrepaired>,
+    repair: repairs::RepairWatch,
+    /// The last entry that the member has applied from its log, which is durable by then.
+    applied_from_log: u64,
     /// The error in the `-initial-cluster` list that the host starts with.
     wrong_list: Option<WrongList>,
     /// Whether the host ever started with the correct list.
@@ -128,6 +135,10 @@ pub(crate) struct HostStates {
     swapped: Option<(usize, usize)>,
     /// Whether wiped founders may form their cluster again.
     allows_second_cluster: bool,
+    /// Whether so many members are damaged that the others are no quorum.
+    shares_damage: bool,
+    /// Whether the liveness phase began with damage that must be repaired.
+    awaits_repair: bool,
     /// Whether members are added as learners.
     manual_learners: bool,
     triggers: Triggers,
@@ -213,6 +224,11 @@ impl HostState {
         }
     }
 
+    /// Whether the member may depend on a quorum of the others.
+    const fn needs_peers(&self) -> bool {
+        self.data_lost || self.unrepaired.is_some()
+    }
+
     const fn mark_data_lost(&mut self) {
         self.data_lost = true;
         self.recovered = false;
@@ -260,6 +276,8 @@ impl HostStates {
             operations: Vec::new(),
             swapped: None,
             allows_second_cluster: false,
+            shares_damage: false,
+            awaits_repair: false,
             manual_learners,
             triggers: Triggers::default(),
             shown_changes: 0,
@@ -290,6 +308,7 @@ impl HostStates {
         // The process must identify itself again, because its directory may be a different one.
         self[host].member = None;
         self[host].boot = BootObserver::default();
+        self[host].repair = repairs::RepairWatch::default();
         self[host].split = splits::SplitWatch::default();
         self.triggers.on_start(host);
         for operation in &mut self.operations {

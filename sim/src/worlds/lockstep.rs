@@ -31,7 +31,7 @@ mod v3;
 mod tests;
 
 use std::collections::BTreeMap;
-use std::panic::{AssertUnwindSafe, catch_unwind, resume_unwind};
+use std::panic::{AssertUnwindSafe, catch_unwind};
 
 use clients::Client;
 use divergence::DivergencePhase;
@@ -46,7 +46,7 @@ use quorate_core::base::disk::Op;
 use quorate_core::base::http::Call;
 use quorate_core::base::id::{CallId, ClientId, MemberId};
 use quorate_core::interface::{LinkEvent, Response};
-use quorate_core::internal::{Input, Output, set_damage_handler};
+use quorate_core::internal::{Input, Output};
 use quorate_core::raft::{Body, Message};
 use quorate_core::state::cluster::identity::Introduction;
 use script::ScriptRun;
@@ -56,6 +56,7 @@ use crate::environment::certificates::Certificates;
 use crate::environment::clock::Clock;
 use crate::environment::discovery::Discovery;
 use crate::environment::dns::Dns;
+use crate::environment::mapped;
 use crate::environment::network::Network;
 use crate::options::Options;
 use crate::oracles::{Oracles, Violation};
@@ -153,8 +154,7 @@ impl World {
     }
 
     fn create(scenario: Scenario, recorder: Recorder) -> Self {
-        // Unlike `panic_any`, this prints nothing.
-        set_damage_handler(|value| resume_unwind(Box::new(value)));
+        mapped::begin_run();
         let Scenario { seed, options, plan } = scenario;
         let host_count = options.hosts();
         let mut rngs = Rngs::new(seed);
@@ -273,6 +273,7 @@ impl World {
         }
         self.stats.count_commits(self.oracles.committed_log(), self.options.members);
         self.oracles.count_excuses(&mut self.stats);
+        self.oracles.count_salvages(&mut self.stats);
         if let Some(mixed) = &self.mixed {
             mixed.oracles.count(&mut self.stats);
         }

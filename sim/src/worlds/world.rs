@@ -19,6 +19,7 @@ mod http;
 mod isolation;
 mod liveness;
 mod machine;
+mod member_tasks;
 mod platform;
 mod run;
 mod scheduler;
@@ -253,6 +254,8 @@ enum Event {
     PowerOn(usize),
     /// A process starts.
     Start(Process),
+    /// A process restarts in place, as its node has asked.
+    Restart(Process),
     /// A process resumes after a pause.
     Resume(Process),
     /// A graceful stop times out.
@@ -284,6 +287,7 @@ impl Event {
             Self::Crash(process, ..) => 9 + ((process.host as u64) << 8),
             Self::PowerOn(host) => 10 + ((*host as u64) << 8),
             Self::Start(process) => 11 + ((process.host as u64) << 8),
+            Self::Restart(process) => 40 + ((process.host as u64) << 8),
             Self::Resume(process) => 12 + ((process.host as u64) << 8),
             Self::StopDeadline(process) => 13 + ((process.host as u64) << 8),
             Self::MemberChange { host, .. } => 17 + ((*host as u64) << 8),

@@ -51,6 +51,7 @@ mod prefetch;
 mod range;
 mod range_index;
 mod record;
+pub(crate) mod remap;
 mod rows;
 mod sample;
 pub(crate) mod segment;

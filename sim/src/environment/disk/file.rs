@@ -75,6 +75,10 @@ impl File {
         changed
     }
 
+    pub(super) const fn set_corrupt(&mut self, is_corrupt: bool) {
+        self.corrupt = is_corrupt;
+    }
+
     pub(super) const fn is_corrupt(&self) -> bool {
         self.corrupt
     }

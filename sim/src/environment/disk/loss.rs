@@ -6,6 +6,7 @@ use quorate_core::base::disk::{DiskError, DiskErrorKind};
 use serde::{Deserialize, Serialize};
 
 use super::FileKind;
+use super::rot::segment::has_same_data;
 use super::system::{FileSystem, error};
 
 /// The deletion or truncation of files.
@@ -20,29 +21,67 @@ pub struct FileLoss {
 }
 
 impl FileSystem {
-    /// Deletes or truncates files while no process runs. Returns whether there were any.
+    /// Deletes or truncates files while no process runs, and keeps them for
+    /// [`undo_loss`](Self::undo_loss). Returns whether there were any.
     pub(crate) fn lose_files(&mut self, loss: FileLoss) -> bool {
-        let mut inodes = loss.file.inodes(&self.names);
-        if inodes.is_empty() {
+        if self.paths_of(loss).is_empty() {
             return false;
         }
-        if let Some(age) = loss.age {
-            inodes = vec![inodes[inodes.len() - 1 - age % inodes.len()]];
-        }
-        // An operator is slower than the kernel's writeback.
         self.sync_all();
         let intact = self.durable_copy();
-        let lost = self.names.iter().filter(|(_, inode)| inodes.contains(inode));
-        for (path, inode) in Vec::from_iter(lost.map(|(path, inode)| (Arc::clone(path), *inode))) {
-            match loss.kept_ppm {
-                Some(ppm) => self.truncate(inode, self.files[&inode].len() * ppm / 1_000_000),
-                None => self.remove(path),
-            }
-        }
-        self.sync_all();
-        self.has_lost_files = true;
+        self.take_files(loss);
         self.intact = Some(Box::new(intact));
         true
+    }
+
+    /// Deletes or truncates files for good. Returns whether there were any.
+    pub(crate) fn take_files(&mut self, loss: FileLoss) -> bool {
+        let paths = self.paths_of(loss);
+        for path in &paths {
+            let len = self.files[&self.names[path]].len();
+            self.take_away(path, loss.kept_ppm.map(|ppm| len * ppm / 1_000_000));
+        }
+        !paths.is_empty()
+    }
+
+    /// The files that a loss hits.
+    fn paths_of(&self, loss: FileLoss) -> Vec<Arc<str>> {
+        let mut paths =
+            Vec::from_iter(self.names.keys().filter(|it| loss.file.matches(it)).cloned());
+        match loss.age.and_then(|age| age.checked_rem(paths.len())) {
+            Some(age) => vec![paths.swap_remove(paths.len() - 1 - age)],
+            None => paths,
+        }
+    }
+
+    /// Whether a loss hits the newest log file.
+    pub(crate) fn hits_end_of_log(&self, loss: FileLoss) -> bool {
+        let newest = self.names.keys().rfind(|path| FileKind::Log.matches(path));
+        newest.is_some_and(|newest| self.paths_of(loss).contains(newest))
+    }
+
+    /// Truncates a file to `kept` bytes, or deletes it.
+    pub(super) fn take_away(&mut self, path: &Arc<str>, kept: Option<u64>) {
+        // An operator is slower than the kernel's writeback.
+        self.sync_all();
+        if let Some(len) = kept {
+            let file = self.files.get_mut(&self.names[path]).expect("a name has a file");
+            let before = file.content();
+            file.resize(len);
+            if !FileKind::Log.matches(path) || !has_same_data(&before, &file.content()) {
+                file.set_corrupt(true);
+            }
+        } else {
+            self.remove(Arc::clone(path));
+            self.deleted.insert(Arc::clone(path));
+        }
+        self.sync_all();
+        (self.has_lost_files, self.was_damaged) = (true, true);
+    }
+
+    /// Whether a fault has ever deleted or truncated a file.
+    pub(crate) const fn has_lost_files(&self) -> bool {
+        self.has_lost_files
     }
 
     fn sync_all(&mut self) {

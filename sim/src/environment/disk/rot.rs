@@ -45,7 +45,7 @@ impl Rot {
     }
 
     /// Corrupts the first `durable_len` bytes of `content`. Returns whether any byte changed.
-    fn corrupt(&self, content: &mut [u8], durable_len: usize) -> bool {
+    pub(super) fn corrupt(&self, content: &mut [u8], durable_len: usize) -> bool {
         let durable_len = durable_len.min(content.len());
         if durable_len == 0 {
             return false;
@@ -78,19 +78,14 @@ impl FileSystem {
         let next = files.get(at + 1).and_then(|next| self.files.get(next));
         let next = next.map(File::durable);
         let Some(file) = self.files.get_mut(&files[at]) else { return false };
-        let durable_len = durable_len(rot.file, &file.durable(), next.as_deref());
-        file.corrupt(|content| rot.corrupt(content, durable_len))
-    }
-
-    /// Changes `len` bytes from the start of `value`, in each segment. Returns whether any has it.
-    pub(crate) fn corrupt_value(&mut self, value: &[u8], len: usize) -> bool {
-        let corrupt = |content: &mut [u8]| {
-            let at = content.windows(value.len()).position(|bytes| bytes == value);
-            at.inspect(|at| content[*at..][..len].iter_mut().for_each(|byte| *byte ^= 1)).is_some()
-        };
-        let segments = FileKind::Segment.inodes(&self.durable_names);
-        let files = self.files.iter_mut().filter(|(inode, _)| segments.contains(inode));
-        files.fold(false, |is_hit, (_, file)| file.corrupt(corrupt) | is_hit)
+        let (before, was_corrupt) = (file.durable(), file.is_corrupt());
+        let durable_len = durable_len(rot.file, &before, next.as_deref());
+        let is_hit = file.corrupt(|content| rot.corrupt(content, durable_len));
+        if rot.file == FileKind::Log && segment::has_same_data(&before, &file.durable()) {
+            file.set_corrupt(was_corrupt);
+        }
+        self.was_damaged |= is_hit;
+        is_hit
     }
 
     /// Makes the next read of a file of this kind return wrong data.
@@ -177,6 +172,18 @@ pub(super) mod segment {
             at += len;
         }
         durable
+    }
+
+    /// Whether a log file has changed only in its padding, or in the zeros after its batches.
+    pub(crate) fn has_same_data(before: &[u8], after: &[u8]) -> bool {
+        let end = |file: &[u8]| {
+            let (salt, mut at) = (read_u64(file, SALT_OFFSET), HEADER_BYTES);
+            while let Some(len) = batch_len(file, at, salt) {
+                at += len;
+            }
+            at
+        };
+        before.get(..HEADER_BYTES) == after.get(..HEADER_BYTES) && end(before) == end(after)
     }
 
     /// The term and index of each snapshot that the header and the batches mark, oldest first. An

@@ -10,8 +10,8 @@ use quorate_core::base::id::LogId;
 
 use super::FileKind;
 use super::file::File;
-use super::layout::file_name;
 use super::rot::segment::snapshot_marks;
+use super::segments::segment_id;
 use super::system::{FileSystem, Inode};
 
 /// How many snapshots a member can start from.
@@ -21,24 +21,31 @@ impl FileSystem {
     /// Whether enough is corrupt, or was misread by the last process, that a member may refuse to
     /// start.
     pub(crate) fn may_refuse_start(&self) -> bool {
-        self.has_lost_files || self.needs_corrupt_file()
-    }
-
-    /// The same, without regard to lost files.
-    pub(crate) fn needs_corrupt_file(&self) -> bool {
         let needed =
             [FileKind::Log, FileKind::Identity].map(|kind| kind.inodes(&self.names)).concat();
-        if needed.into_iter().any(|inode| self.is_corrupt(inode)) {
+        if self.has_lost_files || needed.into_iter().any(|inode| self.is_corrupt(inode)) {
             return true;
         }
-        let log = FileKind::Log.inodes(&self.names).pop().and_then(|last| self.files.get(&last));
-        let marks = log.map(|log| snapshot_marks(&log.content())).unwrap_or_default();
-        let is_corrupt = |(term, index): &(u64, u64)| {
-            let path = self.snapshot_path(*term, *index);
-            let mut files = [&path].into_iter().chain(self.segments_of(&path));
+        let snapshots = self.marked_snapshots();
+        let is_corrupt = |path: &Arc<str>| {
+            let mut files = [path].into_iter().chain(self.segments_of(path));
             files.any(|path| self.names.get(path).is_some_and(|inode| self.is_corrupt(*inode)))
         };
-        !marks.is_empty() && marks.iter().rev().take(USABLE_SNAPSHOTS).all(is_corrupt)
+        !snapshots.is_empty() && snapshots.iter().all(is_corrupt)
+    }
+
+    /// The paths of the snapshots that a member can start from, newest first.
+    pub(super) fn marked_snapshots(&self) -> Vec<Arc<str>> {
+        let log = FileKind::Log.inodes(&self.names).pop().and_then(|last| self.files.get(&last));
+        let marks = log.map(|log| snapshot_marks(&log.content())).unwrap_or_default();
+        let usable = marks.into_iter().rev().take(USABLE_SNAPSHOTS);
+        usable.map(|(term, index)| self.snapshot_path(term, index)).collect()
+    }
+
+    /// The existing segments of the newest of them.
+    pub(super) fn newest_segments(&self) -> Vec<Arc<str>> {
+        let snapshots = self.marked_snapshots();
+        snapshots.iter().take(1).flat_map(|path| self.segments_of(path)).cloned().collect()
     }
 
     /// The existing segments of the snapshot that ends with `last`.
@@ -69,15 +76,20 @@ impl FileSystem {
         })
     }
 
-    /// The existing segments whose IDs occur anywhere in the snapshot at `path`. The search is
+    /// The existing segments of the snapshot at `path`.
+    fn segments_of(&self, path: &str) -> impl Iterator<Item = &Arc<str>> + use<'_> {
+        self.listed_in(path, self.names.keys()).into_iter()
+    }
+
+    /// The segments among `files` whose IDs occur anywhere in the snapshot at `path`. The search is
     /// independent of the core's manifest parser.
-    fn segments_of(&self, path: &str) -> impl Iterator<Item = &Arc<str>> {
-        let id = |path: &str| {
-            let name = file_name(path).strip_suffix(".seg")?;
-            u64::from_str_radix(name, 16).ok()
-        };
-        let segments = self.names.keys().filter(|path| FileKind::Segment.matches(path));
-        let segments = segments.filter_map(|path| Some((id(path)?, path)));
+    pub(super) fn listed_in<'a>(
+        &self,
+        path: &str,
+        files: impl Iterator<Item = &'a Arc<str>>,
+    ) -> Vec<&'a Arc<str>> {
+        let segments = files.filter(|path| FileKind::Segment.matches(path));
+        let segments = segments.filter_map(|path| Some((segment_id(path)?, path)));
         let mut unlisted: BTreeMap<u64, &Arc<str>> = segments.collect();
         let snapshot = self.peek(path).filter(|_| !unlisted.is_empty()).unwrap_or_default();
         // A lookup in the map for every offset would take 3 % of a run.
@@ -85,7 +97,7 @@ impl FileSystem {
         unlisted.keys().for_each(|id| ends_an_id[usize::from(*id as u16)] = true);
         let numbers = snapshot.array_windows().map(|bytes| u64::from_le_bytes(*bytes));
         let candidates = numbers.filter(|number| ends_an_id[usize::from(*number as u16)]);
-        candidates.filter_map(|id| unlisted.remove(&id)).collect::<Vec<_>>().into_iter()
+        candidates.filter_map(|id| unlisted.remove(&id)).collect()
     }
 
     fn is_corrupt(&self, inode: Inode) -> bool {

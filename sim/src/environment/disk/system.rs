@@ -79,6 +79,10 @@ pub struct FileSystem {
     pub(super) intact: Option<Box<Self>>,
     /// Whether files were lost. The member may then lack a fallback for its newest snapshot.
     pub(super) has_lost_files: bool,
+    /// The files that a fault has deleted, until the member removes them itself.
+    pub(super) deleted: BTreeSet<Arc<str>>,
+    /// See [`Self::was_damaged`].
+    pub(super) was_damaged: bool,
     pub(super) is_unlinked: bool,
     /// Whether the next sync of any file or directory fails.
     pub(super) fails_next_sync: bool,
@@ -230,6 +234,8 @@ impl FileSystem {
         Self {
             mapper: PathMapper::new(self.mapper.layout(), self.mapper.has_wal_dir()),
             has_lost_files: self.has_lost_files,
+            deleted: self.deleted.clone(),
+            was_damaged: self.was_damaged,
             files: self.files.iter().map(|(inode, file)| (*inode, file.durable_copy())).collect(),
             next_inode: self.next_inode,
             names: self.durable_names.clone(),
@@ -496,6 +502,7 @@ impl FileSystem {
     /// Removes a file or an empty directory, if it exists.
     pub fn remove(&mut self, path: Arc<str>) {
         let path = self.real_key(path);
+        self.deleted.remove(&path);
         if self.begin_change().is_err() {
             return;
         }

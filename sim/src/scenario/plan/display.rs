@@ -51,6 +51,8 @@ impl fmt::Display for Fault {
             Self::NoFiles { host, length_us } => {
                 write!(f, "n{host} cannot open files {}", for_us(*length_us))
             }
+            Self::Damage { host, damage } => write!(f, "n{host} is damaged: {damage:?}"),
+            Self::TaskBug { host } => write!(f, "the next task of n{host} panics"),
             Self::Rot { host, rot } => write!(f, "the disk of n{host} corrupts data: {rot:?}"),
             Self::Misread { host, rot } => {
                 write!(f, "the disk of n{host} returns wrong data: {rot:?}")

@@ -2,21 +2,11 @@
 
 use super::interface::{FaultEvent, Hosts, WorldParts};
 use super::{DataLoss, HostState};
-use crate::environment::disk::{FileSystem, Rot};
+use crate::environment::disk::FileSystem;
 use crate::scenario::plan::{Crash, WrongList};
 
 /// The file in which a directory records its first flags, and a forced start.
 pub(crate) const ORIGIN: &str = "quorate/origin";
-
-/// Corrupts data on the disk of a host.
-pub(super) fn corrupt(world: &mut impl Hosts, host: usize, rot: &Rot) {
-    if world.may_lose_data(host) && world.files(host).corrupt(rot) {
-        let WorldParts { host_states, stats, .. } = world.parts();
-        host_states[host].permanent_loss.get_or_insert(DataLoss::Corrupted);
-        stats.rotten += 1;
-        world.on_corruption(host);
-    }
-}
 
 /// Deletes all data of a host.
 pub(super) fn wipe(world: &mut impl Hosts, host: usize, down_us: u64) {
@@ -73,6 +63,7 @@ fn is_healthy(host_state: &HostState) -> bool {
     host_state.assigned.is_some()
         && host_state.formed
         && host_state.permanent_loss.is_none()
+        && host_state.unrepaired.is_none()
         && host_state.has_correct_url()
 }
 

@@ -83,11 +83,11 @@ enum RefusalCause {
     Swapped,
 }
 
-impl HostState {
-    /// The state of the directory, if damage may lead to a refused start.
-    fn suspect_dir(&self, files: &FileSystem) -> Option<DirState> {
-        let suspect = self.permanent_loss == Some(DataLoss::Corrupted) || files.will_misread();
-        suspect.then(|| DirState { digest: files.digest(), misreads: files.misreads() })
+impl DirState {
+    /// The state of a directory, if damage may lead to a refused start.
+    fn of(files: &FileSystem) -> Option<Self> {
+        let suspect = files.was_damaged() || files.will_misread();
+        suspect.then(|| Self { digest: files.digest(), misreads: files.misreads() })
     }
 }
 
@@ -101,16 +101,16 @@ impl ExitReasons {
             booting: true,
             wrong_list: host_state.wrong_list,
             bad_dns: false,
-            dir_state: host_state.suspect_dir(files),
+            dir_state: DirState::of(files),
         }
     }
 
     /// Records that a fault corrupted the directory. That matters only before the boot decision.
-    pub(crate) fn on_corruption(&mut self, host_state: &HostState, files: &FileSystem) {
+    pub(crate) fn on_corruption(&mut self, files: &FileSystem) {
         if self.booting {
             // Earlier misreads are still a reason to refuse.
             let before = self.dir_state.map(|before| before.misreads);
-            let dir_state = host_state.suspect_dir(files);
+            let dir_state = DirState::of(files);
             self.dir_state = dir_state.map(|dir_state| DirState {
                 misreads: before.unwrap_or(dir_state.misreads),
                 ..dir_state
@@ -193,8 +193,7 @@ impl ExitReasons {
             return Some(RefusalCause::Dns);
         }
         let misread = self.dir_state.is_some_and(|dir_state| files.misreads() > dir_state.misreads);
-        let damaged = host_state.permanent_loss == Some(DataLoss::Corrupted) || misread;
-        let damaged = damaged && files.may_refuse_start();
+        let damaged = (files.was_damaged() || misread) && files.may_refuse_start();
         // A process that refuses damaged data leaves it unchanged.
         let untouched = self.dir_state.is_some_and(|dir_state| files.digest() == dir_state.digest);
         (damaged && untouched).then_some(RefusalCause::Corruption)
@@ -256,6 +255,8 @@ impl HostStates {
             Exit::Refused(refusal, _) => {
                 let cause = swapped.or_else(|| reasons.cause(host_state, files));
                 count_refusal(cause, stats);
+                // No peer repairs a forced start, so the operator removes the flag.
+                host_state.has_force_flag &= !matches!(cause, Some(RefusalCause::Corruption));
                 // A reset that fails before its first write leaves the damaged log as it was. Only a
                 // quorum can repeat it, and no forced start, so the operator removes the flag.
                 let is_explained = cause.is_some()

@@ -5,8 +5,9 @@ use quorate_core::internal::{Input, Output};
 use super::interface::{FaultEvent, Hosts, PendingCrash, WorldParts};
 use super::membership::{self, ChangeResult};
 use super::triggers::{Firing, HostEvent};
-use super::{data, lost_files, splits};
+use super::{damage, data, lost_files, repairs, splits};
 use crate::environment::disk::FdExhaustion;
+use crate::environment::disk::damage::Damage;
 use crate::report::record::Traced;
 use crate::scenario::plan::{Change, Crash, Fault, Moment};
 
@@ -55,6 +56,10 @@ pub(crate) trait Injector: Hosts + Sized {
         if parts.in_liveness || unknown_host {
             return;
         }
+        damage::forget_repaired(self);
+        if self.parts().host_states.endangers_copies(&fault) {
+            return;
+        }
         self.record_fault(|| Traced::Fault(fault.clone()));
         match fault {
             Fault::Partition { length_us, .. }
@@ -94,9 +99,14 @@ pub(crate) trait Injector: Hosts + Sized {
                     self.schedule_fault(length_us, FaultEvent::FreeFds(host));
                 }
             }
-            Fault::Rot { host, rot } => data::corrupt(self, host, &rot),
+            Fault::Damage { host, damage } => damage::inject(self, host, damage),
+            Fault::TaskBug { host } => {
+                self.parts().host_states[host].repair.has_bug_in_next_task = true;
+            }
+            Fault::Rot { host, rot } => damage::inject(self, host, Damage::Rot(rot)),
             Fault::Misread { host, rot } => {
                 self.files(host).misread_next(rot);
+                self.parts().host_states[host].repair.on_misread();
                 self.on_corruption(host);
             }
             Fault::WrongList { host, list, down_us, length_us } => {
@@ -141,6 +151,7 @@ pub(crate) trait Injector: Hosts + Sized {
     fn observe_input(&mut self, host: usize, input: &Input) {
         let WorldParts { host_states, stats, .. } = self.parts();
         host_states[host].boot.on_input(input, &mut stats.branches);
+        host_states[host].repair.on_input(input);
         splits::on_input(&mut host_states[host], input);
         observe(self, host, || HostEvent::of_input(input));
     }
@@ -151,6 +162,7 @@ pub(crate) trait Injector: Hosts + Sized {
         if let Output::Publish(view) = output {
             self.parts().host_states.on_publish(host, view);
         }
+        repairs::on_output(self, host, output);
         observe(self, host, || HostEvent::of_output(output));
     }
 

@@ -1,6 +1,9 @@
 //! What fault injection needs from a world.
 
-use quorate_core::interface::MembersRequest;
+use std::sync::Arc;
+
+use quorate_core::interface::{MembersRequest, View};
+use quorate_core::internal::DamagedValue;
 
 use super::HostStates;
 use crate::environment::certificates::Certificates;
@@ -112,6 +115,12 @@ pub(crate) trait Hosts {
 
     /// Schedules the end of the faults for now.
     fn end_safety_phase(&mut self);
+
+    /// The last view that the process of a host has published.
+    fn view(&self, host: usize) -> Option<Arc<View>>;
+
+    /// Tells the process of a host that a client's read has met a damaged value.
+    fn report_damage(&mut self, host: usize, value: DamagedValue);
 
     /// Whether the process of a host last reported that it is the leader.
     fn is_leader(&self, host: usize) -> bool;

@@ -155,6 +155,7 @@ pub(crate) fn unmet_condition(world: &mut impl Liveness, healthy: &[usize]) -> O
                 .iter()
                 .find_map(|host| world.inspect(*host, |_, view| stale_problem(*host, view?))?)
         })
+        .or_else(|| healthy.iter().find_map(|host| super::repairs::unrepaired(world, *host)))
 }
 
 /// The leader's reason for not promoting the learner on a host.

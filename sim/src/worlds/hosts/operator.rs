@@ -15,7 +15,7 @@ use quorate_core::internal::{NamedMember, QuorumRemedy, quorum_remedy};
 use super::interface::{FaultEvent, WorldParts};
 use super::liveness::{self, Liveness};
 use super::status::{self, StatusReading, StatusSource};
-use super::{DataLoss, HostStates, data, splits};
+use super::{DataLoss, HostStates, damage, data, splits};
 use crate::environment::machine::Machine as _;
 use crate::options::Outage;
 use crate::oracles::forced_start::REMEDIES;
@@ -69,10 +69,12 @@ pub(crate) enum NextStep {
 /// Ends the safety phase. Either a quorum is left, which must converge, or the operator takes over.
 pub(crate) fn end_faults(world: &mut impl Liveness) {
     world.handle_fault_event(FaultEvent::SwapBack);
+    damage::end_faults(world);
     let unopposed = splits::end_forced_starts(world);
     let WorldParts { options, host_states, oracles, plan, network, .. } = world.parts();
     let healthy = host_states.choose_quorum(&plan.liveness, oracles);
-    let outage = Outage::of(options);
+    // An outage could take away the last copy of a record.
+    let outage = if host_states.shares_damage { None } else { Outage::of(options) };
     network.end_faults();
     oracles.end_faults();
     match (unopposed, healthy, outage) {
@@ -119,6 +121,7 @@ fn begin_recovery(world: &mut impl Liveness) {
     let WorldParts { options, host_states, oracles, stats, .. } = world.parts();
     let now = oracles.time();
     stats.recoveries += 1;
+    host_states.give_up_repairs();
     host_states.recovery = Some(Recovery {
         deadline: now + options.liveness_ms * 1_000_000 + RECOVERY_TIMEOUT,
         next_reading: Some(now + REMEDY_TIMEOUT),

@@ -31,6 +31,10 @@ impl HostStates {
         }
         let config = self.latest_config(configs);
         let members = self.hosts_of(&config.voters);
+        // Any member may have the last copy of a record.
+        if self.shares_damage {
+            return Some(members);
+        }
         let lost = |host: usize| self[host].permanent_loss.is_some();
         let intact: Vec<usize> = members.iter().copied().filter(|host| !lost(*host)).collect();
         let (leaving, learners): (Vec<usize>, Vec<usize>) = self
@@ -60,7 +64,7 @@ impl HostStates {
         let formed = intact.iter().all(|host| self[*host].formed);
         let absent = |host: usize| !intact.contains(&host);
         // A member that lost data cannot help its peers before they have helped it recover.
-        let data_lost = |host: &usize| self[*host].data_lost;
+        let data_lost = |host: &usize| self[*host].needs_peers();
         let chosen =
             formed.then(|| plan.quorum_of(&members, |host| absent(host) || data_lost(&host)));
         let recovering = intact.iter().copied().filter(data_lost).collect::<Vec<_>>();
@@ -178,6 +182,11 @@ impl HostStates {
         self.is_quorum(&self.healthy_voters(None, oracles), oracles)
     }
 
+    /// Whether the voters with intact data are a quorum.
+    pub(super) fn has_intact_quorum(&self, oracles: &Oracles) -> bool {
+        self.is_quorum(&self.healthy_voters(None, oracles), oracles)
+    }
+
     /// The hosts of the voters that have taken part and have intact data, without `except`.
     pub(super) fn healthy_voters(&self, except: Option<usize>, oracles: &Oracles) -> Vec<usize> {
         let config = self.latest_config(oracles.committed_log().configurations());
@@ -187,7 +196,7 @@ impl HostStates {
             Some(*host) != except
                 && state.formed
                 && state.permanent_loss.is_none()
-                && !state.data_lost
+                && !state.needs_peers()
         });
         hosts
     }

@@ -160,12 +160,9 @@ impl World {
             return None;
         }
         let header = BackupHeader::of(view, 0, self.rngs.clients.seed(), now.wall)?;
-        Some(
-            BackupWriter::streaming(header, backup::state(view))
-                .collect::<Vec<_>>()
-                .concat()
-                .into(),
-        )
+        let state = backup::state(view);
+        let write = |_: &mut _| Vec::from_iter(BackupWriter::streaming(header, state)).concat();
+        self.read_values(call.process.host, write).map(Bytes::from)
     }
 
     fn respond_to_backup(&mut self, connection: Connection, body: Option<Bytes>) {

@@ -3,26 +3,23 @@
 //! The node handles each input at once. The first input of a batch schedules the end of the batch
 //! after a random delay, which wakes the node. Deadlines also wake it, slightly late.
 
-use std::fmt::Debug;
-
 use quorate_core::Node;
-use quorate_core::base::corruption::CheckEvent;
 use quorate_core::base::disk::Op;
 use quorate_core::base::id::ClientId;
 use quorate_core::base::note::Note;
 use quorate_core::base::transfer::TransferDirection;
 use quorate_core::interface::Response;
-use quorate_core::internal::{Input, Output, RestartCause};
+use quorate_core::internal::{Input, Output};
 use quorate_core::raft::Body;
 
 use super::host::{LiveProcess, PeerCall, Server};
 use super::{Event, MS, Process, QueuedOp, World};
 use crate::environment::disk;
 use crate::environment::machine::Machine;
+use crate::environment::mapped::as_member;
 use crate::environment::members::initial_id;
 use crate::oracles::{Oracles, Violation};
 use crate::report::record::{Actor, Traced, brief};
-use crate::report::stats::Stats;
 use crate::scenario::plan::Crash;
 use crate::workloads::{self, Outcome};
 use crate::worlds::hosts::{ChangeResult, Hosts as _, Injector as _};
@@ -137,9 +134,14 @@ impl World {
         };
         exit_reasons.on_input(&input);
         let mut outputs = std::mem::take(&mut self.outputs);
-        match wrapper {
+        let stepped = as_member(|| match wrapper {
             Some(wrapper) => wrapper.handle(node, now, input, &mut outputs),
             None => node.step(now, input, &mut outputs),
+        });
+        // A node cannot continue in the middle of an input, and its outputs so far are lost.
+        if stepped.is_err() {
+            self.stats.loop_restarts += 1;
+            return self.restart_for_repair(process);
         }
         let branches = &mut self.stats.branches;
         self.host_states[process.host].boot.on_outputs(&**node, &outputs, branches);
@@ -254,7 +256,7 @@ impl World {
                 }
             }
             Output::Publish(view) => {
-                let verdict = self.check_view(process.host, &view);
+                let verdict = self.oracles.on_publish(process.host, &view);
                 self.check(verdict);
                 let now = self.hosts[process.host].clock.now(self.time);
                 self.record_changes(process, &view);
@@ -268,7 +270,7 @@ impl World {
             Output::Route(_) => {}
             Output::Note(note) => self.handle_note(process, &note),
             Output::Notice(_) => {}
-            Output::Restart(cause) => self.restart_for_repair(process, cause),
+            Output::Restart(_) => self.restart_for_repair(process),
             Output::Halt(exit) => self.halt(process, &exit),
         }
     }
@@ -286,7 +288,6 @@ impl World {
                 self.on_election(process);
             }
             Note::Formed => self.crash_first_member(process),
-            Note::CorruptionCheck(CheckEvent::Repair(event)) => self.check_repair(process, event),
             Note::ClusterVersion { .. } => self.import_version(process),
             Note::SnapshotInstalled { .. } => self.oracles.v3().admission.on_snapshot(process.host),
             Note::Voted { .. } => self.on_election(process),
@@ -310,25 +311,9 @@ impl World {
         }
     }
 
-    /// Checks that some fault explains an event of a repair.
-    fn check_repair(&mut self, process: Process, event: &dyn Debug) {
-        let Stats { rotten, files_lost, directories_lost, divergences, values_damaged, .. } =
-            self.stats;
-        let misreads = self.hosts[process.host].disk.files().misreads();
-        if rotten + files_lost + directories_lost + divergences + values_damaged + misreads == 0 {
-            let detail = format!("no file was damaged, but: {event:?}");
-            self.check(Err(Violation::safety("false_alarms", process.host, detail)));
-        }
-    }
-
     /// Restarts a process as the daemon does.
-    fn restart_for_repair(&mut self, process: Process, cause: RestartCause) {
-        if self.hosts[process.host].process(process).is_none() {
-            return;
-        }
-        self.check_repair(process, &cause);
-        if self.violation.is_none() && self.follows_restart_requests() {
-            self.stats.task_restarts += u64::from(matches!(cause, RestartCause::DamagedValue(_)));
+    fn restart_for_repair(&mut self, process: Process) {
+        if self.process_on(process.host) == Some(process) && self.follows_restart_requests() {
             self.kill_process(process.host, Crash::Kill);
             self.schedule_start(process.host, 0);
         }

@@ -1,9 +1,10 @@
 //! The `lockstep` side of fault injection. Both worlds share the rest, in `crate::worlds::hosts`.
 
 use std::collections::VecDeque;
+use std::sync::Arc;
 
-use quorate_core::interface::{MembersRequest, Request};
-use quorate_core::internal::Input;
+use quorate_core::interface::{MembersRequest, Request, View};
+use quorate_core::internal::{DamagedValue, Input};
 use quorate_core::state::cluster::record::VERSION_KEY;
 use quorate_core::state::v2::store::{Command, Verb};
 
@@ -54,6 +55,17 @@ impl Hosts for World {
 
     fn end_safety_phase(&mut self) {
         self.queue.push(self.time, Event::BeginLiveness);
+    }
+
+    fn view(&self, host: usize) -> Option<Arc<View>> {
+        self.hosts[host].running.as_ref()?.view.clone()
+    }
+
+    fn report_damage(&mut self, host: usize, value: DamagedValue) {
+        if let Some(process) = self.process_on(host) {
+            self.stats.damaged_reads += 1;
+            self.queue.push(self.time, Event::Input(process, Box::new(Input::DamagedValue(value))));
+        }
     }
 
     fn is_leader(&self, host: usize) -> bool {
@@ -134,7 +146,7 @@ impl Hosts for World {
     fn on_corruption(&mut self, host: usize) {
         let sim_host = &mut self.hosts[host];
         if let Some(running) = &mut sim_host.running {
-            running.exit_reasons.on_corruption(&self.host_states[host], sim_host.disk.files());
+            running.exit_reasons.on_corruption(sim_host.disk.files());
         }
     }
 

@@ -108,8 +108,6 @@ pub(super) struct LiveProcess {
     pub(super) deadline_at: Option<u64>,
     /// The tasks that have panicked, until the node decides about them.
     pub(super) failed_tasks: BTreeMap<CallId, NodeTask>,
-    /// Whether the next task panics as if it had a bug.
-    pub(super) has_bug_in_next_task: bool,
     pub(super) disk_queue: VecDeque<QueuedOp>,
     pub(super) disk_free_at: u64,
     /// The pending v2 requests, each as a client and its sequence number.
@@ -235,7 +233,6 @@ impl LiveProcess {
             batch_open: false,
             deadline_at: None,
             failed_tasks: BTreeMap::new(),
-            has_bug_in_next_task: false,
             disk_queue: VecDeque::new(),
             disk_free_at: 0,
             requests: BTreeMap::new(),

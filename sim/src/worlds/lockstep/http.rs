@@ -17,8 +17,10 @@ use crate::environment::etcd::EtcdInput;
 use super::{Event, MS, Process, World};
 use crate::environment::discovery::Handled;
 use crate::environment::machine::Machine;
+use crate::environment::mapped::as_member;
 use crate::environment::members::{DISCOVERY_HOST, has_host_name, host_number};
 use crate::rng::{MessageRng, Traffic};
+use crate::worlds::hosts::Hosts as _;
 use crate::worlds::lease_calls::{lease_query, renewal_batch, renewed_leases};
 use crate::worlds::renewal_batch::BatchedRenewal;
 
@@ -215,7 +217,11 @@ impl World {
             if is_members_call(request) && self.process_on(from.host) == Some(from) {
                 self.oracles.on_members_reply(from.host, call, view);
             }
-            let reply = peer::handle(&direct.head, view, WallTime::default());
+            let reply = as_member(|| peer::handle(&direct.head, view, WallTime::default()));
+            let reply = reply.map_err(|value| {
+                self.report_damage(to, value);
+                "connection reset"
+            })?;
             RouteStep::Reply(reply.unwrap_or_else(not_found))
         };
         match step {

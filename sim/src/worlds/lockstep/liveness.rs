@@ -111,6 +111,7 @@ impl World {
             self.send_all_v3();
         }
         self.wake_idle_v3();
+        let limit_ms = self.options.liveness_ms + self.host_states.repair_time_ms();
         match self.unmet_condition(&healthy) {
             None => {
                 liveness::finish(self, &healthy);
@@ -122,7 +123,7 @@ impl World {
                     self.done = true;
                 }
             }
-            Some(why) if self.time > self.liveness_since + self.options.liveness_ms * MS => {
+            Some(why) if self.time > self.liveness_since + limit_ms * MS => {
                 let continues = operator::time_out(self, &healthy, &why);
                 self.done |= !continues;
                 self.queue.push(self.time + POLL_INTERVAL, Event::CheckLiveness);

@@ -1,13 +1,11 @@
 //! The operations phase, which follows the liveness phase in some runs: an operator administers the
 //! converged cluster through both APIs, and finally recovers one member with
-//! `-force-new-cluster`. In other runs, the operator watches the cluster survive sick disks and
-//! damaged files.
+//! `-force-new-cluster`. In other runs, the operator watches the cluster survive sick disks.
 //!
 //! Among faults, a member may refuse almost any request. Here it has no excuse, so each request has
 //! exactly one correct response. The operator sends one request at a time, and runs the world's
 //! events until the response arrives.
 
-mod damaged_files;
 mod http;
 mod members;
 mod observer;
@@ -37,8 +35,6 @@ const TIMEOUT: u64 = 30_000 * MS;
 enum Failure {
     /// The run has a violation of another oracle, or an excuse that is counted.
     Ended,
-    /// The damage to the files could not be arranged.
-    Inconclusive,
     /// The cluster did not behave as it must.
     Wrong(String),
 }
@@ -66,8 +62,6 @@ struct Operator<'a> {
     epochs: Vec<Option<(u32, u64)>>,
     /// Whether the operator itself causes new terms.
     expects_elections: bool,
-    /// Whether it also restarts members. Nothing counts as a disturbance then.
-    expects_restarts: bool,
 }
 
 impl World {
@@ -81,7 +75,7 @@ impl World {
             })
         };
         let has_tenants = self.options.v3_tenants > 0;
-        if self.options.operations + self.options.lasting_faults + self.options.damaged_files == 0
+        if self.options.operations + self.options.lasting_faults == 0
             || has_tenants
             || !healthy.iter().all(is_open)
         {
@@ -98,14 +92,13 @@ impl World {
             passwords,
             epochs,
             expects_elections: false,
-            expects_restarts: false,
         };
         match operator.run() {
             Err(Failure::Wrong(_)) if operator.was_disturbed() => {
                 self.stats.operations_disturbed = 1;
             }
             Err(Failure::Wrong(detail)) => self.fail(Violation::global(NAME, detail)),
-            Err(Failure::Ended | Failure::Inconclusive) | Ok(()) => {}
+            Err(Failure::Ended) | Ok(()) => {}
         }
     }
 
@@ -119,13 +112,7 @@ impl Operator<'_> {
     fn run(&mut self) -> Result<(), Failure> {
         self.await_stalled_links()?;
         if self.world.options.operations == 0 {
-            if self.world.options.lasting_faults > 0 {
-                self.survive_sick_disks()?;
-            }
-            if self.world.options.damaged_files > 0 {
-                self.survive_damaged_files()?;
-            }
-            return Ok(());
+            return self.survive_sick_disks();
         }
         self.check_lazy_writes()?;
         self.promote_learners()?;
@@ -156,13 +143,7 @@ impl Operator<'_> {
         let relevant = |epoch: &Option<(u32, u64)>| {
             epoch.map(|(boot, term)| (boot, if self.expects_elections { 0 } else { term }))
         };
-        !self.expects_restarts
-            && self
-                .world
-                .epochs(&self.hosts)
-                .iter()
-                .map(relevant)
-                .ne(self.epochs.iter().map(relevant))
+        self.world.epochs(&self.hosts).iter().map(relevant).ne(self.epochs.iter().map(relevant))
     }
 
     /// Whether a leader may retain only a few kilobytes of applied entries.

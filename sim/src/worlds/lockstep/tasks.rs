@@ -1,12 +1,13 @@
-//! Runs the background tasks of nodes, and reports their panics as the daemon does.
+//! Runs the background tasks and the reads of nodes, and reports their panics as the daemon does.
 
-use std::panic::{AssertUnwindSafe, catch_unwind, resume_unwind};
 use std::time::Duration;
 
 use quorate_core::base::id::CallId;
-use quorate_core::internal::{DamagedValue, Input, NodeTask, NodeTaskResult, PanicCause};
+use quorate_core::internal::{Input, NodeTask, NodeTaskResult, PanicCause};
 
 use super::{Event, Process, World};
+use crate::environment::mapped::as_member;
+use crate::worlds::hosts::{Hosts as _, repairs};
 
 impl World {
     pub(super) fn run_task(&mut self, process: Process, call: CallId, task: NodeTask) {
@@ -35,18 +36,20 @@ impl World {
         process: Process,
         task: NodeTask,
     ) -> Result<NodeTaskResult, PanicCause> {
-        let host = &mut self.hosts[process.host];
-        if host.process(process).is_some_and(|it| std::mem::take(&mut it.has_bug_in_next_task)) {
-            self.stats.task_panics += 1;
+        if repairs::take_task_bug(self, process.host) {
             return Err(PanicCause::Bug("a simulated bug".to_owned()));
         }
-        let files = host.disk.files();
-        let run = || task.run(|path, _| files.read_uncached(path));
-        catch_unwind(AssertUnwindSafe(run)).map_err(|panic| match DamagedValue::in_panic(&*panic) {
-            Some(value) => PanicCause::Damage(value),
-            // A real bug ends the run.
-            None => resume_unwind(panic),
-        })
+        let files = self.hosts[process.host].disk.files();
+        as_member(|| task.run(|path, _| files.read_uncached(path))).map_err(PanicCause::Damage)
+    }
+
+    /// Runs a read of a client or a peer. If it meets a damaged value, the member learns of that.
+    pub(super) fn read_values<T>(
+        &mut self,
+        host: usize,
+        read: impl FnOnce(&mut Self) -> T,
+    ) -> Option<T> {
+        as_member(|| read(self)).inspect_err(|value| self.report_damage(host, *value)).ok()
     }
 
     pub(super) fn schedule_retry(&mut self, process: Process, call: CallId, delay: Duration) {

@@ -248,7 +248,10 @@ impl World {
         let view = self.hosts[host].running.as_ref().and_then(|running| running.view.clone());
         let Some(view) = view else { return Outcome::Unknown };
         let revision = view.keys.revision();
-        match view.keys.range(request) {
+        let Some(result) = self.read_values(host, |_| view.keys.range(request)) else {
+            return Outcome::Unknown;
+        };
+        match result {
             Ok(response) => {
                 let verdict = self.oracles.v3().on_read(host, request, &response, revision);
                 self.check(verdict);

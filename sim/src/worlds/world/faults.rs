@@ -1,7 +1,10 @@
 //! The `world` side of fault injection. Both worlds share the rest, in `crate::worlds::hosts`.
 
+use std::sync::Arc;
+
 use quorate_core::base::disk::DiskError;
-use quorate_core::interface::MembersRequest;
+use quorate_core::interface::{MembersRequest, View};
+use quorate_core::internal::DamagedValue;
 
 use super::{Event, MS, Process, WorldState};
 use crate::environment::discovery::DiscoveryFault;
@@ -54,6 +57,17 @@ impl Hosts for WorldState {
 
     fn end_safety_phase(&mut self) {
         self.schedule(0, Event::BeginLiveness);
+    }
+
+    fn view(&self, host: usize) -> Option<Arc<View>> {
+        self.hosts[host].view().cloned()
+    }
+
+    fn report_damage(&mut self, host: usize, value: DamagedValue) {
+        if let Some(running) = &self.hosts[host].running {
+            self.stats.damaged_reads += 1;
+            running.damage_reporter.report_value(value);
+        }
     }
 
     fn is_leader(&self, host: usize) -> bool {
@@ -129,7 +143,7 @@ impl Hosts for WorldState {
     fn on_corruption(&mut self, host: usize) {
         let sim_host = &mut self.hosts[host];
         if let Some(running) = &mut sim_host.running {
-            running.exit_reasons.on_corruption(&self.host_states[host], &sim_host.files);
+            running.exit_reasons.on_corruption(&sim_host.files);
         }
     }
 

@@ -9,7 +9,7 @@ use madsim::task::NodeId;
 use quorate_core::Node;
 use quorate_core::base::id::CallId;
 use quorate_core::interface::View;
-use quorate_shell::Stopper;
+use quorate_shell::{DamageReporter, Stopper};
 
 use super::{Process, WorldState};
 use crate::environment::clock::Clock;
@@ -33,6 +33,7 @@ pub(super) struct Host {
 pub(super) struct LiveProcess {
     pub(super) node: Arc<Mutex<Node>>,
     pub(super) stopper: Stopper,
+    pub(super) damage_reporter: DamageReporter,
     pub(super) view: Option<Arc<View>>,
     pub(super) paused: bool,
     /// The time before which the disk begins no operation.
@@ -74,11 +75,13 @@ impl LiveProcess {
     pub(super) const fn new(
         node: Arc<Mutex<Node>>,
         stopper: Stopper,
+        damage_reporter: DamageReporter,
         reasons: ExitReasons,
     ) -> Self {
         Self {
             node,
             stopper,
+            damage_reporter,
             view: None,
             paused: false,
             stalled_until: 0,

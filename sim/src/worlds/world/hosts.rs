@@ -53,6 +53,7 @@ impl World {
         state.runtime.restart(host.id);
         let Some(spawner) = state.runtime.get_node(host.id) else { return };
         let platform = SimPlatform::new(self.clone(), process, spawner.clone());
+        let platform = SimPlatform { is_member: true, ..platform };
         let machine = ObservedNode { world: self.clone(), process, node: Arc::clone(&node) };
         let driver = NodeDriver::from_config(platform, machine, &config, |it| DriverOptions {
             queues,
@@ -61,14 +62,21 @@ impl World {
         let mut driver = driver.with_feed_limits(state.scenario.options.feed_limits());
         let host_state = &state.host_states[process.host];
         let reasons = ExitReasons::new(host_state, &host.files);
-        host.running = Some(LiveProcess::new(node, driver.stopper(), reasons));
+        host.running =
+            Some(LiveProcess::new(node, driver.stopper(), driver.damage_reporter(), reasons));
         state.isolation.insert(process.host, Isolation::new(process.host, driver.budget()));
         state.oracles.on_start(process.host);
         state.record(Actor::Node(process.host), || Traced::Start(process.boot));
         let world = self.clone();
         drop(spawner.spawn(async move {
-            let exit = driver.run().await;
-            world.lock().on_exit(process, &exit);
+            match world.run_member_task(process, driver.run()).await {
+                Some(exit) => world.lock().on_exit(process, &exit),
+                None => {
+                    let state = &mut *world.lock();
+                    state.stats.loop_restarts += 1;
+                    state.restart_for_repair(process);
+                }
+            }
         }));
     }
 }
@@ -129,6 +137,14 @@ impl WorldState {
         self.check(verdict);
         let cause = if by == Crash::Power { "power loss" } else { "killed" };
         self.record(Actor::Node(host), || Traced::Terminated(cause));
+    }
+
+    /// Restarts a process as the daemon does.
+    pub(super) fn restart_for_repair(&mut self, process: Process) {
+        if self.running(process).is_some() {
+            self.kill_process(process.host, Crash::Kill);
+            self.schedule_start(process.host, 0);
+        }
     }
 
     /// Cuts the power of a disk.

@@ -98,13 +98,14 @@ impl WorldState {
 
     fn check_convergence(&mut self) {
         let Some(healthy) = self.healthy.clone() else { return };
+        let limit_ms = self.options().liveness_ms + self.host_states.repair_time_ms();
         match liveness::unmet_condition(self, &healthy).or_else(|| self.unmet_v3(&healthy)) {
             None => {
                 self.done = true;
                 liveness::finish(self, &healthy);
                 self.finish_v3(&healthy);
             }
-            Some(why) if self.now() > self.liveness_since + self.options().liveness_ms * MS => {
+            Some(why) if self.now() > self.liveness_since + limit_ms * MS => {
                 let continues = operator::time_out(self, &healthy, &why);
                 self.done |= !continues;
                 self.schedule(POLL_INTERVAL, Event::CheckLiveness);

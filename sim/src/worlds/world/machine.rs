@@ -14,6 +14,7 @@ use quorate_core::raft::Message;
 use quorate_core::state::cluster::json;
 
 use super::{Process, World, WorldState};
+use crate::environment::mapped::as_observer;
 use crate::environment::members::{host_number, initial_id};
 use crate::oracles::{Oracles, Violation};
 use crate::report::record::{Actor, Traced, brief};
@@ -32,13 +33,15 @@ impl quorate_shell::internal::Machine for ObservedNode {
         let before = out.len();
         let woken = matches!(input, Input::Wake);
         let mut node = self.node.lock().unwrap_or_else(PoisonError::into_inner);
-        if !woken {
-            self.world.lock().on_input(process, &node, &input);
-        }
-        self.world.lock().oracles.on_input(process.host, &*node, now, &input);
-        self.world.lock().track_isolation(process.host, &node, &input);
+        as_observer(|| {
+            if !woken {
+                self.world.lock().on_input(process, &node, &input);
+            }
+            self.world.lock().oracles.on_input(process.host, &*node, now, &input);
+            self.world.lock().track_isolation(process.host, &node, &input);
+        });
         node.step(now, input, out);
-        self.world.lock().on_outputs(process, &node, &out[before..], woken);
+        as_observer(|| self.world.lock().on_outputs(process, &node, &out[before..], woken));
     }
 
     fn next_timer(&self) -> Option<(Instant, Timer)> {
@@ -62,6 +65,11 @@ impl WorldState {
             Input::Disk(done) => {
                 if let Some(running) = self.running(process) {
                     running.exit_reasons.on_disk_result(done);
+                }
+            }
+            Input::TaskFailed { .. } => {
+                if let Some(running) = self.running(process) {
+                    running.exit_reasons.on_input(input);
                 }
             }
             Input::Http { call, result } => self.on_call_end(process, *call, result.as_ref().ok()),
@@ -134,7 +142,7 @@ impl WorldState {
             is_running && running.exit_reasons.must_halt()
         });
         if must_halt && !self.oracles.lost_directories.has_noticed(host) {
-            let detail = "keeps running after a failed sync".to_owned();
+            let detail = "keeps running after a failed sync, or a bug in a task".to_owned();
             self.fail(Violation::safety("fault_halts", host, detail));
         }
         let mut verdict = Ok(());

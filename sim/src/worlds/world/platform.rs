@@ -12,15 +12,16 @@ use quorate_core::base::time::Now;
 use quorate_core::base::tls::TlsRole;
 use quorate_core::base::url::{Scheme, Url};
 use quorate_core::interface::{ListenError, Task, TaskResult};
-use quorate_core::internal::{NodeTask, NodeTaskResult, PanicCause};
+use quorate_core::internal::{NodeTask, NodeTaskResult, PanicCause, RestartCause};
 use quorate_shell::{Dialer, DiskReporter, Endpoint, Platform};
 
 use super::sleep::Sleep;
 use super::tcp::{SimIncoming, SimListener, SimStream};
-use super::{MS, Process, World, WorldState, disk};
+use super::{Event, MS, Process, World, WorldState, disk};
+use crate::environment::mapped::as_member;
 use crate::environment::members::{DISCOVERY_HOST, host_address, host_number};
 use crate::rng::Traffic;
-use crate::worlds::hosts::Hosts as _;
+use crate::worlds::hosts::{Hosts as _, repairs};
 
 /// The longest time of most scans and applies, for which clients wait.
 const BRIEF_COMPUTE_TIME: u64 = 5 * MS;
@@ -35,11 +36,13 @@ pub(super) struct SimPlatform {
     pub(super) process: Process,
     pub(super) spawner: NodeHandle,
     pub(super) dialer: Dialer,
+    /// Whether the process is a member of the cluster under test.
+    pub(super) is_member: bool,
 }
 
 impl SimPlatform {
     pub(super) fn new(world: World, process: Process, spawner: NodeHandle) -> Self {
-        Self { world, process, spawner, dialer: Dialer::default() }
+        Self { world, process, spawner, dialer: Dialer::default(), is_member: false }
     }
 
     /// The host of a name or an address. The model of the discovery service runs on the clients'
@@ -82,7 +85,11 @@ impl Platform for SimPlatform {
     }
 
     fn spawn(&self, task: impl Future<Output = ()> + Send + 'static) {
-        drop(self.spawner.spawn(task));
+        let (world, process) = (self.world.clone(), self.process);
+        if !self.is_member {
+            return drop(self.spawner.spawn(task));
+        }
+        drop(self.spawner.spawn(async move { world.run_member_task(process, task).await }));
     }
 
     async fn bind(&self, url: &Url, _: TlsRole) -> Result<Vec<SimListener>, ListenError> {
@@ -142,11 +149,23 @@ impl Platform for SimPlatform {
         task.run()
     }
 
-    /// No value is damaged in this world, so any panic is a violation.
     async fn run_task(&self, task: NodeTask) -> Result<NodeTaskResult, (NodeTask, PanicCause)> {
         let latency = self.world.lock().task_time(&task);
         Sleep::new(self.world.clone(), latency).await;
-        Ok(task.run(|path, _| self.world.lock().files(self.process.host).read_uncached(path)))
+        let host = self.process.host;
+        if self.is_member && repairs::take_task_bug(&mut *self.world.lock(), host) {
+            return Err((task, PanicCause::Bug("a simulated bug".to_owned())));
+        }
+        let read = |path: &str, _| self.world.lock().files(host).read_uncached(path);
+        as_member(|| task.clone().run(read)).map_err(|value| {
+            self.world.lock().stats.task_retries += 1;
+            (task, PanicCause::Damage(value))
+        })
+    }
+
+    fn restart(&self, _: RestartCause) {
+        // The driver is in the middle of its outputs, so the process ends after this poll.
+        self.world.lock().schedule(0, Event::Restart(self.process));
     }
 
     fn run_blocking<T: Send + 'static>(

@@ -17,6 +17,7 @@ use super::http::HttpClient;
 use super::platform::SimPlatform;
 use super::sleep::Sleep;
 use super::{Event, MS, Process, World, WorldState};
+use crate::environment::mapped;
 use crate::report::record::Recorder;
 use crate::report::{Report, Violation, panic_violation};
 use crate::scenario::Scenario;
@@ -33,6 +34,7 @@ const MAX_EVENTS: u64 = 20_000_000;
 pub fn run(scenario: &Scenario, record: bool) -> Report {
     let scenario = scenario.clone();
     let thread = thread::spawn(move || {
+        mapped::begin_run();
         let config = madsim::Config::default();
         let runtime = Runtime::with_seed_and_config(scenario.seed, config);
         let recorder = Recorder::new(record);
@@ -163,6 +165,7 @@ impl World {
                 drop(state);
                 if is_discovery { self.start_discovery() } else { self.start(process) }
             }
+            Event::Restart(process) => state.restart_for_repair(process),
             Event::Resume(process) => state.resume(process),
             Event::StopDeadline(process) => state.on_stop_timeout(process),
             Event::SampleStatus => state.sample_status(),
@@ -206,6 +209,7 @@ impl WorldState {
             self.stats.count_limits(&running.node());
         }
         self.stats.count_commits(self.oracles.committed_log(), self.scenario.options.members);
+        self.oracles.count_salvages(&mut self.stats);
         self.stats.misreads = self.hosts.iter().map(|host| host.files.misreads()).sum();
         self.stats.no_space = self.hosts.iter().map(|host| host.files.no_space_count()).sum();
         self.stats.unopened = self.hosts.iter().map(|host| host.files.failed_open_count()).sum();

@@ -9,6 +9,7 @@ use core::any::Any;
 use core::fmt;
 use core::num::NonZeroU64;
 
+use bytes::Bytes;
 use once_cell::race::OnceBox;
 use serde::{Deserialize, Serialize};
 
@@ -19,6 +20,11 @@ use serde::{Deserialize, Serialize};
 pub const DAMAGED_VALUE: &str = "a stored value has a wrong checksum";
 
 static HANDLER: OnceBox<fn(DamagedValue) -> !> = OnceBox::new();
+
+static COPY_SOURCE: OnceBox<CopySource> = OnceBox::new();
+
+/// Returns an intact copy of a damaged value, given its mapped bytes and its CRC-32.
+type CopySource = fn(Bytes, u32) -> Option<Bytes>;
 
 /// A mapped value with a wrong checksum.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -33,6 +39,18 @@ pub struct DamagedValue {
 /// Without `std`, a panic can carry only a text. So the core needs this help to raise a typed one.
 pub fn set_damage_handler(handler: fn(DamagedValue) -> !) {
     HANDLER.get_or_init(|| Box::new(handler));
+}
+
+/// Lets each read of a damaged value in this process use a copy from `source`, if that has the
+/// value's checksum. Only the first call has an effect.
+///
+/// The oracles of a simulator share the keyspaces of its members, and must see the true values.
+pub fn set_copy_source(source: CopySource) {
+    COPY_SOURCE.get_or_init(|| Box::new(source));
+}
+
+pub(super) fn find_copy(mapped: Bytes, crc: u32) -> Option<Bytes> {
+    COPY_SOURCE.get()?(mapped, crc)
 }
 
 impl DamagedValue {

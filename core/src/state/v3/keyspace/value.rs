@@ -18,7 +18,7 @@ use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 use spin::RwLock;
 
-use super::damage::DamagedValue;
+use super::damage::{self, DamagedValue};
 
 /// The directory of the segments, relative to the data directory.
 pub(crate) const DIR: &str = "quorate/segments";
@@ -113,7 +113,16 @@ impl LongValue {
     /// # Panics
     /// If the value is corrupt on disk: see [`damage`](super::damage).
     pub(super) fn get(&self) -> Bytes {
-        self.try_get().unwrap_or_else(|| self.as_damaged().raise())
+        self.try_get().unwrap_or_else(|| self.copy_or_raise())
+    }
+
+    #[cold]
+    fn copy_or_raise(&self) -> Bytes {
+        let copy = match (self.location(), self.mapped()) {
+            (ValueLocation::Segment { crc, .. }, Some(mapped)) => damage::find_copy(mapped, crc),
+            _ => None,
+        };
+        copy.filter(|copy| self.matches(copy)).unwrap_or_else(|| self.as_damaged().raise())
     }
 
     /// Like [`get`](Self::get), but returns `None` if the value is corrupt.
@@ -150,7 +159,7 @@ impl LongValue {
         }
     }
 
-    fn as_damaged(&self) -> DamagedValue {
+    pub(super) fn as_damaged(&self) -> DamagedValue {
         DamagedValue { segment: self.segment().map(|id| id.0) }
     }
 

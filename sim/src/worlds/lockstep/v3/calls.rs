@@ -216,7 +216,9 @@ impl World {
             chance: self.lease_seeds.draw(self.time),
             caller: &caller,
         };
-        match run_steps(first(context), context, now, &mut self.v3.rng) {
+        let run = |world: &mut Self| run_steps(first(context), context, now, &mut world.v3.rng);
+        let damaged = || CallProgress::Done(Err(Status::new(GrpcCode::Unavailable, "damaged")));
+        match self.read_values(process.host, run).unwrap_or_else(damaged) {
             CallProgress::Done(result) => self.end_call(client, Some(result)),
             CallProgress::Ask(request, next) => {
                 self.ask_node(process, request, Stage::Running { client, caller, next });

@@ -88,15 +88,15 @@ impl World {
         let stream = stream.filter(|stream| stream.process == process);
         let running = self.hosts[host].running.as_ref().filter(|running| running.paused.is_none());
         let view = running.and_then(|running| running.view.clone());
-        let view = view.filter(|view| !self.may_have_damaged_values(view));
         let Some(view) = view.filter(|view| view.ready && view.has_v3) else {
             self.v3.streams.open[number] = stream;
             return;
         };
         let mut stream = self.send_watch_requests(stream, process, &view.keys);
         let limit = [1, 3, usize::MAX, usize::MAX][self.v3.streams.rng.index(4)];
-        self.read_stream(&mut stream, &view, limit);
-        self.v3.streams.open[number] = Some(stream);
+        if self.read_stream(&mut stream, &view, limit) {
+            self.v3.streams.open[number] = Some(stream);
+        }
     }
 
     fn send_watch_requests(
@@ -134,22 +134,27 @@ impl World {
         stream
     }
 
-    /// Reads at most `limit` messages.
-    fn read_stream(&mut self, stream: &mut Stream, view: &View, limit: usize) {
+    /// Reads at most `limit` messages. Returns false if a damaged value has ended the stream.
+    fn read_stream(&mut self, stream: &mut Stream, view: &View, limit: usize) -> bool {
         for _ in 0..limit {
-            let next = stream.is_awake.then(|| stream.watches.next(&view.keys, header(view, 0)));
+            let Stream { process, watches, is_awake, .. } = stream;
+            let next = |_: &mut _| is_awake.then(|| watches.next(&view.keys, header(view, 0)));
+            let Some(next) = self.read_values(process.host, next) else { return false };
             let Some(message) = next.flatten() else {
                 let has_read = std::mem::take(&mut stream.is_awake);
                 let verdict = stream.oracle.on_idle(has_read, self.oracles.v3().changes());
-                return self.check(verdict);
+                self.check(verdict);
+                break;
             };
             self.stats.streamed_v3 += message.events.len() as u64;
             self.stats.fragments += u64::from(message.fragment);
             self.v3.streams.client.on_message(&message);
             let verdict = stream.oracle.on_response(&message, self.oracles.v3().changes());
             if verdict.is_err() {
-                return self.check(verdict);
+                self.check(verdict);
+                break;
             }
         }
+        true
     }
 }

@@ -88,9 +88,6 @@ impl World {
         let running = self.hosts[process.host].process(*process);
         let running = running.filter(|running| running.paused.is_none());
         let Some(view) = running.and_then(|running| running.view.clone()) else { return true };
-        if self.may_have_damaged_values(&view) {
-            return true;
-        }
         oracle.on_view(&view.keys);
         if limit == 1 && self.v3.rng.coin() {
             watches.request_progress(&view.keys);
@@ -98,7 +95,10 @@ impl World {
             oracle.on_request(&request, view.keys.revision());
         }
         for _ in 0..limit {
-            let Some(message) = watches.next(&view.keys, ResponseHeader::default()) else {
+            let next = |_: &mut _| watches.next(&view.keys, ResponseHeader::default());
+            // A watcher loses its connection at a damaged value, and resumes at any member.
+            let Some(next) = self.read_values(process.host, next) else { return false };
+            let Some(message) = next else {
                 let verdict = oracle.on_idle(true, self.oracles.v3().changes());
                 self.check(verdict);
                 return true;

@@ -7,6 +7,10 @@ use quorate_core::state::v3::keyspace::KeyspaceError;
 
 use crate::workloads::v3::{Outcome, V3Op};
 
+/// The error of a read that has met a damaged value.
+const DAMAGED_VALUE: &str =
+    "etcdserver: a value is damaged on this member; retry, or use another member";
+
 /// The errors of a member that cannot write to its disk.
 fn disk_errors() -> [Status; 2] {
     [RequestFailure::NoSpace, RequestFailure::NoFiles].map(Status::from)
@@ -19,6 +23,7 @@ pub(super) fn parse(method: RpcMethod, code: u64, message: &str) -> RpcFailure {
     let at_follower = |status| Status { code: GrpcCode::Unavailable, ..status };
     let others =
         [Status::NO_ELECTED_LEADER, Status::NOT_ELECTED, Status::LOST_LOCK, Status::NO_LEADER_KEY];
+    let others = others.into_iter().chain([Status::new(GrpcCode::Unavailable, DAMAGED_VALUE)]);
     let known = RpcError::ALL.iter().map(|error| Status::from(*error)).chain(others);
     let known = known.chain(disk_errors()).chain(disk_errors().map(at_follower));
     let known = known.filter(|status| status.message == message);

@@ -1,0 +1,38 @@
+//! Lets a simulator, whose files are not mapped, damage the values that a member reads from them.
+
+use alloc::sync::Arc;
+use alloc::vec::Vec;
+use core::sync::atomic::{AtomicU64, Ordering};
+
+use bytes::Bytes;
+
+use super::KeyspaceImage;
+use super::damage::DamagedValue;
+use super::value::{MappedSegment, ValueLocation};
+
+/// Makes the values in the segment `id` read `file`, as after the OS has read its pages again. That
+/// holds for all images that share them. Returns the former content of each value that has changed.
+pub fn remap_segment(keys: &KeyspaceImage, id: u64, file: &Bytes) -> Vec<Bytes> {
+    let mut changed = Vec::new();
+    for row in keys.rows_after(0) {
+        let Some(value) = row.record.long_value() else { continue };
+        if let ValueLocation::Segment { segment, range, crc } = value.location()
+            && segment.id.0.get() == id
+            && file.get(range.clone()).is_some_and(|new| *new != segment.bytes[range.clone()])
+        {
+            changed.push(segment.bytes.slice(range.clone()));
+            let readable = AtomicU64::new(segment.readable.load(Ordering::Relaxed));
+            let segment = Arc::new(MappedSegment { id: segment.id, bytes: file.clone(), readable });
+            value.relocate(ValueLocation::Segment { segment, range, crc });
+        }
+    }
+    changed
+}
+
+/// Returns what a read of all values would report first.
+pub fn first_damaged_value(keys: &KeyspaceImage) -> Option<DamagedValue> {
+    keys.rows_after(0).find_map(|row| {
+        let value = row.record.long_value()?;
+        value.try_get().is_none().then(|| value.as_damaged())
+    })
+}

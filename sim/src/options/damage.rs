@@ -1,0 +1,41 @@
+//! The options for damage that members must repair, and for `verify` and `salvage`.
+
+use super::Options;
+use crate::rng::{RngStream, SimRng};
+
+impl Options {
+    /// Draws these options from their own stream. Only runs with a small log have segments, so most
+    /// of those get damage.
+    pub(super) fn draw_damage(&mut self, seed: u64) {
+        let mut rng = SimRng::new(seed, RngStream::DamageOptions);
+        let has_segments = self.log_bytes > 0 && self.writes_v3();
+        let percent = if has_segments { 70 } else { 20 };
+        // A cluster that grows from one member needs its founder.
+        if rng.below(100) < percent && self.grows == 0 {
+            self.damaged_files = if has_segments { 4 } else { 2 };
+            // The checks make the scrubber read all files, and a task read all values.
+            if has_segments && self.corrupt_check_ms == 0 && rng.below(3) == 0 {
+                self.corrupt_check_ms = 2000;
+            }
+            if has_segments && rng.coin() {
+                self.favor_shared_damage();
+            }
+        }
+        let has_damage = self.damaged_files + self.rot_mean_ms + self.file_losses > 0;
+        self.verifies = u64::from(has_damage || rng.coin());
+    }
+
+    /// Damage to all members needs each of them with its data, so this omits other losses. With many
+    /// keys, current values are old enough to be in segments, where writes meet their damage.
+    fn favor_shared_damage(&mut self) {
+        (self.wipe_mean_ms, self.old_copy_mean_ms, self.careless_changes) = (0, 0, 0);
+        self.rot_mean_ms *= self.segment_rot;
+        self.keys = 30;
+    }
+
+    /// Whether a client or a leader may compact the history.
+    pub(crate) const fn compacts(&self) -> bool {
+        let clients = self.v3_historians + self.v3_compaction_odds + self.v3_tenants;
+        clients + self.compaction_ms + self.compaction_revisions > 0
+    }
+}

@@ -1,0 +1,113 @@
+//! Draws the episodes in which the files or the mapped values of members are damaged.
+
+use super::{Crash, Effect, EventKinds, Fault, Moment, Plan, TimedFault, TriggeredFault};
+use crate::environment::disk::damage::{Damage, ValueDamage, ValuePart};
+use crate::environment::disk::loss::FileLoss;
+use crate::environment::disk::{Corruption, FileKind, Rot};
+use crate::options::Options;
+use crate::rng::{RngStream, SimRng};
+
+const SECOND_US: u64 = 1_000_000;
+
+impl Plan {
+    pub(crate) fn add_damage(&mut self, options: &Options, seed: u64) {
+        let rng = &mut SimRng::new(seed, RngStream::Damage);
+        let safety_us = options.safety_ms * 1000;
+        for episode in 0..options.damaged_files {
+            // Later crashes hide a repair that a running member omits, so one episode has none.
+            let is_last = episode == 0;
+            let earliest = if is_last { safety_us - safety_us / 40 } else { safety_us / 4 };
+            let at_us = rng.between(earliest, safety_us - safety_us / 1000);
+            let faults = draw_episode(options, is_last, rng);
+            self.faults.extend(faults.into_iter().map(|fault| TimedFault { at_us, fault }));
+            if rng.below(4) == 0 {
+                let fault = Fault::TaskBug { host: rng.index(options.members as usize) };
+                self.faults.push(TimedFault { at_us: rng.below(safety_us), fault });
+            }
+        }
+        self.faults.sort_by_key(|timed| timed.at_us);
+    }
+}
+
+/// The faults of one moment, in order.
+fn draw_episode(options: &Options, is_last: bool, rng: &mut SimRng) -> Vec<Fault> {
+    let mut hosts = Vec::from_iter(0..options.members as usize);
+    rng.shuffle(&mut hosts);
+    let every = options.members * [1, 1, 4][rng.index(3)];
+    let values = |host: usize, offset: usize, part| {
+        let damage = Damage::Values(ValueDamage { every, offset: offset as u64, part });
+        Fault::Damage { host, damage }
+    };
+    let distinct_values = |part| hosts.iter().map(|host| values(*host, *host, part)).collect();
+    let has_segments = options.log_bytes > 0 && options.writes_v3();
+    let mut faults: Vec<Fault> = match if has_segments { rng.below(8) } else { 0 } {
+        // No peer has a copy, so a task waits in vain. Restarts would end that wait.
+        _ if has_segments && is_last && options.corrupt_check_ms > 0 && rng.coin() => {
+            return hosts.iter().map(|host| values(*host, 0, ValuePart::Mapping)).collect();
+        }
+        0 => return damage_one(options, hosts[0], has_segments, rng),
+        1 | 2 => return distinct_values(ValuePart::Mapping),
+        3 | 4 => distinct_values(ValuePart::Byte),
+        5 => distinct_values(ValuePart::WithChecksum),
+        _ => {
+            let damage = |host: &usize| Fault::Damage {
+                host: *host,
+                damage: draw_damage(FileKind::Segment, rng),
+            };
+            hosts[1..].repeat(2).iter().map(damage).collect()
+        }
+    };
+    if rng.coin() {
+        let down_us = (0..options.hosts()).map(|_| rng.exp_delay(SECOND_US / 2)).collect();
+        faults.insert(0, Fault::CrashAll { by: draw_crash(rng), down_us });
+        faults.extend(interrupt_repair(options, rng));
+    }
+    faults
+}
+
+/// Damages up to three files of one member, which is running or has just crashed.
+fn damage_one(options: &Options, host: usize, has_segments: bool, rng: &mut SimRng) -> Vec<Fault> {
+    let kinds = [FileKind::Log, FileKind::Log, FileKind::Snapshot, FileKind::Segment];
+    let mut faults = Vec::new();
+    if rng.coin() {
+        let (by, down_us) = (draw_crash(rng), rng.exp_delay(SECOND_US / 2));
+        faults.push(Fault::Crash { host, by, moment: Moment::Now, down_us });
+        faults.extend(interrupt_repair(options, rng));
+    }
+    for _ in 0..rng.between(1, 3) {
+        let file = kinds[rng.index(3 + usize::from(has_segments))];
+        faults.push(Fault::Damage { host, damage: draw_damage(file, rng) });
+    }
+    faults
+}
+
+/// Flips a bit, loses or misdirects a write, or truncates or deletes files.
+fn draw_damage(file: FileKind, rng: &mut SimRng) -> Damage {
+    let age = rng.index(if file == FileKind::Segment { 1000 } else { 3 });
+    let place_ppm = rng.below(1_000_000);
+    if rng.coin() {
+        let damage = [Corruption::Flip, Corruption::Zero, Corruption::Misplaced][rng.index(3)];
+        return Damage::Rot(Rot { file, age, place_ppm, damage });
+    }
+    let age = (rng.below(4) > 0).then_some(age);
+    Damage::Loss(FileLoss { file, age, kept_ppm: rng.coin().then_some(place_ppm) })
+}
+
+fn draw_crash(rng: &mut SimRng) -> Crash {
+    if rng.coin() { Crash::Power } else { Crash::Kill }
+}
+
+/// Half of the time, cuts the power of a member soon after a step of its repair.
+fn interrupt_repair(options: &Options, rng: &mut SimRng) -> Option<Fault> {
+    rng.coin().then(|| {
+        Fault::Triggered(TriggeredFault {
+            on: EventKinds::Named("note CorruptionCheck while starting".to_owned()),
+            skip: rng.below(2) as u32,
+            later: rng.below(64) as u32,
+            delay_us: rng.exp_delay(options.disk_sync_us),
+            hits_leader: false,
+            effect: Effect::Power,
+            length_us: rng.exp_delay(SECOND_US / 4),
+        })
+    })
+}

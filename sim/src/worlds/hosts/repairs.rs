@@ -1,0 +1,277 @@
+//! The `repair` oracle: a member repairs what is damaged and nothing else, discards no more than it
+//! must, and ends with intact files. It also compares each start with the verdict of `verify`.
+
+use quorate_core::base::corruption::CheckEvent;
+use quorate_core::base::disk::Op;
+use quorate_core::base::note::Note;
+use quorate_core::base::repair::RepairEvent;
+use quorate_core::internal::{Exit, Input, Output, RestartCause, first_damaged_value};
+use quorate_core::peer::members::{CONFIRMED_BY_QUORUM, CONFIRMED_HEADER};
+use quorate_core::tools::salvage::DirHealth;
+
+use super::interface::{Hosts, WorldParts};
+use super::{DataLoss, damage, data};
+use crate::environment::disk::FileKind;
+use crate::environment::disk::damage::Damage;
+use crate::oracles::salvage::{self, Promises};
+use crate::report::{Subject, Violation};
+
+const NAME: &str = "repair";
+
+/// The 20 s for which a member waits for its peers, less a margin for the drift of its clock.
+const MIN_WAIT_NS: u64 = 19_000_000_000;
+
+/// How many intact directories a run verifies, and how many directories it salvages. Each costs about
+/// as much as a start.
+const MAX_INTACT_VERIFIED: u64 = 6;
+const MAX_SALVAGES: u64 = 6;
+
+/// What the current process of a host has to repair, and what it has done about that.
+#[derive(Debug, Default)]
+pub(super) struct RepairWatch {
+    /// When the process began to use its directory.
+    started: Option<u64>,
+    /// The verdict of `verify` on the directory, until the start has decided or a fault has changed it.
+    verdict: Option<DirHealth>,
+    /// The index of the snapshot that a reset must keep, because only the log is damaged.
+    intact_snapshot: Option<u64>,
+    /// Whether the damage may be limited to compacted values, or to entries that a snapshot covers. A
+    /// start does without those, but `verify` does not know that.
+    may_be_tolerable: bool,
+    has_asked_peers: bool,
+    /// Whether a peer has told the process that a quorum runs.
+    has_seen_quorum: bool,
+    resets: u64,
+    /// Whether bytes have changed that the process may have verified already.
+    has_hidden_damage: bool,
+    /// Whether the process has lost a log file, which may have been the one that it writes.
+    pub(super) has_lost_log: bool,
+    /// Whether the next task of the process panics.
+    pub(super) has_bug_in_next_task: bool,
+}
+
+impl RepairWatch {
+    pub(super) const fn on_damage(&mut self, damage: Damage, is_running: bool) {
+        self.on_misread();
+        match damage {
+            Damage::Loss(loss) => {
+                self.has_lost_log |= is_running && matches!(loss.file, FileKind::Log);
+            }
+            Damage::Rot(_) | Damage::Values(_) => self.has_hidden_damage = true,
+        }
+    }
+
+    /// Records that the start may read something else than `verify` has.
+    pub(super) const fn on_misread(&mut self) {
+        (self.verdict, self.intact_snapshot) = (None, None);
+    }
+
+    pub(super) fn on_input(&mut self, input: &Input) {
+        if let Input::Http { result: Ok(response), .. } = input {
+            self.has_seen_quorum |= response.header(CONFIRMED_HEADER) == Some(CONFIRMED_BY_QUORUM);
+        }
+    }
+}
+
+/// Whether a task of the process on a host panics, as if it had a bug.
+pub(crate) fn take_task_bug(world: &mut impl Hosts, host: usize) -> bool {
+    let WorldParts { host_states, stats, in_liveness, .. } = world.parts();
+    let panics = std::mem::take(&mut host_states[host].repair.has_bug_in_next_task) && !in_liveness;
+    stats.task_panics += u64::from(panics);
+    panics
+}
+
+pub(super) fn on_output(world: &mut impl Hosts, host: usize, output: &Output) {
+    let verdict = match output {
+        Output::Disk(Op::Lock { .. }) => on_lock(world, host),
+        Output::Http { .. } => {
+            world.parts().host_states[host].repair.has_asked_peers = true;
+            Ok(())
+        }
+        Output::Note(Note::CorruptionCheck(CheckEvent::Repair(event))) => {
+            check_cause(world, host, event).and_then(|()| on_event(world, host, event))
+        }
+        Output::Note(Note::Applied { last, .. }) => {
+            world.parts().host_states[host].applied_from_log = last.index;
+            Ok(())
+        }
+        Output::Note(Note::BootDecided { restart: true, .. }) => on_loaded(world, host),
+        Output::Restart(cause) => {
+            check_cause(world, host, cause).and_then(|()| on_restart(world, host, *cause))
+        }
+        Output::Halt(exit) => on_exit(world, host, exit),
+        _ => Ok(()),
+    };
+    world.check(verdict);
+}
+
+fn violation(host: usize, detail: impl Into<String>) -> Result<(), Violation> {
+    let detail = detail.into();
+    let file = Subject::file_in(&detail);
+    Err(Violation::safety(NAME, host, detail).about(file))
+}
+
+/// Runs `verify` and `salvage` on the directory, as the previous process has left it.
+fn on_lock(world: &mut impl Hosts, host: usize) -> Result<(), Violation> {
+    let has_damage = world.files(host).was_damaged();
+    let may_have_bad_downloads = may_have_bad_downloads(world);
+    let WorldParts { options, host_states, oracles, stats, .. } = world.parts();
+    let configs = oracles.committed_log().configurations();
+    let is_own = !host_states.is_swapped(host) && !host_states[host].was_removed(configs);
+    let state = &mut host_states[host];
+    if state.repair.started.replace(oracles.time()).is_some()
+        || options.verifies == 0
+        || !(is_own && state.formed && state.permanent_loss != Some(DataLoss::Wiped))
+        || !has_damage && stats.verified >= MAX_INTACT_VERIFIED
+    {
+        return Ok(());
+    }
+    // A reset that was interrupted leaves only a part of the files.
+    let is_whole = !state.data_lost;
+    // The first index follows a directory that is swapped. An older copy has neither.
+    let applied = oracles.committed_log().max_applied(host).min(state.applied_from_log);
+    let applied = if is_whole && stats.restored == 0 { applied } else { 0 };
+    let may_salvage = stats.salvages < MAX_SALVAGES;
+    let is_due = stats.verified.is_multiple_of(3);
+    let files = world.files(host);
+    let promises = Promises { is_whole, applied, may_have_bad_downloads };
+    let (found, health) = salvage::verify(host, files, promises)?;
+    let salvages = may_salvage && (is_due || health != DirHealth::Intact);
+    let salvaged = if salvages { salvage::run(host, &found, health, promises)? } else { None };
+    let is_certain = !files.will_misread();
+    let may_be_tolerable = files.may_refuse_start() && files.has_intact_snapshot_file();
+    let is_only_log = is_whole && !may_have_bad_downloads && files.has_damage_only_in_log();
+    let snapshot = if is_certain && is_only_log { files.newest_snapshot_index() } else { None };
+    let WorldParts { host_states, oracles, stats, .. } = world.parts();
+    let watch = &mut host_states[host].repair;
+    (watch.verdict, watch.intact_snapshot) = (is_certain.then_some(health), snapshot);
+    watch.may_be_tolerable = may_be_tolerable;
+    stats.verified += 1;
+    stats.verified_degraded += u64::from(health == DirHealth::Degraded);
+    stats.verified_unusable += u64::from(health == DirHealth::Unusable);
+    stats.salvages += u64::from(salvages);
+    salvaged.map_or(Ok(()), |salvaged| oracles.on_salvage(salvaged))
+}
+
+/// Whether a follower may have received a damaged segment, which it stores before it verifies it.
+fn may_have_bad_downloads(world: &mut impl Hosts) -> bool {
+    let mut hosts = 0..world.parts().host_states.count();
+    world.parts().stats.transfers > 0
+        && hosts.any(|host| world.files(host).was_damaged() || world.files(host).misreads() > 0)
+}
+
+/// Checks that a fault of this directory explains a step of a repair.
+fn check_cause(
+    world: &mut impl Hosts,
+    host: usize,
+    step: &dyn std::fmt::Debug,
+) -> Result<(), Violation> {
+    let files = world.files(host);
+    let has_fault = files.was_damaged() || files.misreads() > 0;
+    let is_download = format!("{step:?}").contains(".seg") && may_have_bad_downloads(world);
+    if has_fault || is_download || world.parts().stats.directories_lost > 0 {
+        return Ok(());
+    }
+    Err(Violation::safety("false_alarms", host, format!("no file was damaged, but: {step:?}")))
+}
+
+fn on_event(world: &mut impl Hosts, host: usize, event: &RepairEvent) -> Result<(), Violation> {
+    let watch = &mut world.parts().host_states[host].repair;
+    // Before its start has decided, a member logs a repair only if it needs its peers.
+    if let Some(health @ (DirHealth::Intact | DirHealth::Degraded)) = watch.verdict.take() {
+        return violation(host, format!("verify has found {health:?}, but the start: {event:?}"));
+    }
+    if matches!(event, RepairEvent::Reset { .. }) {
+        watch.resets += 1;
+        if !watch.has_seen_quorum {
+            return violation(
+                host,
+                "discards its log, although no quorum has confirmed that it runs",
+            );
+        }
+    }
+    Ok(())
+}
+
+fn on_loaded(world: &mut impl Hosts, host: usize) -> Result<(), Violation> {
+    let files = world.files(host);
+    files.forget_missing_logs();
+    let first_index = files.first_log_index();
+    let WorldParts { host_states, stats, .. } = world.parts();
+    let watch = &mut host_states[host].repair;
+    if let Some(snapshot) = watch.intact_snapshot.take()
+        && watch.resets > 0
+        && first_index <= Some(snapshot)
+    {
+        return violation(host, format!("has discarded its intact snapshot at index {snapshot}"));
+    }
+    if watch.verdict.take() == Some(DirHealth::Unusable) {
+        if !watch.may_be_tolerable {
+            return violation(host, "verify has found Unusable, but the member starts alone");
+        }
+        stats.known_strict_verdicts += 1;
+    }
+    Ok(())
+}
+
+fn on_restart(world: &mut impl Hosts, host: usize, cause: RestartCause) -> Result<(), Violation> {
+    let WorldParts { host_states, stats, .. } = world.parts();
+    match cause {
+        RestartCause::DamagedValue(_) => stats.task_restarts += 1,
+        RestartCause::PeersCanRestore if host_states[host].repair.has_seen_quorum => {
+            stats.restarts_for_peers += 1;
+        }
+        RestartCause::PeersCanRestore => {
+            return violation(host, "gives up its memory, although no quorum has confirmed it");
+        }
+    }
+    Ok(())
+}
+
+fn on_exit(world: &mut impl Hosts, host: usize, exit: &Exit) -> Result<(), Violation> {
+    let Exit::Refused(refusal, _) = exit else { return Ok(()) };
+    let has_other_quorum = damage::roster(world.files(host)).len() > 2;
+    let WorldParts { host_states, oracles, .. } = world.parts();
+    let watch = &host_states[host].repair;
+    let has_hint = |text: &str| refusal.hints.iter().any(|hint| hint.contains(text));
+    if let Some(health @ (DirHealth::Intact | DirHealth::Degraded)) = watch.verdict
+        && has_hint("quorate salvage")
+    {
+        return violation(host, format!("verify has found {health:?}, but the start: {refusal:?}"));
+    }
+    let waited = oracles.time() - watch.started.unwrap_or(0);
+    let gives_up = has_hint("they cannot repair it") || has_hint("no member has an intact value");
+    if gives_up && has_other_quorum && watch.has_asked_peers && waited < MIN_WAIT_NS {
+        return violation(host, format!("gives up after only {} ms", waited / 1_000_000));
+    }
+    Ok(())
+}
+
+/// Describes what a member must still repair, although it has converged and reports no problem.
+pub(super) fn unrepaired(world: &mut impl Hosts, host: usize) -> Option<String> {
+    let view = world.view(host)?;
+    let is_migrating = view.store.is_migrating() || view.cluster.nonce.is_none();
+    if !is_migrating && view.cluster.members.len() > 1 && !damage::has_current_roster(world, host) {
+        return Some(format!("the roster of n{host} lacks the current members"));
+    }
+    let is_lost = world.parts().host_states[host].has_permanent_loss();
+    let scrubs = world.parts().options.corrupt_check_ms > 0;
+    let files = world.files(host);
+    if files.lacks_end_marker() {
+        return Some(format!("n{host} has not recorded the end of its log"));
+    }
+    if is_lost || !files.was_damaged() {
+        return None;
+    }
+    if let Some(file) = files.needed_damaged_file(scrubs).or_else(|| files.missing_log().cloned()) {
+        // Without corruption checks, the scrubber reads the files only once an hour. A start does too.
+        if !scrubs && world.parts().host_states[host].repair.has_hidden_damage {
+            data::restart(world, host, 0);
+        }
+        return Some(format!("n{host} has not repaired {file}"));
+    }
+    // A client reads every value.
+    let value = first_damaged_value(&view.keys)?;
+    world.report_damage(host, value);
+    Some(format!("n{host} has not repaired this: {value}"))
+}
