@@ -46,6 +46,9 @@
 //! - **Operators**: wrong member lists and tokens; wiped, swapped and restored data directories; a
 //!   second process with a member's flags; conflicting membership changes. They read the status
 //!   among faults. If no quorum is left at the end, they follow its first remedy.
+//! - **An orchestrator** for members with `-auto-join`: scaling, with and without `member add`; lost,
+//!   damaged and retained volumes; second pods, also with another name or token. A removed or
+//!   damaged node gets its successor, as in the daemon.
 //! - **Clients**: they lose responses, time out, and continue at another member.
 //! - **A continuous backup** (the options `backup_…`): the follower loses responses, falls out of small
 //!   feeds, and is killed or loses power in any file operation. Its operator restores it to random
@@ -97,6 +100,10 @@
 //!   applied it. If that member was catching up, a restore to a time silently lacks older changes.
 //! - `known_missed_quorums`: the status asks only the client URLs that its endpoints list. At one member
 //!   with an outdated list, it misses a working quorum, and suggests a forced start.
+//! - `known_latched_misreads`: with `-auto-join`, a member that has misread an intact file waits to be
+//!   replaced, and never reads the file again. If the quorum needs it, only a restart helps.
+//! - `known_hasty_replacements`: a new leader misses all members until they respond, so it may
+//!   replace a running one at once, for a second pod that cannot reach the first.
 //!
 //! # Not modelled
 //! - In `lockstep`: HTTP, streams, TLS, the encoding of requests; merged syncs; the metrics and the
@@ -120,6 +127,8 @@
 //! - A client memory budget that refuses requests. Some thresholds are constants that no run reaches:
 //!   those of forwarded renewals, merged roles, inline HTTP/2 streams, the chunks of snapshot files,
 //!   and the segments of the state that a repair adopts from a peer.
+//! - With `-auto-join`: members without the flag, manual learners, changed peer URLs, a pod's new
+//!   address behind its name, and the loss of all listed volumes.
 //! - A file system that makes a name durable together with its file.
 
 #[cfg(all(feature = "world", not(madsim)))]

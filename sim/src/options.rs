@@ -4,6 +4,7 @@
 //! Each run enables a random subset of the faults at random rates (swarm testing): if everything
 //! failed at once, the faults would mask each other.
 
+mod auto_join;
 mod backups;
 mod careless;
 mod damage;
@@ -200,6 +201,18 @@ options! {
     wipes_joiner,
     /// How often a member gets `-force-new-cluster` by mistake.
     forced_starts,
+    /// Whether a removed or damaged node gets its successor, as in the daemon. Scripts have none.
+    successors,
+    /// Whether all members have `-auto-join`, and are the pods of an orchestrator. The next three
+    /// options apply only then.
+    auto_join,
+    /// Whether `-initial-cluster` has all pods at the time of a start, and not only the founders.
+    /// SRV records always have.
+    lists_all_pods,
+    /// Whether `-initial-cluster-state` becomes `existing` once the cluster has formed.
+    state_existing,
+    /// How often pods are scaled, duplicated or removed, or get an empty or damaged volume.
+    pod_events,
     /// Mean time between two swaps of the directories of two members.
     swap_mean_ms,
     /// Mean time between two starts of an impostor ("twin"): a process that runs as the member of
@@ -466,6 +479,7 @@ impl Options {
         options.draw_thresholds(seed);
         options.draw_careless(seed);
         options.draw_outages(seed);
+        options.draw_auto_join(seed);
         options.draw_hosts(seed);
         options.draw_damage(seed);
         // Such a cluster is unavailable most of the time, so its clients hurry when it is not.
@@ -500,6 +514,7 @@ impl Options {
             self.change_mean_ms = 0;
             self.spares = 0;
         }
+        self.normalize_auto_join();
         self.normalize_features();
         self.normalize_hosts();
         self
@@ -642,6 +657,7 @@ impl Options {
         self.triggers /= 4;
         self.file_losses /= 2;
         self.damaged_files = self.damaged_files * 3 / 4;
+        self.pod_events /= 2;
         self.aimed_triggers = 0;
         if self.unchecked_changes > 0 {
             (self.unchecked_changes, self.election_ms) = (0, self.heartbeat_ms * 10);

@@ -55,6 +55,10 @@ pub enum RngStream {
     CarelessFaults = 62,
     /// The options for the status and for outages.
     Outages = 74,
+    /// The options of `-auto-join`.
+    AutoJoin = 171,
+    /// The events of its orchestrator.
+    Orchestrator = 172,
     /// The options of v3 discovery.
     Discovery = 12,
     /// The options of corruption checks.

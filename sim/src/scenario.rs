@@ -37,6 +37,7 @@ impl Scenario {
         plan.add_damage(&options, seed);
         plan.add_careless(&options, seed);
         plan.add_triggered(&options, seed);
+        plan.add_orchestrator(&options, seed);
         Self { seed, options, plan }
     }
 

@@ -5,7 +5,7 @@ use std::cell::Cell;
 use quorate_core::Node;
 use quorate_core::base::note::Note;
 use quorate_core::base::time::Now;
-use quorate_core::internal::{Input, Notice, Output, OutputDecoder};
+use quorate_core::internal::{Exit, Input, Notice, Output, OutputDecoder, StopCause};
 use sim::scenario::Scenario;
 use sim::worlds::lockstep::{self, NodeWrapper};
 use sim::worlds::{WorldKind, migration};
@@ -17,7 +17,9 @@ thread_local! {
 
 /// Translates each input to its released form, and each released output back.
 #[derive(Default)]
-struct ReleasedInterface;
+struct ReleasedInterface {
+    was_asked_to_stop: bool,
+}
 
 impl NodeWrapper for ReleasedInterface {
     fn handle(&mut self, node: &mut Node, now: Now, input: Input, out: &mut Vec<Output>) {
@@ -25,6 +27,7 @@ impl NodeWrapper for ReleasedInterface {
         if matches!(input, Input::TaskFailed { .. }) {
             return node.step(now, input, out);
         }
+        self.was_asked_to_stop |= matches!(input, Input::Stop);
         let mut released = Vec::new();
         node.handle(now, input.into(), &mut released);
         let before = out.len();
@@ -37,6 +40,14 @@ impl NodeWrapper for ReleasedInterface {
                 _ => None,
             };
             OutputDecoder::new(quota).decode(output, out);
+        }
+        // In the released form, a successor that finds no place stops without being asked.
+        for output in &mut out[before..] {
+            if let Output::Halt(Exit::Stopped(cause @ StopCause::Requested)) = output
+                && !self.was_asked_to_stop
+            {
+                *cause = StopCause::NotReadmitted;
+            }
         }
         let snapshots = out[before..].iter().filter(|it| matches!(it, Output::SendSnapshot(_)));
         ETCD_SNAPSHOTS.set(ETCD_SNAPSHOTS.get() + snapshots.count() as u64);

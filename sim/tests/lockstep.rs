@@ -116,6 +116,7 @@ fn swarm_finds_no_violation_and_covers_all_counters() {
                 | "back_in_service"
                 | "unopposed_forces"
                 | "forced_recoveries"
+                | "majorities_rebuilt"
                 | "promotions"
                 | "promotions_refused"
         );

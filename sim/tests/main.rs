@@ -7,7 +7,6 @@ mod discovery;
 mod lockstep;
 mod migration;
 mod model;
-mod orchestrator;
 mod recordings;
 mod regressions;
 mod world;

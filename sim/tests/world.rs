@@ -53,6 +53,7 @@ const RARE_COUNTERS: &[&str] = &[
     "back_in_service",
     "disputes",
     "operations",
+    "majorities_rebuilt",
     "promotions",
     "promotions_refused",
 ];

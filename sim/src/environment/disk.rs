@@ -14,6 +14,7 @@ mod layout;
 pub mod loss;
 mod rot;
 pub(crate) mod segments;
+pub(crate) mod set_aside;
 mod startable;
 mod system;
 

@@ -63,22 +63,24 @@ impl Dns {
     /// the peer service, `_etcd-server._tcp.cluster`, or `_etcd-server-ssl._tcp.cluster` with TLS.
     pub fn new(members: usize, hosts: usize, tls: bool) -> Self {
         let mut dns = Self::default();
-        let mut services = Vec::new();
         for host in 0..hosts {
             let name = format!("n{host}");
-            if host < members {
-                let target = name.clone();
-                services.push(SrvRecord { priority: 0, weight: 0, port: 2380, target });
-            }
             let number = u8::try_from(host).expect("few hosts");
             let mut addresses = vec![IpAddr::from([10, 0, 0, number])];
             // Some hosts have a second address, which only they look up.
             addresses.extend((host % 2 == 1).then(|| IpAddr::from([10, 1, 0, number])));
             dns.set(DnsQuery::Addresses(name.into()), DnsRecords::Addresses(addresses));
         }
-        let service = if tls { SRV_TLS } else { SRV };
-        dns.set(DnsQuery::Services(service.into()), DnsRecords::Services(services));
+        dns.list_members(members.min(hosts), tls);
         dns
+    }
+
+    /// Gives exactly the first `members` hosts records of the peer service.
+    pub(crate) fn list_members(&mut self, members: usize, tls: bool) {
+        let record =
+            |host| SrvRecord { priority: 0, weight: 0, port: 2380, target: format!("n{host}") };
+        let service = DnsQuery::Services(if tls { SRV_TLS } else { SRV }.into());
+        self.set(service, DnsRecords::Services((0..members).map(record).collect()));
     }
 
     /// Sets records of the zone, replacing earlier ones.

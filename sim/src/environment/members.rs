@@ -1,10 +1,13 @@
 //! The members of a simulated cluster, with their names, URLs and settings.
 
+mod auto_join;
 mod host;
 mod limits;
 
 use std::net::IpAddr;
 
+pub(crate) use auto_join::PodFlags;
+pub use auto_join::WrongFlag;
 pub(crate) use host::HostProfile;
 use host::SimHost;
 use quorate_core::Config;
@@ -45,13 +48,15 @@ pub(crate) enum FirstStart {
     /// As a member that was added to a cluster. `list` has the existing members and the new one, in
     /// the form of `-initial-cluster`. With `auto`, the member detects that the cluster exists.
     Join { list: String, auto: bool },
+    /// With `-auto-join`, as a founder or not.
+    AutoJoin(PodFlags),
 }
 
 impl FirstStart {
     const fn wrong_list(&self) -> Option<WrongList> {
         match self {
             Self::WrongList(wrong) => Some(*wrong),
-            Self::Bootstrap | Self::Join { .. } => None,
+            Self::Bootstrap | Self::Join { .. } | Self::AutoJoin(_) => None,
         }
     }
 }
@@ -237,7 +242,7 @@ pub(crate) fn flags(
     let (_, token) = initial_cluster(options, first_start.wrong_list());
     let name = if options.addresses == 0 { "n" } else { ADDRESS_PREFIX };
     let advertised = format!("{}://{name}{host}:{PEER_PORT}", scheme(options));
-    with_security(bootstrap_flags(options, first_start), options)
+    let flags = with_security(bootstrap_flags(options, first_start), options)
         .flag("name", format!("m{host}"))
         .flag("data-dir", format!("m{host}.quorate"))
         .flag("listen-peer-urls", peer_url(options, at).as_str())
@@ -248,7 +253,11 @@ pub(crate) fn flags(
         .flag("max-learners", "8")
         .flag("strict-reconfig-check", (options.unchecked_changes == 0).to_string())
         .flag("corrupt-check", (options.corrupt_check_ms > 0).to_string())
-        .flag("corrupt-check-time", format!("{}ms", options.corrupt_check_ms))
+        .flag("corrupt-check-time", format!("{}ms", options.corrupt_check_ms));
+    match first_start {
+        FirstStart::AutoJoin(pod) => pod.apply(flags, options),
+        _ => flags,
+    }
 }
 
 /// Configures a process as the daemon does: it probes the host `at`, whose data directory is

@@ -57,6 +57,8 @@ struct BootState {
     decided_after: Option<usize>,
     /// The members that had data when this process started.
     had_data: BTreeSet<MemberId>,
+    /// The ID that the leader has given this process, which has `-auto-join`.
+    admitted_as: Option<MemberId>,
 }
 
 /// A peer's response to a starting member.
@@ -109,6 +111,10 @@ impl Bootstrap {
 
     pub(super) fn on_host_reset(&mut self, node: usize) {
         self.members[node] = BootState::default();
+    }
+
+    pub(super) fn on_admission(&mut self, node: usize, member: MemberId) {
+        self.members[node].admitted_as = Some(member);
     }
 
     pub(super) fn on_replace(&mut self, node: usize) {
@@ -210,6 +216,10 @@ impl Bootstrap {
         let Some((own_id, cluster)) = boot.identity else {
             return Err(Violation::safety(NAME, node, "joins before it has an ID".to_owned()));
         };
+        // The `auto_join` oracle has checked that this ID is new, so it has never started.
+        if boot.admitted_as == Some(own_id) {
+            return Ok(());
+        }
         // Responses that arrive after the decision do not count.
         let reports = &boot.reports[..boot.decided_after.unwrap_or(boot.reports.len())];
         let accepts = |report: &MemberReport| {

@@ -1,6 +1,7 @@
 //! Passes what happens to processes and data directories to the oracles.
 
 use quorate_core::Config;
+use quorate_core::base::id::MemberId;
 use quorate_core::internal::Exit;
 
 use super::{Oracles, Violation, health, rules};
@@ -87,6 +88,21 @@ impl Oracles {
         self.swapped_directories.on_host_reset(node);
         self.v3.on_host_reset(node);
         self.incarnations.on_replace(node);
+    }
+
+    /// Records that the leader has admitted the process on a host as a new member.
+    pub(crate) fn on_admission(&mut self, node: usize, member: MemberId) {
+        self.on_host_reset(node);
+        self.bootstrap.on_admission(node, member);
+    }
+
+    /// Records that a member begins to set its files aside. The next process finds an empty
+    /// directory, or after a crash the old files, so the member may still take part.
+    pub(crate) fn on_set_aside(&mut self, node: usize) {
+        self.on_data_replaced(node);
+        self.durability.on_host_reset(node);
+        self.old_copies.on_host_reset(node);
+        self.old_copies.has_lost_log[node] = true;
     }
 
     /// Records the wipe of a learner that may join again. The leader may remember its progress.

@@ -225,6 +225,32 @@ counters! {
     joined,
     /// Starts refused because the member was not added, or no member confirmed the addition.
     joins_refused,
+    /// Nodes that followed a removed or damaged one in the same process.
+    successors,
+    /// Such nodes that found no place, and exited.
+    stayed_out,
+    /// Such nodes that set the old files aside.
+    set_aside,
+    /// Such nodes that waited because of a misread of intact files, until the operator restarted them.
+    known_latched_misreads,
+    /// Processes with `-auto-join` that the leader admitted.
+    admitted,
+    /// Such processes that took the place of a member.
+    members_replaced,
+    /// Running members whose replacement a leader began before it had had time to hear from them.
+    known_hasty_replacements,
+    /// Requests for a place that were refused for a wrong token or certificate.
+    joins_forbidden,
+    /// Calls of a process to its own peer URL that another process responded to.
+    rivals_met,
+    /// Pods that lost their volume before they had taken part.
+    joiners_wiped,
+    /// Pods that a scale-up created.
+    pods_added,
+    /// Pods that a scale-down deleted.
+    pods_deleted,
+    /// Runs that ended with the loss of all volumes but one, and with the recovery from that.
+    majorities_rebuilt,
     /// Members that found that all members run Quorate.
     all_quorate,
     /// Processes that exited because their member was removed.
@@ -521,6 +547,8 @@ pub const CEILINGS: &[(&str, u64)] = &[
     ("outdated_rosters", 3),
     ("known_unmarked_log_ends", 5),
     ("known_strict_verdicts", 10),
+    ("known_latched_misreads", 3),
+    ("known_hasty_replacements", 1),
     ("operations_disturbed", 1),
     ("requests_overtaken", 1),
     ("divergences_copied", 6),

@@ -40,7 +40,7 @@ impl Stats {
                     self.default_quotas_full += u64::from(has_default_quota);
                 }
                 Output::Publish(view) => {
-                    self.quotas_extended += u64::from(view.quota(None).is_some())
+                    self.quotas_extended += u64::from(view.quota(None).is_some());
                 }
                 _ => {}
             }

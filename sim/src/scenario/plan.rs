@@ -12,6 +12,7 @@ mod damage;
 mod display;
 mod draw;
 mod lost_files;
+mod orchestrator;
 mod triggered;
 
 #[cfg(test)]
@@ -24,7 +25,7 @@ use crate::environment::disk::Rot;
 use crate::environment::disk::damage::Damage;
 use crate::environment::disk::loss::FileLoss;
 use crate::environment::dns::DnsFault;
-pub use crate::environment::members::WrongList;
+pub use crate::environment::members::{WrongFlag, WrongList};
 use crate::environment::{certificates, discovery};
 
 /// All faults of a run.
@@ -241,6 +242,26 @@ pub enum Fault {
         /// Until the impostor is stopped.
         length_us: u64,
     },
+    /// Like a twin, but with a wrong flag. Only in runs with `-auto-join`.
+    Stranger {
+        /// The host without a member.
+        host: usize,
+        /// The host whose peer URL it advertises.
+        of: usize,
+        /// The flag that differs.
+        wrong: WrongFlag,
+        /// Until the process is stopped.
+        length_us: u64,
+    },
+    /// The orchestrator of a run with `-auto-join` changes the number of pods.
+    Scale {
+        /// The new number.
+        replicas: usize,
+        /// Whether a deleted pod leaves its volume to the next pod on its host.
+        keeps_volumes: bool,
+        /// Whether the orchestrator also requests the addition of each new pod.
+        adds_members: bool,
+    },
     /// A member is stopped, loses files, and is started again.
     LoseFiles {
         /// The host.
@@ -364,6 +385,7 @@ impl Fault {
             | Self::Swap { .. }
             | Self::Service { .. }
             | Self::Triggered(_)
+            | Self::Scale { .. }
             | Self::Change { .. } => None,
             Self::Isolate { host, .. }
             | Self::Crash { host, .. }
@@ -383,6 +405,7 @@ impl Fault {
             | Self::Certificate { host, .. }
             | Self::Wipe { host, .. }
             | Self::Twin { host, .. }
+            | Self::Stranger { host, .. }
             | Self::LoseFiles { host, .. }
             | Self::LoseDirectory { host, .. }
             | Self::Force { host, .. }

@@ -4,6 +4,7 @@
 //! A world runs the processes and injects the faults. This module decides, for both worlds, which
 //! faults are allowed and whether a process had a reason to exit.
 
+mod admissions;
 mod damage;
 mod data;
 mod exit;
@@ -13,10 +14,12 @@ pub(crate) mod liveness;
 mod lost_files;
 mod membership;
 pub(crate) mod operator;
+pub(crate) mod orchestrator;
 mod quorum;
 pub(crate) mod repairs;
 pub(crate) mod splits;
 pub(crate) mod status;
+pub(crate) mod successors;
 mod triggers;
 
 use std::ops::{Index, IndexMut};
@@ -110,6 +113,9 @@ pub(crate) struct HostState {
     pub(crate) has_force_flag: bool,
     split: splits::SplitWatch,
     shown: Option<status::ShownState>,
+    pod: orchestrator::Pod,
+    nodes: successors::ProcessNodes,
+    search: admissions::SearchWatch,
     /// An earlier copy of the data directory.
     backup: Option<FileSystem>,
     /// Whether the member may have lost acknowledged data, and so does not count toward a quorum.
@@ -131,6 +137,9 @@ pub(crate) struct HostState {
 pub(crate) struct HostStates {
     all: Vec<HostState>,
     operations: Vec<ChangeRequest>,
+    /// Only in runs with `-auto-join`.
+    orchestrator: Option<orchestrator::Orchestrator>,
+    admissions: admissions::Admissions,
     /// Two hosts that have each other's directory.
     swapped: Option<(usize, usize)>,
     /// Whether wiped founders may form their cluster again.
@@ -166,13 +175,14 @@ impl IndexMut<usize> for HostStates {
 impl HostState {
     /// A host with a new member. Unless that has data already, it joins at this peer URL.
     pub(crate) fn of_member(id: MemberId, joins_at: Option<Url>) -> Self {
-        let join = joins_at.map(|url| JoinInfo {
-            real_url: url.clone(),
-            url,
-            url_kind: AddUrl::Home,
-            detects_cluster: false,
-        });
-        Self { assigned: Some(id), join, ..Self::default() }
+        Self { assigned: Some(id), ..joins_at.map(Self::joining_at).unwrap_or_default() }
+    }
+
+    /// A host whose member has no ID yet, and joins at this peer URL.
+    fn joining_at(url: Url) -> Self {
+        let real_url = url.clone();
+        let join = JoinInfo { url, real_url, url_kind: AddUrl::Home, detects_cluster: false };
+        Self { join: Some(join), ..Self::default() }
     }
 
     /// Whether the member may never start again.
@@ -187,7 +197,7 @@ impl HostState {
 
     /// Whether a member belongs on the host, or is being added there.
     pub(crate) const fn has_member(&self) -> bool {
-        self.assigned.is_some() || self.join.is_some()
+        (self.assigned.is_some() || self.join.is_some()) && !self.pod.is_deleted
     }
 
     /// Whether a URL with the host's name, or one with its address, leads to the peer port.
@@ -251,6 +261,9 @@ impl HostState {
 
     /// Whether the process exited because its member was removed.
     fn is_removal_exit(&self, exit: &Exit, configs: &ConfigHistory) -> bool {
+        if *exit == Exit::Stopped(StopCause::NotReadmitted) {
+            return self.nodes.follows_removal();
+        }
         // A member that never took part finds itself in no member list, and refuses to start.
         self.member.or(self.assigned).is_some_and(|member| configs.was_removed(member))
             && match exit {
@@ -274,6 +287,8 @@ impl HostStates {
         Self {
             all,
             operations: Vec::new(),
+            orchestrator: orchestrator::Orchestrator::new(options),
+            admissions: admissions::Admissions::default(),
             swapped: None,
             allows_second_cluster: false,
             shares_damage: false,
@@ -310,15 +325,17 @@ impl HostStates {
         self[host].boot = BootObserver::default();
         self[host].repair = repairs::RepairWatch::default();
         self[host].split = splits::SplitWatch::default();
+        self[host].search = admissions::SearchWatch::default();
         self.triggers.on_start(host);
         for operation in &mut self.operations {
             operation.down.remove(&host);
         }
+        let pod = self.start_pod(host, configs).map(FirstStart::AutoJoin);
         if let Some(impersonated) = self[host].impersonates {
             stats.twins += 1;
-            return (impersonated, FirstStart::Bootstrap);
+            return (impersonated, pod.unwrap_or(FirstStart::Bootstrap));
         }
-        let first_start = self.first_start(host, configs);
+        let first_start = pod.unwrap_or_else(|| self.first_start(host, configs));
         let wrong_list = matches!(first_start, FirstStart::WrongList(_));
         self[host].had_correct_list |= !wrong_list;
         stats.wrong_lists += u64::from(wrong_list);

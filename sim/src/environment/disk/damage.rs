@@ -6,6 +6,7 @@ use quorate_core::storage::disk_state::ROOT;
 use serde::{Deserialize, Serialize};
 
 use super::loss::FileLoss;
+use super::set_aside::SET_ASIDE;
 use super::{FileKind, FileSystem, Rot};
 
 /// Damage that no operator undoes.
@@ -74,15 +75,20 @@ impl FileSystem {
         self.was_damaged = true;
     }
 
-    /// The files that exist, but whose content a fault has changed.
+    /// The member's files that exist, but whose content a fault has changed.
     pub(crate) fn corrupt_files(&self) -> impl Iterator<Item = &Arc<str>> {
         let corrupt = self.names.iter().filter(|(_, inode)| self.files[*inode].is_corrupt());
-        corrupt.map(|(path, _)| path)
+        corrupt.map(|(path, _)| path).filter(|path| !path.contains(SET_ASIDE))
     }
 
     /// The files that a fault has deleted, unless the member has written or given them up since.
     fn missing_files(&self) -> impl Iterator<Item = &Arc<str>> {
         self.deleted.iter().filter(|path| !self.names.contains_key(*path))
+    }
+
+    /// Records that the member gives up all its files, and so also the missing ones.
+    pub(crate) fn forget_missing_files(&mut self) {
+        self.deleted.clear();
     }
 
     /// Records that a start has accepted the log. So it needs none of the missing log files.

@@ -2,7 +2,8 @@
 
 use quorate_core::base::disk::{Op, Ticket};
 use quorate_core::base::note::Note;
-use quorate_core::internal::{Exit, Input, Notice, Output};
+use quorate_core::internal::{Exit, Input, Notice, Output, StopCause};
+use quorate_core::peer::join::JOIN_PATH;
 use quorate_core::peer::members::{STATE_FORMED, STATE_HEADER};
 use quorate_core::storage::disk_state::{IDENTITY, REGISTRATION, WAL};
 
@@ -143,13 +144,19 @@ impl BootObserver {
             Output::Http { request, .. } if request.url.ends_with("/version") => {
                 self.has_checked_versions = true;
             }
+            // An admission takes the place of that check.
+            Output::Http { request, .. } if request.url.contains(JOIN_PATH) => {
+                self.has_checked_versions = true;
+            }
             Output::Listen { .. } => self.listens_as_joiner = self.has_called_peers,
             Output::Publish(view) => {
                 let local = view.member.and_then(|id| view.cluster.members.get(&id));
                 self.is_learner = local.is_some_and(|member| member.learner);
             }
             Output::Route(_) => self.has_booted = true,
-            Output::Halt(Exit::Stopped(_)) => counts.count(Branch::StopWhileBooting),
+            Output::Halt(Exit::Stopped(StopCause::Requested)) => {
+                counts.count(Branch::StopWhileBooting);
+            }
             _ => {}
         }
     }

@@ -17,6 +17,8 @@ const SIMPLER_VALUES: &[(&str, &[u64])] = &[
     ("discovery_v3", &[0]),
     ("discovery", &[0]),
     ("srv", &[0]),
+    ("state_existing", &[0]),
+    ("lists_all_pods", &[0]),
     ("addresses", &[0]),
     ("tls", &[0]),
     ("wal_dir", &[0]),
@@ -169,6 +171,7 @@ fn halve(fault: &mut Fault) {
         | Fault::Certificate { length_us, .. }
         | Fault::Swap { length_us, .. }
         | Fault::Twin { length_us, .. }
+        | Fault::Stranger { length_us, .. }
         | Fault::Service { length_us, .. }
         | Fault::LoseFiles { length_us, .. }
         | Fault::LoseDirectory { length_us, .. }

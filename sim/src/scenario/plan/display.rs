@@ -94,6 +94,15 @@ impl fmt::Display for Fault {
             Self::Twin { host, of, length_us } => {
                 write!(f, "n{host} is started as the member of n{of} {}", for_us(*length_us))
             }
+            Self::Stranger { host, of, wrong, length_us } => {
+                let length = for_us(*length_us);
+                write!(f, "n{host} is started at the URL of n{of} with a wrong {wrong:?} {length}")
+            }
+            Self::Scale { replicas, keeps_volumes, adds_members } => {
+                let volumes = if *keeps_volumes { "keeping" } else { "deleting" };
+                let members = if *adds_members { ", adding members" } else { "" };
+                write!(f, "scaling to {replicas} pods, {volumes} volumes{members}")
+            }
             Self::Copy { host } => write!(f, "the data of n{host} is copied"),
             Self::Restore { host, down_us } => {
                 write!(f, "n{host} is restored from its copy, down {}", for_us(*down_us))

@@ -70,6 +70,8 @@ pub enum Effect {
     Full,
     /// The next sync fails.
     FailSync,
+    /// The data directory is lost.
+    Wipe,
     /// The resolver lacks an SRV record.
     PartialRecords,
     /// An operator adds a member, whichever host had the event.
@@ -158,6 +160,7 @@ impl TriggeredFault {
             Effect::Stall => Fault::Stall { host, length_us },
             Effect::Full => Fault::Full { host, length_us },
             Effect::FailSync => Fault::FailSync { host },
+            Effect::Wipe => Fault::Wipe { host, down_us },
             Effect::PartialRecords => Fault::Names { host, trouble: DnsFault::Partial, length_us },
             Effect::Add { host, auto } => {
                 Fault::Change { changes: vec![Change::Add { host, at: AddUrl::Home, auto }] }

@@ -263,6 +263,9 @@ impl HostStates {
             && matches!(
                 fault,
                 Fault::Change { .. }
+                    | Fault::Scale { .. }
+                    | Fault::Twin { .. }
+                    | Fault::Stranger { .. }
                     | Fault::Wipe { .. }
                     | Fault::Swap { .. }
                     | Fault::LoseFiles { .. }

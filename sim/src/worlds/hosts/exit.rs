@@ -189,7 +189,7 @@ impl ExitReasons {
         if self.has_wrong_list() && !host_state.formed {
             return Some(RefusalCause::WrongList);
         }
-        if self.bad_dns && !host_state.formed {
+        if self.bad_dns && (!host_state.formed || host_state.nodes.is_waiting()) {
             return Some(RefusalCause::Dns);
         }
         let misread = self.dir_state.is_some_and(|dir_state| files.misreads() > dir_state.misreads);

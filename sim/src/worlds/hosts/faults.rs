@@ -5,7 +5,7 @@ use quorate_core::internal::{Input, Output};
 use super::interface::{FaultEvent, Hosts, PendingCrash, WorldParts};
 use super::membership::{self, ChangeResult};
 use super::triggers::{Firing, HostEvent};
-use super::{damage, data, lost_files, repairs, splits};
+use super::{admissions, damage, data, lost_files, orchestrator, repairs, splits, successors};
 use crate::environment::disk::FdExhaustion;
 use crate::environment::disk::damage::Damage;
 use crate::report::record::Traced;
@@ -39,6 +39,8 @@ pub(crate) trait Injector: Hosts + Sized {
             FaultEvent::CheckForce(host) => splits::check_force(self, host),
             FaultEvent::InterruptForming(host) => splits::interrupt_forming(self, host),
             FaultEvent::StopImpostor(host) => membership::stop_impostor(self, host),
+            FaultEvent::ScaleDown => orchestrator::scale_down(self),
+            FaultEvent::RestartSuccessor(host) => successors::restart_after_misread(self, host),
             FaultEvent::FixDiscovery => self.set_discovery_fault(None),
         }
     }
@@ -61,6 +63,9 @@ pub(crate) trait Injector: Hosts + Sized {
             return;
         }
         self.record_fault(|| Traced::Fault(fault.clone()));
+        if orchestrator::intercept(self, &fault) {
+            return;
+        }
         match fault {
             Fault::Partition { length_us, .. }
             | Fault::OneWay { length_us, .. }
@@ -136,6 +141,8 @@ pub(crate) trait Injector: Hosts + Sized {
             Fault::Twin { host, of, length_us } => {
                 membership::start_impostor(self, host, of, length_us);
             }
+            // Only a run with an orchestrator has these.
+            Fault::Scale { .. } | Fault::Stranger { .. } => {}
             Fault::LoseFiles { host, loss, length_us } => {
                 lost_files::lose_files(self, host, loss, length_us);
             }
@@ -153,6 +160,7 @@ pub(crate) trait Injector: Hosts + Sized {
         host_states[host].boot.on_input(input, &mut stats.branches);
         host_states[host].repair.on_input(input);
         splits::on_input(&mut host_states[host], input);
+        admissions::on_input(self, host, input);
         observe(self, host, || HostEvent::of_input(input));
     }
 
@@ -163,6 +171,8 @@ pub(crate) trait Injector: Hosts + Sized {
             self.parts().host_states.on_publish(host, view);
         }
         repairs::on_output(self, host, output);
+        successors::on_output(self, host, output);
+        admissions::on_output(self, host, output);
         observe(self, host, || HostEvent::of_output(output));
     }
 

@@ -55,6 +55,10 @@ pub(crate) enum FaultEvent {
     InterruptForming(usize),
     /// The impostor (a duplicate of another host's member) on a host is stopped.
     StopImpostor(usize),
+    /// The orchestrator takes the next step of a scale-down.
+    ScaleDown,
+    /// The operator restarts a successor that still waits because of a misread.
+    RestartSuccessor(usize),
     /// The discovery service works again.
     FixDiscovery,
 }
@@ -75,6 +79,8 @@ impl FaultEvent {
             Self::CheckForce(host) => (61, host),
             Self::InterruptForming(host) => (62, host),
             Self::StopImpostor(host) => (27, host),
+            Self::ScaleDown => (71, 0),
+            Self::RestartSuccessor(host) => (72, host),
             Self::FixDiscovery => (28, 0),
             Self::FixCertificate(host) => (29, host),
             Self::FreeFds(host) => (30, host),

@@ -9,7 +9,7 @@ use quorate_core::base::url::Url;
 use quorate_core::interface::MembersRequest;
 
 use super::interface::{FaultEvent, Hosts, WorldParts};
-use super::{HostState, HostStates, JoinInfo};
+use super::{HostState, HostStates, JoinInfo, orchestrator};
 use crate::environment::disk::FileSystem;
 use crate::environment::members::{FirstStart, host_address, peer_url, peer_url_at};
 use crate::options::Options;
@@ -179,7 +179,7 @@ pub(super) fn on_result(world: &mut impl Hosts, number: usize, result: ChangeRes
             world.schedule_fault(RETRY_DELAY_US, FaultEvent::RetryChange(number));
         }
         (Change::Add { host, .. }, ChangeResult::Refused)
-            if host_states[host].assigned.is_none() =>
+            if host_states[host].assigned.is_none() && !host_states.is_pod(host) =>
         {
             reset_host(world, host);
         }
@@ -272,11 +272,16 @@ fn prepare_change(world: &mut impl Hosts, change: Change) -> Option<MembersReque
         {
             None
         }
+        // A pod that is listed at another URL than that of its flags can never be replaced.
+        Change::Move { .. } if options.auto_joins() => None,
+        Change::Add { host, .. } if options.auto_joins() => {
+            orchestrator::prepare_addition(world, host)
+        }
         Change::Remove { host } => {
-            let id = host_states[host].assigned?;
-            if host_states[host].was_removed(configs) {
-                return None;
-            }
+            let id = match options.auto_joins() {
+                true => orchestrator::listed_at(host, configs)?,
+                false => host_states[host].assigned.filter(|id| !configs.was_removed(*id))?,
+            };
             host_states[host].removal_requested = true;
             let leads = world.is_leader(host);
             let WorldParts { network, stats, .. } = world.parts();
@@ -335,6 +340,11 @@ impl HostStates {
             down: BTreeSet::new(),
         });
         self.operations.len() - 1
+    }
+
+    /// Whether an operator has ever requested the removal of a member.
+    pub(super) fn was_removal_requested(&self, id: MemberId) -> bool {
+        self.operations.iter().any(|sent| sent.request == MembersRequest::Remove { id })
     }
 
     /// Checks that a majority of the voters that remain has run since a removal was requested.
@@ -401,7 +411,7 @@ pub(super) fn stop_impostor(world: &mut impl Hosts, host: usize) {
 }
 
 /// Kills the process of a host, deletes its data, and leaves the host without a member.
-fn reset_host(world: &mut impl Hosts, host: usize) {
+pub(super) fn reset_host(world: &mut impl Hosts, host: usize) {
     if world.is_running(host) {
         world.kill_process(host, Crash::Kill);
     }

@@ -27,7 +27,8 @@ impl HostStates {
         let configs = oracles.committed_log().configurations();
         self.learn_ids(configs);
         if oracles.committed_log().last_index() == 0 {
-            return Some((0..self.count()).filter(|host| self[*host].is_initial()).collect());
+            let founders = (0..self.count()).filter(|host| self[*host].is_initial()).collect();
+            return Some(self.with_joiners(founders, oracles));
         }
         let config = self.latest_config(configs);
         let members = self.hosts_of(&config.voters);
@@ -78,7 +79,7 @@ impl HostStates {
         healthy.extend(others.filter(|host| !formed || !plan.down.contains(host)));
         healthy.sort_unstable();
         healthy.dedup();
-        Some(healthy)
+        Some(self.with_joiners(healthy, oracles))
     }
 
     /// Drops the hosts that have no vote in the cluster that has formed.
@@ -160,6 +161,7 @@ impl HostStates {
         if oracles.committed_log().last_index() == 0
             || !self[host].formed
             || self.is_swapped(host)
+            || !self.keeps_a_listed_voter(host, oracles.committed_log().configurations())
             || self.others(host).any(is_missing)
                 && !left.iter().any(|left| self[*left].is_initial())
         {
@@ -174,6 +176,7 @@ impl HostStates {
         self.all.iter().all(|state| !state.is_initial() || state.formed)
             && self[host].formed
             && !self.is_swapped(host)
+            && self.keeps_a_listed_voter(host, oracles.committed_log().configurations())
             && !self.healthy_voters(Some(host), oracles).is_empty()
     }
 

@@ -5,7 +5,10 @@ use quorate_core::base::corruption::CheckEvent;
 use quorate_core::base::disk::Op;
 use quorate_core::base::note::Note;
 use quorate_core::base::repair::RepairEvent;
-use quorate_core::internal::{Exit, Input, Output, RestartCause, first_damaged_value};
+use quorate_core::internal::{
+    DamagedValue, Exit, Input, Output, PanicCause, PanicRemedy, RestartCause, confirms_load,
+    first_damaged_value,
+};
 use quorate_core::peer::members::{CONFIRMED_BY_QUORUM, CONFIRMED_HEADER};
 use quorate_core::tools::salvage::DirHealth;
 
@@ -38,6 +41,7 @@ pub(super) struct RepairWatch {
     /// Whether the damage may be limited to compacted values, or to entries that a snapshot covers. A
     /// start does without those, but `verify` does not know that.
     may_be_tolerable: bool,
+    has_loaded: bool,
     has_asked_peers: bool,
     /// Whether a peer has told the process that a quorum runs.
     has_seen_quorum: bool,
@@ -81,7 +85,18 @@ pub(crate) fn take_task_bug(world: &mut impl Hosts, host: usize) -> bool {
     panics
 }
 
+/// Checks that a process whose event loop has met a damaged value decides to restart. A start verifies
+/// its files before it reads a value, so it has no reason to exit instead.
+pub(crate) fn on_loop_panic(world: &mut impl Hosts, host: usize, value: DamagedValue) {
+    let WorldParts { host_states, stats, .. } = world.parts();
+    match PanicRemedy::of(&PanicCause::Damage(value), host_states[host].repair.has_loaded) {
+        PanicRemedy::Restart(_) => stats.loop_restarts += 1,
+        remedy => world.check(violation(host, format!("does not restart: {remedy:?}"))),
+    }
+}
+
 pub(super) fn on_output(world: &mut impl Hosts, host: usize, output: &Output) {
+    world.parts().host_states[host].repair.has_loaded |= confirms_load(output);
     let verdict = match output {
         Output::Disk(Op::Lock { .. }) => on_lock(world, host),
         Output::Http { .. } => {

@@ -94,7 +94,7 @@ impl World {
                 match self.with_backup(|client, cx| client.next(connection, cx)) {
                     Some(BackupAction::Sleep(nanos)) => self.schedule_backup(nanos, event),
                     Some(BackupAction::Call(host, call)) => {
-                        self.call_member(connection, host, &call)
+                        self.call_member(connection, host, &call);
                     }
                     Some(BackupAction::Stop) | None => {}
                 }

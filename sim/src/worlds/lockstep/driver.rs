@@ -22,7 +22,7 @@ use crate::oracles::{Oracles, Violation};
 use crate::report::record::{Actor, Traced, brief};
 use crate::scenario::plan::Crash;
 use crate::workloads::{self, Outcome};
-use crate::worlds::hosts::{ChangeResult, Hosts as _, Injector as _};
+use crate::worlds::hosts::{ChangeResult, Hosts as _, Injector as _, repairs};
 
 impl World {
     /// Passes an input to a process, or queues it while the process is paused. If the process has
@@ -139,8 +139,8 @@ impl World {
             None => node.step(now, input, &mut outputs),
         });
         // A node cannot continue in the middle of an input, and its outputs so far are lost.
-        if stepped.is_err() {
-            self.stats.loop_restarts += 1;
+        if let Err(value) = stepped {
+            repairs::on_loop_panic(self, process.host, value);
             return self.restart_for_repair(process);
         }
         let branches = &mut self.stats.branches;

@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use quorate_core::Node;
+use quorate_core::api::peer::join::{JoinAdmission, JoinPolicy};
 use quorate_core::api::peer::leases::LeaseQuery;
 use quorate_core::base::http::RequestHead;
 use quorate_core::base::id::{CallId, ClientId, ClusterId, MemberId};
@@ -39,6 +40,8 @@ pub(crate) struct Host {
     pub(super) named_after: Option<usize>,
     /// Whether the next process starts with `-force-new-cluster`.
     pub(super) forces_new_cluster: bool,
+    /// Which processes the last node admits with `-auto-join`.
+    pub(super) join_policy: JoinPolicy,
     /// The member of this host, in the `migration` world.
     pub(crate) installation: Option<Installation>,
     /// The directory of an etcd member that is down.
@@ -168,6 +171,8 @@ pub(super) enum PeerQuery {
     /// The latest users, to authorize a promotion.
     Authorization,
     Promotion,
+    /// A step of a request for a place.
+    Join(Box<JoinAdmission>),
     /// Nothing: the call is served from the view, or by the model of etcd.
     Direct,
 }
@@ -263,6 +268,7 @@ impl Host {
             slow_sync: None,
             named_after: None,
             forces_new_cluster: false,
+            join_policy: JoinPolicy::default(),
             installation: None,
             etcd_storage: None,
             is_taking_over: false,

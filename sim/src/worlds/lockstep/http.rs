@@ -2,6 +2,7 @@
 
 use bytes::Bytes;
 use quorate_core::api::peer;
+use quorate_core::api::peer::join::JoinStep;
 use quorate_core::base::dns::DnsQuery;
 use quorate_core::base::http::{Call, CallResponse, Reply, RequestHead};
 use quorate_core::base::id::{CallId, ClientId};
@@ -9,6 +10,7 @@ use quorate_core::base::time::WallTime;
 use quorate_core::base::url::Url;
 use quorate_core::interface::{Request, Response};
 use quorate_core::internal::Input;
+use quorate_core::peer::join::JOIN_PATH;
 use quorate_core::proto::call::GrpcCall;
 
 use super::host::{PeerCall, PeerQuery};
@@ -37,6 +39,15 @@ fn is_members_call(request: &Call) -> bool {
 pub(super) enum RouteStep {
     Reply(Reply),
     Ask(Request, PeerQuery),
+}
+
+impl RouteStep {
+    fn of_join(step: Result<JoinStep, Reply>) -> Self {
+        match step {
+            Ok(step) => Self::Ask(step.request, PeerQuery::Join(Box::new(step.admission))),
+            Err(reply) => Self::Reply(reply),
+        }
+    }
 }
 
 pub(super) fn not_found() -> Reply {
@@ -211,6 +222,13 @@ impl World {
             RouteStep::Ask(Request::V3(Box::new(lease.node_request())), PeerQuery::Lease(lease))
         } else if let Some(step) = self.serve_mixed(&direct.head, request, view) {
             step
+        } else if direct.head.path == JOIN_PATH {
+            let certificate = match self.options.tls {
+                0 => None,
+                _ => self.certificates.accept(from.host, to).ok(),
+            };
+            let policy = &self.hosts[to].join_policy;
+            RouteStep::of_join(policy.begin(&direct.head, certificate.as_ref(), view))
         } else if peer::requests_quorum_check(&direct.head, view) {
             RouteStep::Ask(Request::Confirm, PeerQuery::Members)
         } else {
@@ -262,33 +280,39 @@ impl World {
         else {
             return;
         };
-        let reply = match std::mem::replace(&mut call.query, PeerQuery::Direct) {
-            PeerQuery::Lease(lease) => lease.reply_with_keys(&call.body, response, &view),
+        let step = match std::mem::replace(&mut call.query, PeerQuery::Direct) {
+            PeerQuery::Lease(lease) => {
+                RouteStep::Reply(lease.reply_with_keys(&call.body, response, &view))
+            }
             PeerQuery::Renewal(renewal) => {
                 let Some(reply) = renewal.finish(response) else { return };
-                reply
+                RouteStep::Reply(reply)
             }
             PeerQuery::Members => {
                 if self.process_on(call.from.host) == Some(call.from) {
                     self.oracles.on_members_reply(call.from.host, call.call, &view);
                 }
-                peer::quorum_check_reply(&view, response)
+                RouteStep::Reply(peer::quorum_check_reply(&view, response))
             }
             query @ (PeerQuery::Authorization | PeerQuery::Promotion) => {
                 let is_authorized = matches!(query, PeerQuery::Promotion);
-                match self.continue_promotion(responder, &call, is_authorized, response, &view) {
-                    Ok(RouteStep::Reply(reply)) | Err(reply) => reply,
-                    Ok(RouteStep::Ask(request, query)) => {
-                        // The node is still handing over its outputs, so the request is queued.
-                        let id = self.suspend_peer_call(responder, PeerCall { query, ..call });
-                        let input = Box::new(Input::Client { id, request });
-                        return self.queue.push(self.time, Event::Input(responder, input));
-                    }
-                }
+                self.continue_promotion(responder, &call, is_authorized, response, &view)
+                    .unwrap_or_else(RouteStep::Reply)
             }
+            PeerQuery::Join(admission) => RouteStep::of_join(admission.resume(response, &view)),
             PeerQuery::Direct => unreachable!("the node has not got this call"),
         };
-        self.respond_to_peer(&call, responder.host, to_response(reply));
+        match step {
+            RouteStep::Reply(reply) => {
+                self.respond_to_peer(&call, responder.host, to_response(reply));
+            }
+            RouteStep::Ask(request, query) => {
+                // The node is still handing over its outputs, so the request is queued.
+                let id = self.suspend_peer_call(responder, PeerCall { query, ..call });
+                let input = Box::new(Input::Client { id, request });
+                self.queue.push(self.time, Event::Input(responder, input));
+            }
+        }
     }
 
     /// Sends the deferred response to a peer's call.

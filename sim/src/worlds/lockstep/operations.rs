@@ -7,6 +7,7 @@
 //! events until the response arrives.
 
 mod http;
+mod lost_majority;
 mod members;
 mod observer;
 mod recovery;
@@ -62,6 +63,8 @@ struct Operator<'a> {
     epochs: Vec<Option<(u32, u64)>>,
     /// Whether the operator itself causes new terms.
     expects_elections: bool,
+    /// Whether it also restarts members. Nothing counts as a disturbance then.
+    expects_restarts: bool,
 }
 
 impl World {
@@ -92,9 +95,10 @@ impl World {
             passwords,
             epochs,
             expects_elections: false,
+            expects_restarts: false,
         };
         match operator.run() {
-            Err(Failure::Wrong(_)) if operator.was_disturbed() => {
+            Err(Failure::Wrong(_)) if !operator.expects_restarts && operator.was_disturbed() => {
                 self.stats.operations_disturbed = 1;
             }
             Err(Failure::Wrong(detail)) => self.fail(Violation::global(NAME, detail)),
@@ -118,6 +122,10 @@ impl Operator<'_> {
         self.promote_learners()?;
         self.check_health()?;
         self.change_members()?;
+        // With users, a join would need a peer certificate.
+        if let Some(survivor) = self.pick_survivor() {
+            return self.lose_majority(survivor);
+        }
         self.change_users()?;
         // The oracles assume that they know all v3 clients, and that a quorum survives.
         self.world.oracles_ended = true;

@@ -1,5 +1,6 @@
 //! The life cycle of processes in the `lockstep` world: start, resume and exit.
 
+use quorate_core::api::peer::join::JoinPolicy;
 use quorate_core::internal::Exit;
 use quorate_core::{Config, Node};
 
@@ -9,7 +10,7 @@ use super::{Process, World};
 use crate::environment::members::{self, FirstStart};
 use crate::report::record::{Actor, Traced};
 use crate::scenario::plan::Crash;
-use crate::worlds::hosts::{ExitReasons, Hosts as _, ProcessExit, RESTART_DELAY_US};
+use crate::worlds::hosts::{ExitReasons, Hosts as _, ProcessExit, RESTART_DELAY_US, successors};
 
 impl World {
     /// Starts a process on a host.
@@ -34,6 +35,9 @@ impl World {
             Some(etcd) => (etcd, CallServer::default()),
             None => {
                 let config = self.config(process.host, &identity, entropy);
+                let host = &mut self.hosts[process.host];
+                let config = self.host_states[process.host].begin_node(config, host.disk.files());
+                host.join_policy = JoinPolicy::of(&config);
                 self.stats.count_start(&config, self.hosts[process.host].disk.files());
                 self.oracles.v3().admission.on_config(process.host, &config);
                 self.oracles.on_config(process.host, &self.options, &config);
@@ -102,6 +106,8 @@ impl World {
             Ok(action) => action,
             Err(violation) => return self.fail(violation),
         };
+        let action =
+            successors::on_exit(self, host, exit, downtime_after_stop_us.is_some(), action);
         if let Some(healthy) = self.healthy.as_mut().filter(|_| action.removed) {
             healthy.retain(|other| *other != host);
         }

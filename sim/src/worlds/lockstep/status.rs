@@ -111,7 +111,7 @@ impl World {
     pub(super) fn count_output(&mut self, host: usize, output: &Output) {
         match output {
             Output::Note(note) => {
-                self.update_member_stats(host, |stats, now| stats.note(now, note))
+                self.update_member_stats(host, |stats, now| stats.note(now, note));
             }
             Output::Send(message) => {
                 self.update_member_stats(host, |stats, now| stats.record_sent(now, message));

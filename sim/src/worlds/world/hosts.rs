@@ -12,12 +12,13 @@ use super::host::LiveProcess;
 use super::machine::ObservedNode;
 use super::platform::SimPlatform;
 use super::{Process, World, WorldState};
-use crate::environment::machine::Machine as _;
 use crate::environment::members;
 use crate::oracles::isolation::Isolation;
 use crate::report::record::{Actor, Traced};
 use crate::scenario::plan::Crash;
-use crate::worlds::hosts::{ExitReasons, Hosts as _, ProcessExit, RESTART_DELAY_US};
+use crate::worlds::hosts::{
+    ExitReasons, Hosts as _, ProcessExit, RESTART_DELAY_US, repairs, successors,
+};
 
 impl World {
     /// Starts a process on a host.
@@ -42,6 +43,7 @@ impl World {
         let flags = members::flags(options, process.host, identity_host, &first_start)
             .flag("force-new-cluster", state.host_states[process.host].has_force_flag.to_string());
         let config = members::config(flags, options, process.host, &mut host.files, entropy);
+        let config = state.host_states[process.host].begin_node(config, &host.files);
         state.stats.count_start(&config, &host.files);
         state.oracles.v3().admission.on_config(process.host, &config);
         state.oracles.on_config(process.host, &state.scenario.options, &config);
@@ -70,10 +72,10 @@ impl World {
         let world = self.clone();
         drop(spawner.spawn(async move {
             match world.run_member_task(process, driver.run()).await {
-                Some(exit) => world.lock().on_exit(process, &exit),
-                None => {
+                Ok(exit) => world.lock().on_exit(process, &exit),
+                Err(value) => {
                     let state = &mut *world.lock();
-                    state.stats.loop_restarts += 1;
+                    repairs::on_loop_panic(state, process.host, value);
                     state.restart_for_repair(process);
                 }
             }
@@ -101,6 +103,8 @@ impl WorldState {
             Ok(action) => action,
             Err(violation) => return self.fail(violation),
         };
+        let action =
+            successors::on_exit(self, host, exit, downtime_after_stop_us.is_some(), action);
         if let Some(healthy) = self.healthy.as_mut().filter(|_| action.removed) {
             healthy.retain(|other| *other != host);
         }

@@ -3,6 +3,8 @@
 use std::future::{Future, poll_fn};
 use std::task::Poll;
 
+use quorate_core::internal::DamagedValue;
+
 use super::{Process, World};
 use crate::environment::mapped::{as_member, take_last_met};
 use crate::worlds::hosts::Hosts as _;
@@ -14,14 +16,14 @@ impl World {
         &self,
         process: Process,
         task: impl Future<Output = T>,
-    ) -> Option<T> {
+    ) -> Result<T, DamagedValue> {
         let mut task = Box::pin(task);
         poll_fn(|cx| {
             let polled = as_member(|| task.as_mut().poll(cx));
             if let Some(value) = take_last_met() {
                 self.lock().report_damage(process.host, value);
             }
-            polled.map_or(Poll::Ready(None), |polled| polled.map(Some))
+            polled.map_or_else(|value| Poll::Ready(Err(value)), |polled| polled.map(Ok))
         })
         .await
     }

@@ -135,7 +135,7 @@ impl Operator<'_> {
         self.sleep(delay)
     }
 
-    fn send_key(&mut self, host: usize, verb: Verb, key: &str) -> Result<(), Failure> {
+    pub(super) fn send_key(&mut self, host: usize, verb: Verb, key: &str) -> Result<(), Failure> {
         let response = self.request(host, Request::Keys(request(verb, key, "")))?;
         let is_ok = matches!(response, Response::Keys { result: Ok(_), .. });
         expect((verb, key, response), &is_ok, &true)

@@ -1,0 +1,44 @@
+//! Checks that a member has set its files aside, and has kept exactly that one copy.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+
+use super::FileKind;
+use super::system::{FileSystem, Inode};
+
+/// The name of the copy, and the extension of its files in `-wal-dir`.
+pub(super) const SET_ASIDE: &str = "set-aside";
+
+/// The files of a directory at some time, by their real paths.
+#[derive(Debug)]
+pub(crate) struct FileList(BTreeMap<Arc<str>, Inode>);
+
+impl FileSystem {
+    pub(crate) fn file_list(&self) -> FileList {
+        FileList(self.names.clone())
+    }
+
+    /// Whether the directory has the log of a member.
+    pub(crate) fn has_log(&self) -> bool {
+        !FileKind::Log.inodes(&self.names).is_empty()
+    }
+
+    /// Describes a file of the member that is not in the copy, or one of an earlier copy that is.
+    /// `before` lists the directory before the member began to set it aside.
+    pub(crate) fn misplaced_file(&self, FileList(before): &FileList) -> Option<String> {
+        let copy = self.names.iter().filter(|(path, _)| path.contains(SET_ASIDE));
+        let copy: BTreeSet<Inode> = copy.map(|(_, inode)| *inode).collect();
+        let kinds = [FileKind::Log, FileKind::Snapshot, FileKind::Segment, FileKind::Identity];
+        let data = kinds.map(|kind| kind.inodes(before)).concat();
+        // An interrupted attempt may have moved the log in `-wal-dir` already.
+        let had_log = !FileKind::Log.inodes(before).is_empty();
+        before.iter().find_map(|(path, inode)| {
+            let is_earlier = path.starts_with(SET_ASIDE) || had_log && path.ends_with(SET_ASIDE);
+            match copy.contains(inode) {
+                true if is_earlier => Some(format!("has kept {path} of the previous copy")),
+                false if data.contains(inode) => Some(format!("has not set {path} aside")),
+                _ => None,
+            }
+        })
+    }
+}

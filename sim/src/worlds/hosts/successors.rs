@@ -1,0 +1,180 @@
+//! Starts the successor of a removed or damaged node, as the daemon does, and checks how it sets the
+//! old files aside. Both checks belong to the `auto_join` oracle.
+
+use quorate_core::Config;
+use quorate_core::base::disk::Op;
+use quorate_core::base::http::Method;
+use quorate_core::base::note::Note;
+use quorate_core::internal::{AfterExit, Exit, Output, StopCause, Succession};
+
+use super::admissions::fail;
+use super::exit::ExitAction;
+use super::interface::{FaultEvent, Hosts, WorldParts};
+use super::orchestrator::listed_at;
+use super::{DataLoss, HostState, data};
+use crate::environment::disk::FileSystem;
+use crate::environment::disk::set_aside::FileList;
+
+/// How long the operator lets a successor wait whose predecessor has misread intact files.
+const MISREAD_PATIENCE_US: u64 = 5_000_000;
+
+/// The nodes of the current process of a host.
+#[derive(Debug, Default)]
+pub(super) struct ProcessNodes {
+    succession: Option<Succession>,
+    /// The configuration of the successor that is about to start.
+    next: Option<Box<Config>>,
+    /// How many reads had returned wrong data when the first node started.
+    misreads: u64,
+    /// Whether a misread may be the only reason for the successor.
+    has_misread: bool,
+    stage: SetAsideStage,
+}
+
+#[derive(Debug, Default)]
+enum SetAsideStage {
+    /// The node is no successor, or has set the files aside.
+    #[default]
+    None,
+    /// The successor waits for a place.
+    Waiting,
+    /// It moves these files.
+    Moving(FileList),
+}
+
+impl ProcessNodes {
+    /// Whether the node is a successor that has not changed the directory.
+    pub(super) const fn is_waiting(&self) -> bool {
+        matches!(self.stage, SetAsideStage::Waiting)
+    }
+
+    /// Whether it is, and its member was removed.
+    pub(super) fn follows_removal(&self) -> bool {
+        let cause = self.succession.as_ref().and_then(Succession::cause);
+        self.is_waiting() && cause == Some(&Exit::Stopped(StopCause::Removed))
+    }
+}
+
+impl HostState {
+    /// The configuration of the node that starts now: a successor, or else the first node of a new
+    /// process, which has `config`.
+    pub(crate) fn begin_node(&mut self, config: Config, files: &FileSystem) -> Config {
+        if let Some(next) = self.nodes.next.take() {
+            self.nodes.stage = SetAsideStage::Waiting;
+            return Config { entropy: config.entropy, ..*next };
+        }
+        let succession = Some(Succession::new(config.clone()));
+        self.nodes = ProcessNodes { succession, misreads: files.misreads(), ..Default::default() };
+        config
+    }
+}
+
+/// Starts a successor after an exit that is explained. Returns what remains to be done of `action`.
+pub(crate) fn on_exit(
+    world: &mut impl Hosts,
+    host: usize,
+    exit: &Exit,
+    stop_requested: bool,
+    mut action: ExitAction,
+) -> ExitAction {
+    let WorldParts { options, host_states, oracles, stats, in_liveness, .. } = world.parts();
+    if options.successors == 0 {
+        return action;
+    }
+    stats.stayed_out += u64::from(*exit == Exit::Stopped(StopCause::NotReadmitted));
+    if host_states.is_pod(host) {
+        // A pod is out only while it has the files of a removed member, and no place to return to.
+        let is_listed = listed_at(host, oracles.committed_log().configurations()).is_some();
+        let may_return = !in_liveness || host_states.can_rejoin(host);
+        action.removed &= !may_return || !is_listed && matches!(exit, Exit::Stopped(_));
+        action.restart |= !action.removed;
+        // The flag would prevent every successor.
+        host_states[host].has_force_flag &= stop_requested || matches!(exit, Exit::Fault(_));
+    }
+    let nodes = &mut host_states[host].nodes;
+    nodes.stage = SetAsideStage::None;
+    // The entropy is drawn when the node starts.
+    let next =
+        nodes.succession.as_mut().map(|it| it.after_exit(exit.clone(), stop_requested, [0; 32]));
+    let Some(AfterExit::Successor(next)) = next else { return action };
+    // The host leaves the healthy ones, and so starts nothing any more.
+    if in_liveness && action.removed {
+        return action;
+    }
+    nodes.next = Some(next);
+    stats.successors += 1;
+    if let Exit::Refused(refusal, _) = exit {
+        on_damage(world, host, &refusal.message);
+    }
+    world.schedule_start(host, 0);
+    ExitAction { restart: false, ..action }
+}
+
+/// Checks that a member that gives its files up has a reason.
+fn on_damage(world: &mut impl Hosts, host: usize, message: &str) {
+    let (is_damaged, misreads) =
+        (world.files(host).may_refuse_start(), world.files(host).misreads());
+    let state = &mut world.parts().host_states[host];
+    state.nodes.has_misread = misreads > state.nodes.misreads;
+    // An interrupted reset, or an interrupted move of the files, leaves no log.
+    if !is_damaged && !state.data_lost && state.permanent_loss.is_none() {
+        fail(world, host, format!("asks to be replaced, but its files are intact: {message}"));
+    } else if state.nodes.has_misread {
+        world.schedule_fault(MISREAD_PATIENCE_US, FaultEvent::RestartSuccessor(host));
+    }
+}
+
+/// Restarts a process that still waits for its replacement because of a misread. It never reads its
+/// files again, although the quorum may need them.
+pub(super) fn restart_after_misread(world: &mut impl Hosts, host: usize) {
+    let is_running = world.is_running(host);
+    let WorldParts { host_states, stats, .. } = world.parts();
+    let nodes = &host_states[host].nodes;
+    if is_running && nodes.is_waiting() && nodes.has_misread {
+        stats.known_latched_misreads += 1;
+        data::restart(world, host, 0);
+    }
+}
+
+pub(super) fn on_output(world: &mut impl Hosts, host: usize, output: &Output) {
+    let is_change = matches!(output, Output::Disk(Op::Rename { .. } | Op::Remove { .. }));
+    let is_first_start = match output {
+        Output::Note(note) => matches!(note, Note::BootDecided { .. }),
+        Output::Http { request, .. } => request.method == Method::Post,
+        _ => false,
+    };
+    if !is_change && !is_first_start {
+        return;
+    }
+    let stage = &mut world.parts().host_states[host].nodes.stage;
+    match stage {
+        SetAsideStage::Waiting if is_change => begin_move(world, host),
+        SetAsideStage::Waiting => {
+            fail(world, host, "starts as a new member beside its old files".to_owned());
+        }
+        SetAsideStage::Moving(_) if is_first_start => {
+            let SetAsideStage::Moving(before) = std::mem::take(stage) else { return };
+            world.parts().stats.set_aside += 1;
+            if let Some(detail) = world.files(host).misplaced_file(&before) {
+                fail(world, host, detail);
+            }
+        }
+        _ => {}
+    }
+}
+
+/// Checks a successor that begins to move the files, and counts them as lost.
+fn begin_move(world: &mut impl Hosts, host: usize) {
+    let before = world.files(host).file_list();
+    world.files(host).forget_missing_files();
+    let WorldParts { host_states, oracles, .. } = world.parts();
+    let has_orchestrator = host_states.orchestrator.is_some();
+    let state = &mut host_states[host];
+    let objection = state.search.objection(state.nodes.follows_removal(), has_orchestrator);
+    state.nodes.stage = SetAsideStage::Moving(before);
+    (state.permanent_loss, state.backup) = (Some(DataLoss::Wiped), None);
+    oracles.on_set_aside(host);
+    if let Some(objection) = objection {
+        fail(world, host, format!("sets its files aside, although {objection}"));
+    }
+}

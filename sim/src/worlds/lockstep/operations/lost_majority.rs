@@ -1,0 +1,71 @@
+//! The recovery of pods with `-auto-join`, after all but one have lost their volumes.
+
+use quorate_core::interface::View;
+use quorate_core::state::v2::store::Verb;
+
+use super::{Failure, Operator, expect};
+use crate::scenario::plan::Crash;
+use crate::worlds::hosts::{Hosts as _, orchestrator, splits};
+use crate::worlds::lockstep::World;
+
+const KEY: &str = "/1/ops/before";
+
+impl Operator<'_> {
+    /// A pod that the others can find, and that can start with `-force-new-cluster`.
+    pub(super) fn pick_survivor(&mut self) -> Option<usize> {
+        if !self.world.options.auto_joins() || self.voters().len() < 2 {
+            return None;
+        }
+        let host = self.any_voter();
+        let files = self.world.files(host);
+        let can_force = !files.may_refuse_start() && !splits::is_flag_left(files);
+        (can_force && self.world.host_states.is_listed(host)).then_some(host)
+    }
+
+    /// The empty pods must wait, and name the remedy. After it, all must be voters with all writes.
+    pub(super) fn lose_majority(&mut self, survivor: usize) -> Result<(), Failure> {
+        self.send_key(survivor, Verb::Put, KEY)?;
+        let (before, pods) = (self.view(survivor)?, self.hosts.clone());
+        let victims: Vec<usize> = pods.iter().copied().filter(|it| *it != survivor).collect();
+        // The oracles assume that a quorum survives.
+        (self.world.oracles_ended, self.expects_restarts) = (true, true);
+        for host in (0..self.world.hosts.len()).filter(|host| !pods.contains(host)) {
+            self.world.kill_process(host, Crash::Power);
+        }
+        for victim in &victims {
+            let down_us = self.rng.below(1_000_000);
+            orchestrator::replace_volume(self.world, *victim, down_us);
+        }
+        let is_member =
+            |world: &World, pod: usize| world.hosts[pod].view().is_some_and(|it| it.formed);
+        self.wait_until("the empty pods to name the remedy", |world| {
+            victims.iter().any(|pod| is_member(world, *pod))
+                || victims.iter().all(|pod| world.host_states[*pod].waits_for_force())
+        })?;
+        let member = victims.iter().find(|pod| is_member(self.world, **pod));
+        expect("the empty pod that runs", &member, &None)?;
+        self.world.hosts[survivor].forces_new_cluster = true;
+        self.world.host_states[survivor].has_force_flag = false;
+        self.world.kill_process(survivor, Crash::Power);
+        self.world.schedule_start(survivor, 0);
+        let is_complete = |view: &View| {
+            view.ready
+                && view.cluster.members.len() == pods.len()
+                && view.cluster.iter().all(|member| !member.learner)
+        };
+        self.wait_until("all pods to be voters", |world| {
+            pods.iter().all(|pod| world.hosts[*pod].view().is_some_and(is_complete))
+        })?;
+        for pod in pods {
+            self.send_key(pod, Verb::Get, KEY)?;
+            let view = self.view(pod)?;
+            expect(("the nonce at", pod), &view.cluster.nonce, &before.cluster.nonce)?;
+            let reached = (view.store.index(), view.keys.revision());
+            let least = (before.store.index(), before.keys.revision());
+            let expected = (reached.0.max(least.0), reached.1.max(least.1));
+            expect(("the store index and the revision at", pod), &reached, &expected)?;
+        }
+        self.world.stats.majorities_rebuilt += 1;
+        Ok(())
+    }
+}
