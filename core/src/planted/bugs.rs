@@ -423,6 +423,10 @@ bugs! {
     ExpireChangesAcrossBase,
     /// A restore to a revision stops at the first state with that revision, not at the last.
     RestoreFirstOfRevision,
+    /// The status finds no quorum if its own client cannot reach one.
+    TrustOwnReach,
+    /// A takeover reads etcd's database without its lock.
+    ConvertWithoutLock,
 
     @regressions
     /// After each quorum check, a leader regards all followers as silent until they respond again.

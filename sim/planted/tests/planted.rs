@@ -33,9 +33,9 @@ const PREEMPTED: &[(&str, Bug)] = &[
     ("quorum_check", Bug::LeadWithoutQuorum),
 ];
 
-/// Unit tests prove that these fire. `repetition` needs more seeds than fit here, and `fairness` needs
-/// the real driver.
-const PROVEN_ELSEWHERE: [&str; 2] = ["fairness", "repetition"];
+/// Unit tests prove that these fire. `repetition` needs more seeds than fit here, and `fairness` and
+/// `isolation` need the real driver.
+const PROVEN_ELSEWHERE: [&str; 3] = ["fairness", "isolation", "repetition"];
 
 /// The oracles without a file of their own.
 const BUILT_IN_ORACLES: [&str; 7] = [

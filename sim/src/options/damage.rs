@@ -9,7 +9,7 @@ impl Options {
     pub(super) fn draw_damage(&mut self, seed: u64) {
         let mut rng = SimRng::new(seed, RngStream::DamageOptions);
         let has_segments = self.log_bytes > 0 && self.writes_v3();
-        let percent = if has_segments { 70 } else { 20 };
+        let percent = if has_segments { 85 } else { 20 };
         // A cluster that grows from one member needs its founder.
         if rng.below(100) < percent && self.grows == 0 {
             self.damaged_files = if has_segments { 4 } else { 2 };
@@ -17,7 +17,7 @@ impl Options {
             if has_segments && self.corrupt_check_ms == 0 && rng.below(3) == 0 {
                 self.corrupt_check_ms = 2000;
             }
-            if has_segments && rng.coin() {
+            if has_segments && rng.below(3) > 0 {
                 self.favor_shared_damage();
             }
         }
@@ -25,10 +25,12 @@ impl Options {
         self.verifies = u64::from(has_damage || rng.coin());
     }
 
-    /// Damage to all members needs each of them with its data, so this omits other losses. With many
-    /// keys, current values are old enough to be in segments, where writes meet their damage.
+    /// Damage to all members needs each of them with its data, so this omits other losses, and
+    /// changes of the members. With many keys, current values are old enough to be in segments, where
+    /// writes meet their damage.
     fn favor_shared_damage(&mut self) {
         (self.wipe_mean_ms, self.old_copy_mean_ms, self.careless_changes) = (0, 0, 0);
+        (self.auto_join, self.change_mean_ms, self.file_losses) = (0, 0, 0);
         self.rot_mean_ms *= self.segment_rot;
         self.keys = 30;
     }

@@ -35,7 +35,7 @@ pub const BASE_SEEDS: [u64; 10] = [
 pub const SEED_BUDGET: u64 = 300;
 
 /// The bugs that show only among members of etcd.
-const MIGRATION_BUGS: [Bug; 8] = [
+const MIGRATION_BUGS: [Bug; 9] = [
     Bug::LogSessionsAmongEtcd,
     Bug::CheckpointAmongEtcd,
     Bug::ApplyOwnRules,
@@ -44,6 +44,7 @@ const MIGRATION_BUGS: [Bug; 8] = [
     Bug::ReportLatestVersion,
     Bug::SendEmptyDatabase,
     Bug::OmitLeaseHeader,
+    Bug::ConvertWithoutLock,
 ];
 
 /// The world whose runs must find a bug.

@@ -42,6 +42,8 @@ pub enum ValuePart {
     WithChecksum,
     /// One of its bytes, but only in the pages that the running process has mapped.
     Mapping,
+    /// The last byte of its key, which is in the index of the file.
+    Key,
 }
 
 impl Damage {

@@ -174,7 +174,7 @@ pub(super) mod segment {
         durable
     }
 
-    /// Whether a log file has changed only in its padding, or in the zeros after its batches.
+    /// Whether a log file has changed only in the zeros after its batches.
     pub(crate) fn has_same_data(before: &[u8], after: &[u8]) -> bool {
         let end = |file: &[u8]| {
             let (salt, mut at) = (read_u64(file, SALT_OFFSET), HEADER_BYTES);
@@ -236,8 +236,9 @@ pub(super) mod segment {
             }
             record += content;
         }
-        (read_u32(bytes, BATCH_HEADER - 4) == Some(crc.finalize()))
-            .then(|| (BATCH_HEADER + body_len).next_multiple_of(8))
+        let len = (BATCH_HEADER + body_len).next_multiple_of(8);
+        let is_padded = bytes.get(BATCH_HEADER + body_len..len)?.iter().all(|byte| *byte == 0);
+        (is_padded && read_u32(bytes, BATCH_HEADER - 4) == Some(crc.finalize())).then_some(len)
     }
 }
 

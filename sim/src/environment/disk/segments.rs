@@ -22,6 +22,8 @@ pub(crate) type RecordId = (u64, u64);
 
 struct Record {
     id: RecordId,
+    /// The offset after its key.
+    key_end: usize,
     /// Where its value is. The checksum follows. `None` for a deletion.
     value: Option<Range<usize>>,
 }
@@ -37,6 +39,7 @@ fn parse(file: &[u8]) -> Option<Vec<Record>> {
         let id = (revision, number(index)?);
         let key_len = number(index)? as usize;
         *index = index.get(key_len..)?;
+        let key_end = content.len() - index.len();
         let mut value = None;
         if number(index)? > 0 {
             let (_age, _lease, len) = (number(index)?, number(index)?, number(index)?);
@@ -44,7 +47,7 @@ fn parse(file: &[u8]) -> Option<Vec<Record>> {
             value = Some(at..end);
             at = end + CRC_BYTES;
         }
-        records.push(Record { id, value });
+        records.push(Record { id, key_end, value });
     }
     Some(records)
 }
@@ -85,7 +88,7 @@ impl SegmentChange {
         let records = parse(&self.before)?;
         let mut restored = self.after.clone().unwrap_or_default();
         let mut lost = BTreeSet::new();
-        for Record { id, value } in &records {
+        for Record { id, value, .. } in &records {
             let Some(value) = value else { continue };
             let range = value.start..value.end + if keeps_history { CRC_BYTES } else { 0 };
             if let Some(stored) = restored.get_mut(range.clone())
@@ -101,14 +104,17 @@ impl SegmentChange {
 
 impl ValueDamage {
     fn apply(self, file: &mut [u8], until: Option<RecordId>) {
-        for Record { id: id @ (revision, _), value } in parse(file).unwrap_or_default() {
+        for Record { id: id @ (revision, _), key_end, value } in parse(file).unwrap_or_default() {
             let Some(value) = value.filter(|value| !value.is_empty()) else { continue };
             if revision % self.every.max(1) != self.offset || Some(id) > until {
                 continue;
             }
             // Unlike a flip, an increment cannot undo earlier damage.
-            let byte = &mut file[value.start + revision as usize % value.len()];
-            *byte = byte.wrapping_add(1);
+            let at = match self.part {
+                ValuePart::Key => key_end - 1,
+                _ => value.start + revision as usize % value.len(),
+            };
+            file[at] = file[at].wrapping_add(1);
             if self.part == ValuePart::WithChecksum {
                 file[value.end] = file[value.end].wrapping_add(1);
             }

@@ -1,7 +1,8 @@
 //! The `housekeeping` oracle: a member applies, compacts and saves its log in time.
 //!
 //! - A wake applies committed entries if there are any, but no more than one batch, or a task does.
-//! - A wake changes and sweeps a bounded number of keys. A task applies larger writes.
+//! - A wake changes and sweeps a bounded number of keys. A task applies larger writes, and brings
+//!   no swept record back.
 //! - Compaction retains the last applied entries for lagging followers, unless they are too large.
 //!   A member that has never led retains no more than those, and compacts at each `-snapshot-count`.
 //! - While snapshots are small, a member saves one at each `-snapshot-count`.
@@ -90,6 +91,8 @@ impl Housekeeping {
         let Some((was_oldest, revision)) = self.revisions.replace((oldest, keys.revision())) else {
             return Ok(());
         };
+        let has_returned = was_oldest < i64::MAX && oldest < was_oldest;
+        ensure!(step, !has_returned, "has the swept revision {oldest} again");
         // Each revision has at least one record.
         let swept = oldest.min(keys.compacted()).saturating_sub(was_oldest);
         ensure!(step, swept <= settings.sweep_records as i64, "sweeps {swept} revisions at once");

@@ -40,15 +40,23 @@ fn draw_episode(options: &Options, is_last: bool, rng: &mut SimRng) -> Vec<Fault
     };
     let distinct_values = |part| hosts.iter().map(|host| values(*host, *host, part)).collect();
     let has_segments = options.log_bytes > 0 && options.writes_v3();
-    let mut faults: Vec<Fault> = match if has_segments { rng.below(8) } else { 0 } {
+    let mut faults: Vec<Fault> = match if has_segments { rng.below(9) } else { 0 } {
         // No peer has a copy, so a task waits in vain. Restarts would end that wait.
         _ if has_segments && is_last && options.corrupt_check_ms > 0 && rng.coin() => {
             return hosts.iter().map(|host| values(*host, 0, ValuePart::Mapping)).collect();
+        }
+        // The copies are out of reach at first.
+        _ if has_segments && is_last && rng.coin() => {
+            let down_us = 2 * SECOND_US;
+            let kill = |host| Fault::Crash { host, by: Crash::Kill, moment: Moment::Now, down_us };
+            let kills = hosts[1..].iter().copied().map(kill);
+            return kills.chain([values(hosts[0], 0, ValuePart::Mapping)]).collect();
         }
         0 => return damage_one(options, hosts[0], has_segments, rng),
         1 | 2 => return distinct_values(ValuePart::Mapping),
         3 | 4 => distinct_values(ValuePart::Byte),
         5 => distinct_values(ValuePart::WithChecksum),
+        6 => vec![values(hosts[0], 0, ValuePart::Key)],
         _ => {
             let damage = |host: &usize| Fault::Damage {
                 host: *host,

@@ -40,6 +40,14 @@ impl Plan {
             let wipe = after("disk Create peers", Effect::Wipe, options, rng);
             add(0, Fault::Triggered(TriggeredFault { skip: options.members as u32 - 1, ..wipe }));
         }
+        // The cluster grows while its last founder is down, and has never served.
+        if rng.below(3) == 0 {
+            let kill = after("note BootDecided", Effect::Kill, options, rng);
+            let (skip, length_us) = (options.members as u32 - 1, safety_us / 6);
+            add(0, Fault::Triggered(TriggeredFault { skip, length_us, ..kill }));
+            let scale = Fault::Scale { replicas: 5, keeps_volumes: false, adds_members: false };
+            add(safety_us / 12, scale);
+        }
         for _ in 0..options.pod_events {
             let at_us = rng.between(safety_us / 20, safety_us);
             if rng.below(3) == 0 {
@@ -68,11 +76,14 @@ fn pod_event(options: &Options, rng: &mut SimRng) -> Vec<(u64, Fault)> {
             let second = Fault::Wipe { host: (host + 1) % hosts, down_us };
             vec![(0, Fault::Wipe { host, down_us }), (rng.below(500 * MS), second)]
         }
-        // No peer can repair the identity.
+        // No peer can repair the identity. A bad disk also damages that of the next member.
         3..5 => {
             let rot =
                 Rot { file: FileKind::Identity, age: 0, place_ppm: 0, damage: Corruption::Flip };
-            vec![(0, Fault::Rot { host, rot }), (1, restart(down_us))]
+            let times = (0..rng.between(1, 3)).map(|n| n * 6000 * MS);
+            times
+                .flat_map(|at| [(at, Fault::Rot { host, rot }), (at + 1, restart(down_us))])
+                .collect()
         }
         5..7 => {
             let replicas = [1, 2, 3, 3, 4, 5, 5, 5][rng.index(8)];
@@ -93,9 +104,9 @@ fn pod_event(options: &Options, rng: &mut SimRng) -> Vec<(u64, Fault)> {
             };
             // The first pod may be hidden from the leader, or from the second pod.
             let cut = |directions| Fault::OneWay { directions, length_us };
-            let outage = match rng.below(4) {
-                0 => cut(vec![(spare, of)]),
-                1 => cut((0..spare).map(|peer| (of, peer)).collect()),
+            let outage = match rng.below(5) {
+                0 | 1 => cut(vec![(spare, of)]),
+                2 => cut((0..spare).map(|peer| (of, peer)).collect()),
                 _ => restart(length_us.min(4000 * MS)),
             };
             vec![(0, outage), (0, second)]

@@ -193,9 +193,10 @@ pub(super) fn on_input(world: &mut impl Hosts, host: usize, input: &Input) {
                 on_response(world, host, &inquiry, result.as_ref().ok());
             }
         }
-        Input::Peer { message: Message { from, term, body, .. }, .. }
-            if matches!(body, Body::HeartbeatResponse { .. }) =>
-        {
+        Input::Peer {
+            message: Message { from, term, body: Body::HeartbeatResponse { .. }, .. },
+            ..
+        } => {
             let parts = world.parts();
             let (now, max_gap) = (parts.oracles.time(), max_gap(&parts));
             let search = &mut parts.host_states[host].search;

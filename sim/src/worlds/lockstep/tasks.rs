@@ -5,9 +5,14 @@ use std::time::Duration;
 use quorate_core::base::id::CallId;
 use quorate_core::internal::{Input, NodeTask, NodeTaskResult, PanicCause};
 
-use super::{Event, Process, World};
+use super::{Event, MS, Process, World};
 use crate::environment::mapped::as_member;
-use crate::worlds::hosts::{Hosts as _, repairs};
+use crate::scenario::plan::Fault;
+use crate::worlds::hosts::{FaultEvent, Hosts as _, repairs};
+
+/// One in this many slow tasks of a follower meets an overload, which lasts this long.
+const OVERLOAD_ODDS: u64 = 30;
+const OVERLOAD_MS: u64 = 2000;
 
 impl World {
     pub(super) fn run_task(&mut self, process: Process, call: CallId, task: NodeTask) {
@@ -27,7 +32,13 @@ impl World {
             }
         };
         let max_delay = self.options.max_compute_time(self.healthy.is_some() || is_quick);
-        let delay = self.rngs.hosts.below(max_delay) + extra;
+        let mut delay = self.rngs.hosts.below(max_delay) + extra;
+        // An overloaded machine also drops packets, so its member may need a snapshot meanwhile.
+        if extra > 0 && !self.is_leader(process.host) && self.rngs.hosts.below(OVERLOAD_ODDS) == 0 {
+            delay += OVERLOAD_MS * MS;
+            let isolation = Fault::Isolate { host: process.host, length_us: OVERLOAD_MS * 600 };
+            self.schedule_fault(0, FaultEvent::Fire(Box::new(isolation)));
+        }
         self.queue.push(self.time + delay, Event::Input(process, Box::new(input)));
     }
 

@@ -60,6 +60,6 @@ impl WorldState {
         let (now, has_faults) = (self.sync_time(), self.healthy.is_none());
         let Self { backup, oracles, stats, recorder, .. } = self;
         let cx = &mut BackupContext { now, has_faults, oracles, stats, recorder };
-        work(backup.as_mut()?, cx).map_err(|violation| self.fail(violation)).ok()
+        work(backup.as_mut()?, cx).map_err(|violation| self.check(Err(violation))).ok()
     }
 }

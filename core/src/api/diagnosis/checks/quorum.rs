@@ -36,7 +36,8 @@ pub(super) fn check(
     let has_too_few = voters.len() < majority + missing.len() + unable.len();
     // A member passes its health check only after a quorum has confirmed a read. So the voters that
     // seem to be missing are only unreachable from this client.
-    let is_confirmed = members.iter().any(|(_, own)| own.passes_health_check());
+    let is_confirmed =
+        members.iter().any(|(_, own)| own.passes_health_check()) && !planted!(TrustOwnReach);
     let (problem, writes_fail) = match report.leader.is_empty() {
         _ if !report.formed => ("the cluster has not formed yet", true),
         true => ("there is no leader, so writes fail", true),

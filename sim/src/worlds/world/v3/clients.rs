@@ -168,7 +168,7 @@ impl WorldState {
         let outcome = match self.interpret(&pending, result) {
             Ok(outcome) => outcome,
             Err(violation) => {
-                self.fail(violation);
+                self.check(Err(violation));
                 Outcome::Unknown
             }
         };
