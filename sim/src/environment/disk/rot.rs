@@ -79,6 +79,10 @@ impl FileSystem {
         let next = next.map(File::durable);
         let Some(file) = self.files.get_mut(&files[at]) else { return false };
         let (before, was_corrupt) = (file.durable(), file.is_corrupt());
+        // The file is so short that a second flip would often undo the first.
+        if was_corrupt && rot.file == FileKind::Identity {
+            return false;
+        }
         let durable_len = durable_len(rot.file, &before, next.as_deref());
         let is_hit = file.corrupt(|content| rot.corrupt(content, durable_len));
         if rot.file == FileKind::Log && segment::has_same_data(&before, &file.durable()) {
