@@ -80,8 +80,8 @@ pub struct BackupFollower {
     recent: Vec<ChangeBatch>,
     round: Round,
     is_interrupted: bool,
-    /// Whether this process has begun a span, and no response has continued it yet.
-    is_span_new: bool,
+    /// Whether the span begins at a position from before a round of all members, and has no entries.
+    is_span_stale: bool,
 }
 
 impl BackupFollower {
@@ -115,7 +115,7 @@ impl BackupFollower {
             recent: Vec::new(),
             round: Round::default(),
             is_interrupted: false,
-            is_span_new: false,
+            is_span_stale: false,
         }
     }
 
@@ -173,9 +173,9 @@ impl BackupFollower {
             None => Ok(self.restart(header)),
             Some(end) if after.index > end.index && after.revision >= end.revision => {
                 // Asking the other members takes seconds if one is down, and the position ages
-                // meanwhile. In a busy cluster, each new span would again begin too early. A span
-                // without entries has nothing to lose, so it begins again here and now.
-                if self.is_span_new {
+                // meanwhile. In a busy cluster, each new span would again begin too early. Such a
+                // span has nothing to lose, so it begins again here and now, once.
+                if self.is_span_stale {
                     return Ok(self.restart(header));
                 }
                 self.round.restart = Some(header);
@@ -203,7 +203,9 @@ impl BackupFollower {
         }
         let round = core::mem::take(&mut self.round);
         if let Some(header) = round.restart {
-            return Ok(self.restart(header));
+            let step = self.restart(header);
+            self.is_span_stale = true;
+            return Ok(step);
         }
         let refusal = |text| round.causes.iter().cloned().fold(Refusal::new(text), Refusal::hint);
         if round.has_other_cluster {
@@ -236,7 +238,7 @@ impl BackupFollower {
                 header.last.index
             )
         }));
-        (self.has_base, self.is_span_new) = (false, true);
+        (self.has_base, self.is_span_stale) = (false, false);
         self.recent.clear();
         step.write.push((header.file_name(), ChangeBatch { header, chunks: Vec::new() }.encode()));
         self.advance(header, step)
@@ -244,7 +246,7 @@ impl BackupFollower {
 
     fn store(&mut self, batch: ChangeBatch, encoded: &Bytes) -> FollowerStep {
         let header = batch.header;
-        self.is_span_new = false;
+        self.is_span_stale = false;
         let mut step = FollowerStep { is_urgent: header.has_more, ..FollowerStep::default() };
         if !header.is_confirmed {
             self.sources.rotate();
