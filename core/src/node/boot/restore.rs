@@ -26,7 +26,7 @@ use crate::state::v3::keyspace::segment::{EncodedSegment, SegmentId};
 use crate::storage::checkpoint::{
     self, CheckpointIo, Completion, SegmentError, SegmentFiles, SegmentVerifier, StoredFile,
 };
-use crate::storage::disk_state::{JOIN_MEMBERS, LOG_LOCK, ROOT};
+use crate::storage::disk_state::{JOIN_MEMBERS, ROOT};
 use crate::storage::join_members;
 use crate::storage::origin::Origin;
 use crate::storage::snap::{self, SnapshotCandidate, SnapshotDir};
@@ -372,8 +372,10 @@ impl MemberLoader {
         if is_blank(&recovered) {
             lost_files::check_unused(&self.config, [root, snapshot_files, segment_files])?;
             let path = |entry: &DirEntry| Arc::from(format!("{}/{}", wal::DIR, entry.name));
-            // This process holds the lock of `-wal-dir`, and would lose it with the file.
-            let segments = log_files.iter().filter(|entry| entry.name != LOG_LOCK);
+            // `-wal-dir` also has the lock of this process, and may have files of the operator.
+            let is_own =
+                |name: &str| wal::name::parse(name, "wal").is_some() || name.ends_with(".tmp");
+            let segments = log_files.iter().filter(|entry| is_own(&entry.name));
             return Ok(LoadResult::Blank(segments.map(path).collect()));
         }
         let adopted = self
