@@ -119,6 +119,8 @@
 //! - Members that lose their data before the cluster has formed;
 //!   two processes with copies of one directory; older copies of so many directories that no quorum
 //!   is left without them.
+//! - The operator looks for no newer data with `salvage` or `backup -local` before a forced start, and
+//!   reads no exit message: if no member responds, it starts them all.
 //! - Damage to the files of a single member; the signal at a read beyond the end of a truncated file.
 //! - Backups with a login, with `-local` or with `-keep`; errors of the backup's own disk; a restore
 //!   while the follower writes; a restored cluster of several members.

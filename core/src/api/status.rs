@@ -90,7 +90,7 @@ pub struct MemberVariables<'a> {
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 #[serde(default)]
 pub(crate) struct LogReport {
-    /// The end of the member's log.
+    /// The end of the member's log on disk.
     pub(crate) last: LogId,
     /// The IDs of the learners. `/v2/members` does not tell them from voters.
     pub(crate) learners: Vec<String>,

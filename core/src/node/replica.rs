@@ -428,7 +428,7 @@ impl Replica {
         self.space.observe(cx, self.snapshots.unsaved_bytes());
         let status = MemberStatus {
             applied: core::mem::take(&mut self.journal),
-            last_entry: Some(cx.raft.log().last()),
+            last_entry: Some(cx.raft.log().last_durable()),
             nearer_limit: self.space.nearer_limit(cx),
             extended_quota: self.space.extended_quota,
             transfers: self.snapshots.transfers().unwrap_or_default(),

@@ -82,6 +82,12 @@ impl Log {
         self.durable
     }
 
+    /// The last entry that a restart would find. While a snapshot is being installed, none is known.
+    pub(crate) fn last_durable(&self) -> LogId {
+        let index = self.durable;
+        self.term_at(index).map(|term| LogId { term, index }).unwrap_or_default()
+    }
+
     /// The term of the entry at `index`; `None` if it is compacted or not there yet.
     pub fn term_at(&self, index: u64) -> Option<u64> {
         if index == self.base.index {

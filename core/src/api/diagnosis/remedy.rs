@@ -21,6 +21,36 @@ impl NamedMember {
     }
 }
 
+/// The best member for a forced start.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Survivor {
+    /// The member to force.
+    pub member: NamedMember,
+    /// The members that cannot be forced, but may have newer writes.
+    pub may_be_newer: Vec<NamedMember>,
+}
+
+impl fmt::Display for Survivor {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        // A forced start is refused while a majority responds, even one that cannot vote.
+        let force = "stop all members, and start";
+        let label = &self.member.label;
+        if self.may_be_newer.is_empty() {
+            return write!(
+                f,
+                "{force} {label} with -force-new-cluster: no member that responds reports newer data"
+            );
+        }
+        write!(
+            f,
+            "first look for newer data on {}: with quorate backup -local before you stop a member \
+             that serves it, or with quorate salvage on damaged files. If you find some, restore it. \
+             Otherwise {force} {label} with -force-new-cluster",
+            labels(&self.may_be_newer)
+        )
+    }
+}
+
 /// What an operator must do for a cluster without a quorum.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum QuorumRemedy {
@@ -38,7 +68,7 @@ pub enum QuorumRemedy {
         unable: Vec<NamedMember>,
         /// The member that can continue alone, if those do not return. `None` while a member still
         /// has a leader, because the cluster may then work.
-        survivor: Option<NamedMember>,
+        survivor: Option<Survivor>,
     },
     /// Enough voters run, but they elect no leader: start these others, and check the network.
     Reconnect(Vec<NamedMember>),
@@ -69,13 +99,8 @@ impl fmt::Display for QuorumRemedy {
                         labels(unable)
                     ),
                 }?;
-                let Some(NamedMember { label, .. }) = survivor else { return Ok(()) };
-                // A forced start is refused while a majority responds, even one that cannot vote.
-                write!(
-                    f,
-                    ". If no majority can return with its data, stop all members, and start \
-                     {label} with -force-new-cluster: no member that responds has a newer log"
-                )
+                let Some(survivor) = survivor else { return Ok(()) };
+                write!(f, ". If no majority can return with its data, {survivor}")
             }
             Self::Reconnect(missing) => {
                 if !missing.is_empty() {

@@ -250,7 +250,7 @@ fn apply(world: &mut impl Liveness, remedy: &QuorumRemedy) {
             // A quorum with its data must return without a forced start, however long that takes.
             let may_return =
                 is_news || host_states.choose_quorum(&plan.liveness, oracles).is_some();
-            match survivor.as_ref().and_then(|member| host_states.host_of_named(member)) {
+            match survivor.as_ref().and_then(|it| host_states.host_of_named(&it.member)) {
                 Some(host) if !may_return => force(world, host),
                 _ => start_named(world, missing),
             }

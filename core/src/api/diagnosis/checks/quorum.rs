@@ -5,7 +5,7 @@ use alloc::string::{String, ToString as _};
 use alloc::vec::Vec;
 
 use super::FindingList;
-use crate::api::diagnosis::remedy::{NamedMember, QuorumRemedy, labels};
+use crate::api::diagnosis::remedy::{NamedMember, QuorumRemedy, Survivor, labels};
 use crate::api::diagnosis::report::{ClusterReport, MemberReport, MemberRole};
 use crate::api::diagnosis::responses::{EndpointResult, Responses};
 use crate::api::health::HealthProblem;
@@ -52,8 +52,7 @@ pub(super) fn check(
         } else if !report.formed && !missing.is_empty() {
             QuorumRemedy::StartFounders(missing)
         } else if report.formed && has_too_few && missing.len() + unable.len() > 0 {
-            // A leader without a quorum steps down within seconds. Until then, the cluster may work.
-            let survivor = if report.leader.is_empty() { survivor(members) } else { None };
+            let survivor = if may_have_leader(report, members) { None } else { survivor(members) };
             QuorumRemedy::RestoreVoters { missing, unable, survivor }
         } else {
             QuorumRemedy::Reconnect(missing)
@@ -118,24 +117,45 @@ fn with_causes(mut problem: String, report: &ClusterReport, unable: &[NamedMembe
     problem
 }
 
+/// A leader without a quorum steps down within seconds. Until then, the cluster may work. But a
+/// learner of etcd names its last leader for ever, so its word alone proves nothing.
+fn may_have_leader(report: &ClusterReport, members: &[Respondent<'_>]) -> bool {
+    let mut witnesses = members.iter().filter(|(_, own)| own.has_leader()).peekable();
+    let is_etcd_learner = |(member, own): &Respondent<'_>| !member.votes && own.is_etcd();
+    let is_hearsay = witnesses.peek().is_some() && witnesses.all(is_etcd_learner);
+    !report.leader.is_empty() && !is_hearsay
+}
+
 /// The member on which a forced start loses the fewest writes.
 ///
 /// That is the one that would win an election: the log with the highest last term, and then index,
 /// has every committed entry that another of these logs has. etcd and earlier releases do not report
 /// that position. If such a member responds, the commit index is the best available measure.
-fn survivor(members: &[Respondent<'_>]) -> Option<NamedMember> {
-    let candidates = members.iter().filter(|(_, own)| {
+///
+/// A member that cannot be forced may still have newer writes, in damaged files or only in memory. So
+/// it is named too, unless it reports a position that is not newer.
+fn survivor(members: &[Respondent<'_>]) -> Option<Survivor> {
+    let can_be_forced = |own: &Responses| {
         let verdict = own.verdict();
         own.has_log()
             && !verdict.has(HealthProblem::DirectoryLost)
             && !verdict.has(HealthProblem::OutOfService)
+    };
+    let knows_all = members.iter().all(|(_, own)| !own.has_log() || own.vars.log.is_some());
+    let position = |own: &Responses| match &own.vars.log {
+        Some(log) if knows_all => (log.last.term, log.last.index),
+        _ => (0, own.vars.raft.commit),
+    };
+    let candidates = members.iter().filter(|(_, own)| can_be_forced(own));
+    let (member, best) = candidates.max_by_key(|(member, own)| {
+        let verdict = own.verdict();
+        // A forced start writes to the log, and asks no peer for a repair.
+        let is_sound = verdict.disk_fault().is_none() && !verdict.has(HealthProblem::DamagedFiles);
+        (position(own), is_sound, member.votes)
+    })?;
+    let may_be_newer = members.iter().filter(|(_, own)| {
+        !can_be_forced(own) && (!own.has_log() || position(own) > position(best))
     });
-    let knows_all = candidates.clone().all(|(_, own)| own.vars.log.is_some());
-    let best = candidates.max_by_key(|(member, own)| {
-        let last = if knows_all { own.vars.log.as_ref().map(|log| log.last) } else { None };
-        let commit = if knows_all { 0 } else { own.vars.raft.commit };
-        // A forced start asks no peer for a repair.
-        (last, commit, !own.verdict().has(HealthProblem::DamagedFiles), member.votes)
-    });
-    best.map(|(member, _)| NamedMember::of(member))
+    let may_be_newer = may_be_newer.map(|(member, _)| NamedMember::of(member)).collect();
+    Some(Survivor { member: NamedMember::of(member), may_be_newer })
 }

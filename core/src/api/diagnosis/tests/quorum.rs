@@ -25,6 +25,20 @@ fn forced_start_is_suggested_for_the_newest_log_if_a_majority_has_lost_data() {
 }
 
 #[test]
+fn remedy_looks_for_newer_data_before_a_forced_start() {
+    for (index, is_named) in [(101, true), (100, false)] {
+        let report = survey(|member| match member {
+            1 => Ok(leaderless(1, (6, index), &["directory_lost", "data_lost"])),
+            2 => Ok(leaderless(2, (6, 100), &[])),
+            _ => Err("connection refused".to_string()),
+        });
+        let remedy = &report.findings[0].remedy;
+        assert!(remedy.contains("start infra2 with -force-new-cluster"), "{remedy}");
+        assert_eq!(remedy.contains("first look for newer data on infra1:"), is_named, "{remedy}");
+    }
+}
+
+#[test]
 fn forced_start_is_not_suggested_while_a_member_has_a_leader() {
     for (health, works) in [(r#"{"health":"true"}"#, true), ("{}", false)] {
         let report = survey(|member| match member {
