@@ -27,7 +27,7 @@ pub(crate) struct Promises {
     pub(crate) is_whole: bool,
     /// An index that the member has applied with this directory.
     pub(crate) applied: u64,
-    /// Whether a leader may have sent it a damaged segment.
+    /// Whether a leader may have sent it a damaged segment or snapshot.
     pub(crate) may_have_bad_downloads: bool,
 }
 
@@ -67,15 +67,20 @@ pub(crate) fn verify(
         return Err(fail(format!("{path} is missing, but the directory counts as intact")));
     }
     let is_true = |line: &&String| {
-        let is_unused_segment = line.starts_with("damaged, not needed") && line.contains(".seg");
+        let is_unused_download = line.starts_with("damaged, not needed") && names_download(line);
         files.corrupt_files().any(|path| names(line, path))
-            || is_unused_segment && promises.may_have_bad_downloads
+            || is_unused_download && promises.may_have_bad_downloads
             || files.has_lost_files() && (line.ends_with("is missing") || line.contains(wal::DIR))
     };
     match lines.iter().find(|line| !is_true(line)) {
         Some(line) if promises.is_whole => Err(fail(format!("no fault explains this: {line}"))),
         _ => Ok((found, health)),
     }
+}
+
+/// Whether a text names a kind of file that followers download.
+pub(crate) fn names_download(text: &str) -> bool {
+    text.contains(".seg") || text.contains(".snap")
 }
 
 /// The restored result of a salvage, and its report.

@@ -168,7 +168,7 @@ fn on_lock(world: &mut impl Hosts, host: usize) -> Result<(), Violation> {
     salvaged.map_or(Ok(()), |salvaged| oracles.on_salvage(salvaged))
 }
 
-/// Whether a follower may have received a damaged segment, which it stores before it verifies it.
+/// Whether a follower may have received a damaged file, which it stores before it verifies it.
 fn may_have_bad_downloads(world: &mut impl Hosts) -> bool {
     let mut hosts = 0..world.parts().host_states.count();
     world.parts().stats.transfers > 0
@@ -183,7 +183,8 @@ fn check_cause(
 ) -> Result<(), Violation> {
     let files = world.files(host);
     let has_fault = files.was_damaged() || files.misreads() > 0;
-    let is_download = format!("{step:?}").contains(".seg") && may_have_bad_downloads(world);
+    let is_download =
+        salvage::names_download(&format!("{step:?}")) && may_have_bad_downloads(world);
     if has_fault || is_download || world.parts().stats.directories_lost > 0 {
         return Ok(());
     }
