@@ -154,7 +154,7 @@ thresholds! {
     FetchedValueBytes = 64 << 20,
     /// No more values are fetched while this many segments wait for a checkpoint to free the heap.
     UnsavedSegments = 16,
-    /// The damaged segments that one checkpoint replaces. New values stay on the heap until it ends.
+    /// The damaged files that one checkpoint replaces. New values stay on the heap until it ends.
     RepairedSegments = 32,
 }
 

@@ -48,6 +48,9 @@ pub use writer::Wal;
 /// The directory of the log, relative to the data directory. The platform maps it to `-wal-dir`.
 pub const DIR: &str = "quorate/wal";
 
+/// The only temporary file in [`DIR`]. `-wal-dir` may also have files of the operator.
+pub(crate) const SPARE_NAME: &str = "spare.tmp";
+
 /// The minimum length of a segment, in bytes.
 pub const MIN_SEGMENT_BYTES: u64 = 16 * 1024;
 

@@ -12,6 +12,7 @@ pub mod damage;
 mod file;
 mod layout;
 pub mod loss;
+mod real_path;
 mod rot;
 pub(crate) mod segments;
 pub(crate) mod set_aside;
@@ -23,9 +24,9 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 pub use crash::CrashDamage;
-pub(crate) use layout::WAL_DIR;
 use quorate_core::base::disk::{DiskError, DiskErrorKind, FileId, Op, OpOutput, OpResult, Ticket};
 use quorate_core::storage::checkpoint::SEGMENT_DIR;
+pub(crate) use real_path::WAL_DIR;
 use serde::{Deserialize, Serialize};
 pub use system::{FdExhaustion, FileSystem, Inode};
 pub(crate) use system::{IO_ERROR, NO_FILES, NO_SPACE, NOT_A_DIRECTORY};

@@ -26,6 +26,8 @@ impl NamedMember {
 pub struct Survivor {
     /// The member to force.
     pub member: NamedMember,
+    /// The members that have newer writes in memory, which their disks have not stored yet.
+    pub unsynced: Vec<NamedMember>,
     /// The members that cannot be forced, but may have newer writes.
     pub may_be_newer: Vec<NamedMember>,
 }
@@ -35,6 +37,15 @@ impl fmt::Display for Survivor {
         // A forced start is refused while a majority responds, even one that cannot vote.
         let force = "stop all members, and start";
         let label = &self.member.label;
+        if !self.unsynced.is_empty() {
+            return write!(
+                f,
+                "first repair the disk of {}, and do not stop the process: its newest writes are \
+                 only in memory. Then run quorate status again. If you stop it, those writes are \
+                 lost, and the status names the member for a forced start",
+                labels(&self.unsynced)
+            );
+        }
         if self.may_be_newer.is_empty() {
             return write!(
                 f,

@@ -189,10 +189,23 @@ impl Responses {
         self.vars.raft.term > 0
     }
 
+    /// The last committed index that the member has on disk, as far as it reports that.
+    pub(super) fn durable_commit(&self) -> u64 {
+        let RaftStatus { commit, applied, .. } = self.vars.raft;
+        match &self.vars.log {
+            Some(log) => commit.min(log.last.index),
+            None if self.verdict().disk_fault().is_some() => applied,
+            None => commit,
+        }
+    }
+
     /// Whether the member reports that it takes no part in elections and commits.
     pub(super) fn cannot_vote(&self) -> bool {
+        let verdict = self.verdict();
         self.vars.quorate.is_some()
-            && (!self.has_log() || self.verdict().has(HealthProblem::DataLost))
+            && (!self.has_log()
+                || verdict.has(HealthProblem::DataLost)
+                || verdict.has(HealthProblem::DirectoryLost))
     }
 
     pub(super) fn passes_health_check(&self) -> bool {

@@ -374,7 +374,7 @@ impl MemberLoader {
             let path = |entry: &DirEntry| Arc::from(format!("{}/{}", wal::DIR, entry.name));
             // `-wal-dir` also has the lock of this process, and may have files of the operator.
             let is_own =
-                |name: &str| wal::name::parse(name, "wal").is_some() || name.ends_with(".tmp");
+                |name: &str| wal::name::parse(name, "wal").is_some() || name == wal::SPARE_NAME;
             let segments = log_files.iter().filter(|entry| is_own(&entry.name));
             return Ok(LoadResult::Blank(segments.map(path).collect()));
         }

@@ -176,7 +176,7 @@ impl CheckpointWriter {
         match outcome {
             ResultKind::Planned { catalog, rewrites, rows } => {
                 self.catalog.clone_from(catalog);
-                self.rewrites = self.with_repairs(rewrites);
+                self.rewrites = self.with_repairs(rewrites, files);
                 self.rows = Some(rows.clone());
             }
             ResultKind::Encoded { segment, rest } => {
@@ -202,15 +202,20 @@ impl CheckpointWriter {
     }
 
     /// Replaces the planned runs that have a damaged segment by the repair of that segment.
-    fn with_repairs(&self, planned: &[Range<usize>]) -> Vec<Range<usize>> {
+    ///
+    /// The number of repairs is limited, except for segments without a file. A start has rebuilt those
+    /// in memory, and this checkpoint releases the damaged files that have most of their records.
+    fn with_repairs(&self, planned: &[Range<usize>], files: &SegmentFiles) -> Vec<Range<usize>> {
         let damage = |at: usize| self.damaged.get(&self.catalog.segments[at].id);
         let intact =
             planned.iter().filter(|run| (run.start..run.end).all(|at| damage(at).is_none()));
         let repairs = (0..self.catalog.segments.len()).filter(|at| damage(*at) == Some(&true));
+        let (stored, unsaved): (Vec<_>, Vec<_>) =
+            repairs.partition(|at| files.contains(self.catalog.segments[*at].id));
         let thresholds = self.keys.thresholds();
         let max_repairs = thresholds.get(Threshold::RepairedSegments);
-        thresholds.mark_if(Threshold::RepairedSegments, repairs.clone().count() > max_repairs);
-        let repairs = repairs.take(max_repairs).map(|at| at..at + 1);
+        thresholds.mark_if(Threshold::RepairedSegments, stored.len() > max_repairs);
+        let repairs = stored.into_iter().take(max_repairs).chain(unsaved).map(|at| at..at + 1);
         let mut runs: Vec<_> = intact.cloned().chain(repairs).collect();
         runs.sort_by_key(|run| run.start);
         runs

@@ -114,7 +114,7 @@ impl WalReader {
             }
         }
         let temp_files =
-            files().filter(|e| e.name.ends_with(".tmp")).map(|e| path(&e.name)).collect();
+            files().filter(|e| e.name == super::SPARE_NAME).map(|e| path(&e.name)).collect();
         Ok(Self {
             unread: unread.into(),
             skipped: VecDeque::new(),

@@ -5,7 +5,7 @@ use alloc::sync::Arc;
 
 use serde::{Deserialize, Serialize};
 
-use super::DIR;
+use super::{DIR, SPARE_NAME};
 use crate::base::disk::{DiskError, DiskOps, FileId, Op, Ticket};
 
 /// The next segment, before it has its final name.
@@ -24,7 +24,7 @@ pub(super) enum SpareSegment {
 impl SpareSegment {
     /// Returns the temporary path, which the segment has until its header is durable.
     pub(super) fn path() -> Arc<str> {
-        format!("{DIR}/spare.tmp").into()
+        format!("{DIR}/{SPARE_NAME}").into()
     }
 
     /// Starts allocating a spare of `len` bytes.

@@ -9,7 +9,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use super::file::File;
-use super::layout::{WAL_DIR, file_name};
+use super::real_path::{WAL_DIR, file_name};
 use super::system::{FileSystem, Inode, parent};
 use super::{Corruption, FileKind, Rot};
 

@@ -10,7 +10,7 @@ use quorate_core::base::id::LogId;
 
 use super::FileKind;
 use super::file::File;
-use super::layout::file_name;
+use super::real_path::file_name;
 use super::rot::segment::snapshot_marks;
 use super::segments::segment_id;
 use super::system::{FileSystem, Inode};

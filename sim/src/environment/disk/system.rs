@@ -15,7 +15,7 @@ use quorate_core::internal::PathMapper;
 
 use super::Rot;
 use super::file::{File, Write};
-use super::layout::key;
+use super::real_path::key;
 use crate::rng::SimRng;
 
 /// The identity of a file, independent of its names.

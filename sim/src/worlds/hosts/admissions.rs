@@ -19,7 +19,7 @@ use quorate_core::state::cluster::identity::Nonce;
 use quorate_core::state::cluster::json;
 
 use super::interface::{FaultEvent, Hosts, WorldParts};
-use super::orchestrator::listed_at;
+use super::membership::listed_at;
 use super::{DataLoss, HostState};
 use crate::environment::members::{WrongFlag, host_number, peer_url};
 use crate::report::Violation;

@@ -9,9 +9,9 @@ use quorate_core::base::url::Url;
 use quorate_core::interface::MembersRequest;
 
 use super::interface::{FaultEvent, Hosts, WorldParts};
-use super::{HostState, HostStates, JoinInfo, orchestrator};
+use super::{HostState, HostStates, JoinInfo};
 use crate::environment::disk::FileSystem;
-use crate::environment::members::{FirstStart, host_address, peer_url, peer_url_at};
+use crate::environment::members::{FirstStart, host_address, host_number, peer_url, peer_url_at};
 use crate::options::Options;
 use crate::oracles::configurations::ConfigHistory;
 use crate::report::Violation;
@@ -28,6 +28,9 @@ const RETRY_DELAY_US: u64 = 1_000_000;
 
 /// The maximum delay until an added member starts.
 const MAX_START_DELAY_US: u64 = 3_000_000;
+
+/// The maximum delay until a new pod starts.
+const MAX_POD_DELAY_US: usize = 2_000_000;
 
 /// A change that an operator has requested.
 #[derive(Debug)]
@@ -274,12 +277,10 @@ fn prepare_change(world: &mut impl Hosts, change: Change) -> Option<MembersReque
         }
         // A pod that is listed at another URL than that of its flags can never be replaced.
         Change::Move { .. } if options.auto_joins() => None,
-        Change::Add { host, .. } if options.auto_joins() => {
-            orchestrator::prepare_addition(world, host)
-        }
+        Change::Add { host, .. } if options.auto_joins() => prepare_pod_addition(world, host),
         Change::Remove { host } => {
             let id = match options.auto_joins() {
-                true => orchestrator::listed_at(host, configs)?,
+                true => listed_at(host, configs)?,
                 false => host_states[host].assigned.filter(|id| !configs.was_removed(*id))?,
             };
             host_states[host].removal_requested = true;
@@ -326,6 +327,32 @@ fn prepare_change(world: &mut impl Hosts, change: Change) -> Option<MembersReque
             })
         }
     }
+}
+
+/// The member that the committed log lists at the peer URL of a host.
+pub(super) fn listed_at(host: usize, configs: &ConfigHistory) -> Option<MemberId> {
+    let is_own = |name: &str| host_number(name, host + 1) == Some(host);
+    let mut members = configs.members();
+    members.find(|(_, urls)| urls.iter().any(|url| is_own(url.host()))).map(|(id, _)| id)
+}
+
+/// Starts a pod, also one that the supervisor has given up because its member was removed.
+pub(super) fn start_pod(world: &mut impl Hosts, host: usize) {
+    world.parts().host_states[host].permanent_exits = 0;
+    let down_us = world.random_index(MAX_POD_DELAY_US) as u64;
+    world.schedule_start(host, down_us);
+}
+
+/// Builds the request that adds the peer URL of a pod. The pod keeps its volume.
+fn prepare_pod_addition(world: &mut impl Hosts, host: usize) -> Option<MembersRequest> {
+    let WorldParts { options, host_states, oracles, .. } = world.parts();
+    // A mixed cluster would add a voter.
+    if !host_states.is_pod(host) || !oracles.committed_log().configurations().all_quorate() {
+        return None;
+    }
+    let peer_urls = vec![peer_url(options, host)];
+    start_pod(world, host);
+    Some(MembersRequest::Add { peer_urls })
 }
 
 impl HostStates {

@@ -250,7 +250,9 @@ fn apply(world: &mut impl Liveness, remedy: &QuorumRemedy) {
             // A quorum with its data must return without a forced start, however long that takes.
             let may_return =
                 is_news || host_states.choose_quorum(&plan.liveness, oracles).is_some();
-            match survivor.as_ref().and_then(|it| host_states.host_of_named(&it.member)) {
+            // The faults of the disks have ended, so unsynced writes become durable by themselves.
+            let survivor = survivor.as_ref().filter(|it| it.unsynced.is_empty());
+            match survivor.and_then(|it| host_states.host_of_named(&it.member)) {
                 Some(host) if !may_return => force(world, host),
                 _ => start_named(world, missing),
             }

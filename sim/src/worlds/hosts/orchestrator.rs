@@ -3,13 +3,11 @@
 //!
 //! Pods choose their own member IDs, so [`super::admissions`] keeps the hosts' records current.
 
-use quorate_core::base::id::MemberId;
-use quorate_core::interface::MembersRequest;
-
 use super::interface::{FaultEvent, Hosts, WorldParts};
+use super::membership::listed_at;
 use super::{DataLoss, HostState, HostStates, data, membership};
 use crate::environment::disk::FileSystem;
-use crate::environment::members::{PodFlags, WrongFlag, host_number, peer_url};
+use crate::environment::members::{PodFlags, WrongFlag, peer_url};
 use crate::options::Options;
 use crate::oracles::Oracles;
 use crate::oracles::configurations::ConfigHistory;
@@ -17,9 +15,6 @@ use crate::scenario::plan::{AddUrl, Change, Crash, Fault};
 
 /// The delay between two steps of a scale-down.
 const SCALE_INTERVAL_US: u64 = 700_000;
-
-/// The maximum delay until a new pod starts.
-const MAX_START_DELAY_US: usize = 2_000_000;
 
 /// The state of the orchestrator.
 #[derive(Debug)]
@@ -67,13 +62,6 @@ impl Orchestrator {
     fn listed(&self) -> usize {
         self.founders.unwrap_or(self.replicas)
     }
-}
-
-/// The member that the committed log lists at the peer URL of a host.
-pub(super) fn listed_at(host: usize, configs: &ConfigHistory) -> Option<MemberId> {
-    let is_own = |name: &str| host_number(name, host + 1) == Some(host);
-    let mut members = configs.members();
-    members.find(|(_, urls)| urls.iter().any(|url| is_own(url.host()))).map(|(id, _)| id)
 }
 
 impl HostStates {
@@ -212,7 +200,7 @@ fn scale(world: &mut impl Hosts, replicas: usize, keeps_volumes: bool, adds_memb
             let addition = Change::Add { host, at: AddUrl::Home, auto: false };
             membership::request_change(world, addition, None);
         }
-        schedule_start(world, host);
+        membership::start_pod(world, host);
     }
 }
 
@@ -248,25 +236,6 @@ fn set_replicas(world: &mut impl Hosts, replicas: usize) {
     if let Some(orchestrator) = &mut host_states.orchestrator {
         orchestrator.replicas = replicas;
     }
-}
-
-/// Starts a pod, also one that the supervisor has given up because its member was removed.
-fn schedule_start(world: &mut impl Hosts, host: usize) {
-    world.parts().host_states[host].permanent_exits = 0;
-    let down_us = world.random_index(MAX_START_DELAY_US) as u64;
-    world.schedule_start(host, down_us);
-}
-
-/// Builds the request that adds the peer URL of a pod. The pod keeps its volume.
-pub(super) fn prepare_addition(world: &mut impl Hosts, host: usize) -> Option<MembersRequest> {
-    let WorldParts { options, host_states, oracles, .. } = world.parts();
-    // A mixed cluster would add a voter.
-    if !host_states.is_pod(host) || !oracles.committed_log().configurations().all_quorate() {
-        return None;
-    }
-    let peer_urls = vec![peer_url(options, host)];
-    schedule_start(world, host);
-    Some(MembersRequest::Add { peer_urls })
 }
 
 impl HostStates {

@@ -10,7 +10,7 @@ use quorate_core::internal::{AfterExit, Exit, Output, StopCause, Succession};
 use super::admissions::fail;
 use super::exit::ExitAction;
 use super::interface::{FaultEvent, Hosts, WorldParts};
-use super::orchestrator::listed_at;
+use super::membership::listed_at;
 use super::{DataLoss, HostState, data};
 use crate::environment::disk::FileSystem;
 use crate::environment::disk::set_aside::FileList;

@@ -130,10 +130,10 @@ fn may_have_leader(report: &ClusterReport, members: &[Respondent<'_>]) -> bool {
 ///
 /// That is the one that would win an election: the log with the highest last term, and then index,
 /// has every committed entry that another of these logs has. etcd and earlier releases do not report
-/// that position. If such a member responds, the commit index is the best available measure.
+/// that position. If such a member responds, the commit index is the best available measure. Only
+/// what is on disk counts, because a forced start needs a restart.
 ///
-/// A member that cannot be forced may still have newer writes, in damaged files or only in memory. So
-/// it is named too, unless it reports a position that is not newer.
+/// Any member that may have newer writes, in damaged files or only in memory, is named too.
 fn survivor(members: &[Respondent<'_>]) -> Option<Survivor> {
     let can_be_forced = |own: &Responses| {
         let verdict = own.verdict();
@@ -144,7 +144,7 @@ fn survivor(members: &[Respondent<'_>]) -> Option<Survivor> {
     let knows_all = members.iter().all(|(_, own)| !own.has_log() || own.vars.log.is_some());
     let position = |own: &Responses| match &own.vars.log {
         Some(log) if knows_all => (log.last.term, log.last.index),
-        _ => (0, own.vars.raft.commit),
+        _ => (0, own.durable_commit()),
     };
     let candidates = members.iter().filter(|(_, own)| can_be_forced(own));
     let (member, best) = candidates.max_by_key(|(member, own)| {
@@ -153,9 +153,15 @@ fn survivor(members: &[Respondent<'_>]) -> Option<Survivor> {
         let is_sound = verdict.disk_fault().is_none() && !verdict.has(HealthProblem::DamagedFiles);
         (position(own), is_sound, member.votes)
     })?;
-    let may_be_newer = members.iter().filter(|(_, own)| {
-        !can_be_forced(own) && (!own.has_log() || position(own) > position(best))
-    });
-    let may_be_newer = may_be_newer.map(|(member, _)| NamedMember::of(member)).collect();
-    Some(Survivor { member: NamedMember::of(member), may_be_newer })
+    let (_, kept_index) = position(best);
+    let (mut unsynced, mut may_be_newer) = (Vec::new(), Vec::new());
+    for (other, own) in members {
+        let has_more =
+            !own.has_log() || position(own) > position(best) || own.vars.raft.commit > kept_index;
+        if has_more {
+            let list = if can_be_forced(own) { &mut unsynced } else { &mut may_be_newer };
+            list.push(NamedMember::of(other));
+        }
+    }
+    Some(Survivor { member: NamedMember::of(member), unsynced, may_be_newer })
 }

@@ -38,6 +38,39 @@ fn remedy_looks_for_newer_data_before_a_forced_start() {
     }
 }
 
+/// The remedy if `infra1` has committed index 120, but its disk has stalled at 100. `infra2` has
+/// `index` on disk, and the other voters are down.
+fn remedy_beside_stalled_disk(index: u64, is_older_release: bool) -> String {
+    let report = survey(|member| {
+        let (mut all, commit) = match member {
+            1 => (leaderless(1, (6, 100), &["disk_stalled"]), 120),
+            2 => (leaderless(2, (6, index), &["data_lost"]), index),
+            _ => return Err("connection refused".to_string()),
+        };
+        let mut vars: Value = serde_json::from_slice(&all[1].body).unwrap();
+        vars["raft.status"]["commit"] = json!(commit);
+        if member == 2 && is_older_release {
+            vars["quorate.log"] = Value::Null;
+        }
+        all[1] = response(200, &vars.to_string());
+        Ok(all)
+    });
+    report.findings[0].remedy.clone()
+}
+
+#[test]
+fn writes_that_are_only_in_memory_decide_no_forced_start_and_are_saved_first() {
+    for is_older_release in [false, true] {
+        let remedy = remedy_beside_stalled_disk(120, is_older_release);
+        assert!(remedy.contains("start infra2 with -force-new-cluster"), "{remedy}");
+        for index in [90, 119] {
+            let remedy = remedy_beside_stalled_disk(index, is_older_release);
+            assert!(remedy.contains("repair the disk of infra1, and do not stop"), "{remedy}");
+            assert!(!remedy.contains("-force-new-cluster"), "{remedy}");
+        }
+    }
+}
+
 #[test]
 fn forced_start_is_not_suggested_while_a_member_has_a_leader() {
     for (health, works) in [(r#"{"health":"true"}"#, true), ("{}", false)] {

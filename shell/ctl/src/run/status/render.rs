@@ -91,7 +91,10 @@ fn leadership_lines(periods: &[LeadershipPeriod], report: &ClusterReport) -> Vec
     } else {
         let LeadershipPeriod { leader, term, reason, .. } = current;
         let (name, ago) = (member_name(report, leader), length(current));
-        if reason.is_empty() {
+        if report.leader.is_empty() {
+            // A member that has restarted does not know when this leader was lost.
+            format!("The last known leader was {name}, in term {term}.")
+        } else if reason.is_empty() {
             // Only followers report this term, and they may have started long after its election.
             format!("{name} has led for at least {ago}, in term {term}.")
         } else {
