@@ -47,9 +47,16 @@ const MIGRATION_BUGS: [Bug; 9] = [
     Bug::ConvertWithoutLock,
 ];
 
+/// The bugs in code that only the driver calls.
+const DRIVER_BUGS: [Bug; 1] = [Bug::SkipEventAfterChunk];
+
 /// The world whose runs must find a bug.
 pub fn world_of(bug: Bug) -> WorldKind {
-    if MIGRATION_BUGS.contains(&bug) { WorldKind::Migration } else { WorldKind::Lockstep }
+    match bug {
+        _ if MIGRATION_BUGS.contains(&bug) => WorldKind::Migration,
+        _ if DRIVER_BUGS.contains(&bug) => WorldKind::Shell,
+        _ => WorldKind::Lockstep,
+    }
 }
 
 /// The number of seeds that each searched world has run from one base, by the world's name.
