@@ -54,7 +54,7 @@ impl Replica {
             };
             repair.scrubber.advance(cx, needed, !self.directory.is_idle(), fx);
         }
-        repair.values.advance(cx, self.data_loss.incarnation(), fx);
+        repair.values.advance(cx, snapshots, self.data_loss.incarnation(), fx);
         if !cx.damage.files.is_empty() || !repair.logged.is_empty() {
             self.replace_damaged_files(fx);
         }

@@ -19,10 +19,11 @@ use crate::base::time::Instant;
 use crate::internal::Effects;
 use crate::node::boot::repair_calls::{REPORT_INTERVAL, RETRY_INTERVAL, RecordFetch, peer_urls};
 use crate::node::replica::context::Context;
+use crate::node::replica::disk::snapshots::Snapshots;
 use crate::state::cluster::identity::Incarnation;
 use crate::state::v3::keyspace::copies::{DamagedValues, RecordQuery};
 use crate::state::v3::keyspace::segment::SegmentId;
-use crate::storage::checkpoint::TaskKind;
+use crate::storage::checkpoint::{StoredFile, TaskKind};
 
 /// A scan that finds no copy is followed by a pause of at least this many times its duration.
 const PAUSE_FACTOR: u32 = 20;
@@ -50,6 +51,7 @@ impl ValueRepair {
     pub(super) fn advance(
         &mut self,
         cx: &mut Context,
+        snapshots: &Snapshots,
         incarnation: Incarnation,
         fx: &mut Effects<'_>,
     ) {
@@ -64,7 +66,12 @@ impl ValueRepair {
         }
         let damage = &mut cx.damage;
         let is_wanted = damage.needs_scan || !self.missing.is_empty();
-        let unsaved = || damage.segments().into_values().filter(|is_whole| *is_whole).count();
+        // A segment that only the older snapshot lists has no values on the heap. Its removal takes a
+        // new entry, which a follower that waits for this repair may have to commit.
+        let is_unsaved = |(id, is_whole): &(SegmentId, bool)| {
+            *is_whole && snapshots.newest_uses(&StoredFile::Segment(*id))
+        };
+        let unsaved = || damage.segments().into_iter().filter(is_unsaved).count();
         if is_wanted
             && !self.retry.is_scheduled()
             && !Thresholds::of(&cx.config).is_reached(Threshold::UnsavedSegments, unsaved())

@@ -36,7 +36,7 @@ impl Snapshots {
         self.usable().map(|id| (StoredFile::Snapshot(id), 1)).chain(segments)
     }
 
-    fn newest_uses(&self, file: &StoredFile) -> bool {
+    pub(crate) fn newest_uses(&self, file: &StoredFile) -> bool {
         self.newest.as_ref().is_some_and(|newest| newest.uses(file))
     }
 
