@@ -8,7 +8,7 @@ use crate::base::disk::DiskError;
 use crate::interface::{Task, TaskResult};
 use crate::state::machine::{KeyWriteResults, KeyWrites};
 use crate::state::v3::keyspace::Prefetch;
-use crate::storage::checkpoint::{StorageTask, StorageTaskResult};
+use crate::storage::checkpoint::{ResultKind, StorageTask, StorageTaskResult};
 
 /// Work that would block the event loop for too long. A task may run again after it has failed.
 #[derive(Clone, Debug)]
@@ -31,6 +31,14 @@ pub enum NodeTaskResult {
     Pure(TaskResult),
     /// The result of [`NodeTask::Storage`].
     Storage(StorageTaskResult),
+}
+
+impl NodeTaskResult {
+    /// Whether a scan has found damaged values, for which the member needs a peer's copies.
+    pub fn has_damaged_values(&self) -> bool {
+        let Self::Storage(result) = self else { return false };
+        matches!(&*result.0, ResultKind::FoundDamagedValues(found) if !found.queries.is_empty())
+    }
 }
 
 impl NodeTask {

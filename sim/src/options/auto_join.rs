@@ -16,6 +16,10 @@ impl Options {
         self.lists_all_pods = rng.below(2);
         self.state_existing = u64::from(rng.below(4) == 0);
         self.pod_events = [6, 12, 12, 20][rng.index(4)];
+        // Five founders leave no room to grow.
+        if self.auto_joins() && rng.below(4) > 0 {
+            self.members = 3;
+        }
     }
 
     /// Turns off what `-auto-join` excludes, and makes room for five pods and a duplicate.

@@ -19,6 +19,9 @@ impl Options {
             }
             if has_segments && rng.below(3) > 0 {
                 self.favor_shared_damage();
+                if rng.coin() {
+                    self.let_damage_last(&mut rng);
+                }
             }
         }
         let has_damage = self.damaged_files + self.rot_mean_ms + self.file_losses > 0;
@@ -33,6 +36,20 @@ impl Options {
         (self.auto_join, self.change_mean_ms, self.file_losses) = (0, 0, 0);
         self.rot_mean_ms *= self.segment_rot;
         self.keys = 30;
+    }
+
+    /// A restart or a compaction also ends damage, and would hide a repair that is wrong or missing. So
+    /// these runs have only the crashes of their episodes, and half of them keep their history.
+    fn let_damage_last(&mut self, rng: &mut SimRng) {
+        (self.damaged_files, self.safety_ms) = (6, 30_000);
+        (self.kill_mean_ms, self.power_mean_ms, self.stop_mean_ms, self.all_mean_ms) = (0, 0, 0, 0);
+        (self.triggers, self.aimed_triggers, self.rot_mean_ms, self.misread_mean_ms) = (0, 0, 0, 0);
+        (self.sync_error_ppm, self.dir_sync_error_ppm) = (0, 0);
+        (self.full_mean_ms, self.no_files_mean_ms) = (0, 0);
+        if rng.coin() {
+            (self.v3_historians, self.v3_compaction_odds) = (0, 0);
+            (self.compaction_ms, self.compaction_revisions) = (0, 0);
+        }
     }
 
     /// Whether a client or a leader may compact the history.

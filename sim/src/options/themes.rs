@@ -98,10 +98,10 @@ const CHECKPOINT_FAULTS: &[Theme] = &[
 const JOINS: Theme = &[("spares", &[2]), ("change_mean_ms", &[2000]), ("twin_mean_ms", &[3000])];
 
 impl Options {
-    /// Gives a fifth of the runs checkpoints with tiny segments, unless they already have small
+    /// Gives a quarter of the runs checkpoints with tiny segments, unless they already have small
     /// ones. Those runs have few bootstrap faults, so some of the other runs get more.
     pub(super) fn draw_checkpoints(&mut self, rng: &mut SimRng) {
-        if rng.below(5) == 0 && self.log_bytes == 0 {
+        if rng.below(4) == 0 && self.log_bytes == 0 {
             self.apply_theme(CHECKPOINTS, rng);
             let faults = rng.index(CHECKPOINT_FAULTS.len());
             self.apply_theme(CHECKPOINT_FAULTS[faults], rng);

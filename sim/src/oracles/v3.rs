@@ -83,7 +83,13 @@ impl V3Oracles {
             self.leases.on_apply(index, now, keys)?;
         }
         let last = machine.last();
-        if machine.raft_status().is_some_and(|raft| raft.is_leader && raft.applied == last.index) {
+        // A migrating cluster follows etcd's rules, by which each election restarts all leases.
+        let has_checkpoints = machine.image().is_none_or(|store| !store.is_migrating());
+        if has_checkpoints
+            && machine
+                .raft_status()
+                .is_some_and(|raft| raft.is_leader && raft.applied == last.index)
+        {
             self.expiry.on_leader_idle(last.term, now, keys)?;
         }
         Ok(())

@@ -120,6 +120,8 @@ pub(crate) struct HostState {
     backup: Option<FileSystem>,
     /// Whether the member may have lost acknowledged data, and so does not count toward a quorum.
     data_lost: bool,
+    /// Whether the member has ever discarded its log for a repair.
+    was_reset: bool,
     /// Whether the member reported that it has recovered from the data loss. The next start shows
     /// whether the recovery is durable.
     recovered: bool,

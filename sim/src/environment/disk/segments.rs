@@ -110,11 +110,12 @@ impl ValueDamage {
                 continue;
             }
             // Unlike a flip, an increment cannot undo earlier damage.
-            let at = match self.part {
-                ValuePart::Key => key_end - 1,
-                _ => value.start + revision as usize % value.len(),
+            let (at, step) = match self.part {
+                // The next key would be one that the clients use too.
+                ValuePart::Key => (key_end - 1, 65),
+                _ => (value.start + revision as usize % value.len(), 1),
             };
-            file[at] = file[at].wrapping_add(1);
+            file[at] = file[at].wrapping_add(step);
             if self.part == ValuePart::WithChecksum {
                 file[value.end] = file[value.end].wrapping_add(1);
             }

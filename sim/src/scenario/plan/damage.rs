@@ -1,6 +1,6 @@
 //! Draws the episodes in which the files or the mapped values of members are damaged.
 
-use super::{Crash, Effect, EventKinds, Fault, Moment, Plan, TimedFault, TriggeredFault};
+use super::{Change, Crash, Effect, EventKinds, Fault, Moment, Plan, TimedFault, TriggeredFault};
 use crate::environment::disk::damage::{Damage, ValueDamage, ValuePart};
 use crate::environment::disk::loss::FileLoss;
 use crate::environment::disk::{Corruption, FileKind, Rot};
@@ -40,7 +40,7 @@ fn draw_episode(options: &Options, is_last: bool, rng: &mut SimRng) -> Vec<Fault
     };
     let distinct_values = |part| hosts.iter().map(|host| values(*host, *host, part)).collect();
     let has_segments = options.log_bytes > 0 && options.writes_v3();
-    let mut faults: Vec<Fault> = match if has_segments { rng.below(9) } else { 0 } {
+    let mut faults: Vec<Fault> = match if has_segments { rng.below(11) } else { 0 } {
         // No peer has a copy, so a task waits in vain. Restarts would end that wait.
         _ if has_segments && is_last && options.corrupt_check_ms > 0 && rng.coin() => {
             return hosts.iter().map(|host| values(*host, 0, ValuePart::Mapping)).collect();
@@ -56,7 +56,13 @@ fn draw_episode(options: &Options, is_last: bool, rng: &mut SimRng) -> Vec<Fault
         1 | 2 => return distinct_values(ValuePart::Mapping),
         3 | 4 => distinct_values(ValuePart::Byte),
         5 => distinct_values(ValuePart::WithChecksum),
-        6 => vec![values(hosts[0], 0, ValuePart::Key)],
+        // Many wrong keys would contradict each other. Only a start reads the keys.
+        6..9 => {
+            let (every, part) = (rng.between(10, 100), ValuePart::Key);
+            let damage = Damage::Values(ValueDamage { every, offset: rng.below(every), part });
+            let host = hosts[0];
+            return vec![crash(host, rng), Fault::Damage { host, damage }];
+        }
         _ => {
             let damage = |host: &usize| Fault::Damage {
                 host: *host,
@@ -76,11 +82,33 @@ fn draw_episode(options: &Options, is_last: bool, rng: &mut SimRng) -> Vec<Fault
 /// Damages up to three files of one member, which is running or has just crashed.
 fn damage_one(options: &Options, host: usize, has_segments: bool, rng: &mut SimRng) -> Vec<Fault> {
     let kinds = [FileKind::Log, FileKind::Log, FileKind::Snapshot, FileKind::Segment];
+    let lose_all = |file| {
+        let damage = Damage::Loss(FileLoss { file, age: None, kept_ppm: None });
+        Fault::Damage { host, damage }
+    };
     let mut faults = Vec::new();
-    if rng.coin() {
-        let (by, down_us) = (draw_crash(rng), rng.exp_delay(SECOND_US / 2));
-        faults.push(Fault::Crash { host, by, moment: Moment::Now, down_us });
-        faults.extend(interrupt_repair(options, rng));
+    match rng.below(8) {
+        // The member must restart itself.
+        0 => return vec![lose_all(FileKind::Log)],
+        // The member keeps nothing, and crashes again before the leader has restored it.
+        1 | 2 => {
+            let again =
+                TriggeredFault { later: 0, ..power_loss_after("note Behind", options, rng) };
+            let losses = [FileKind::Log, FileKind::Snapshot].map(lose_all);
+            return [crash(host, rng), Fault::Triggered(again)].into_iter().chain(losses).collect();
+        }
+        // The operator removes the member instead of waiting for its repair.
+        3 if options.change_mean_ms > 0 => {
+            let down_us = 3 * SECOND_US;
+            faults.push(Fault::Crash { host, by: Crash::Kill, moment: Moment::Now, down_us });
+            faults.push(lose_all(FileKind::Log));
+            faults.push(Fault::Change { changes: vec![Change::Remove { host }] });
+        }
+        3..6 => {
+            faults.push(crash(host, rng));
+            faults.extend(interrupt_repair(options, rng));
+        }
+        _ => {}
     }
     for _ in 0..rng.between(1, 3) {
         let file = kinds[rng.index(3 + usize::from(has_segments))];
@@ -105,17 +133,29 @@ fn draw_crash(rng: &mut SimRng) -> Crash {
     if rng.coin() { Crash::Power } else { Crash::Kill }
 }
 
+/// Crashes a member for a moment.
+fn crash(host: usize, rng: &mut SimRng) -> Fault {
+    let (by, down_us) = (draw_crash(rng), rng.exp_delay(SECOND_US / 2));
+    Fault::Crash { host, by, moment: Moment::Now, down_us }
+}
+
 /// Half of the time, cuts the power of a member soon after a step of its repair.
 fn interrupt_repair(options: &Options, rng: &mut SimRng) -> Option<Fault> {
     rng.coin().then(|| {
-        Fault::Triggered(TriggeredFault {
-            on: EventKinds::Named("note CorruptionCheck while starting".to_owned()),
-            skip: rng.below(2) as u32,
-            later: rng.below(64) as u32,
-            delay_us: rng.exp_delay(options.disk_sync_us),
-            hits_leader: false,
-            effect: Effect::Power,
-            length_us: rng.exp_delay(SECOND_US / 4),
-        })
+        let fault = power_loss_after("note CorruptionCheck", options, rng);
+        Fault::Triggered(TriggeredFault { skip: rng.below(2) as u32, ..fault })
     })
+}
+
+/// Cuts the power of a starting member soon after an event.
+fn power_loss_after(kind: &str, options: &Options, rng: &mut SimRng) -> TriggeredFault {
+    TriggeredFault {
+        on: EventKinds::Named(format!("{kind} while starting")),
+        skip: 0,
+        later: rng.below(64) as u32,
+        delay_us: rng.exp_delay(options.disk_sync_us),
+        hits_leader: false,
+        effect: Effect::Power,
+        length_us: rng.exp_delay(SECOND_US / 4),
+    }
 }

@@ -32,21 +32,21 @@ impl Plan {
             self.faults.extend((at_us < safety_us).then_some(TimedFault { at_us, fault }));
         };
         // Further pods start together with the founders.
-        if rng.coin() {
+        if rng.below(3) == 0 {
             add(0, Fault::Scale { replicas: 5, keeps_volumes: false, adds_members: false });
         }
         // The last founder loses its volume just before it has a log.
-        if rng.below(4) == 0 {
+        if rng.below(3) == 0 {
             let wipe = after("disk Create peers", Effect::Wipe, options, rng);
             add(0, Fault::Triggered(TriggeredFault { skip: options.members as u32 - 1, ..wipe }));
         }
         // The cluster grows while its last founder is down, and has never served.
-        if rng.below(3) == 0 {
-            let kill = after("note BootDecided", Effect::Kill, options, rng);
-            let (skip, length_us) = (options.members as u32 - 1, safety_us / 6);
+        if rng.coin() {
+            let kill = after("note Formed", Effect::Kill, options, rng);
+            let (skip, length_us) = (options.members as u32 - 1, safety_us / 4);
             add(0, Fault::Triggered(TriggeredFault { skip, length_us, ..kill }));
             let scale = Fault::Scale { replicas: 5, keeps_volumes: false, adds_members: false };
-            add(safety_us / 12, scale);
+            add(safety_us / 8, scale);
         }
         for _ in 0..options.pod_events {
             let at_us = rng.between(safety_us / 20, safety_us);

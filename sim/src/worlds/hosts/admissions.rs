@@ -197,10 +197,12 @@ pub(super) fn on_input(world: &mut impl Hosts, host: usize, input: &Input) {
             message: Message { from, term, body: Body::HeartbeatResponse { .. }, .. },
             ..
         } => {
+            // A leader ignores a member until its record of that member is durable.
+            let is_recorded = world.view(host).is_some_and(|view| view.peers.contains_key(from));
             let parts = world.parts();
             let (now, max_gap) = (parts.oracles.time(), max_gap(&parts));
             let search = &mut parts.host_states[host].search;
-            if search.elected.0 == *term {
+            if is_recorded && search.elected.0 == *term {
                 let (first, last) = search.heard.entry(*from).or_insert((now, now));
                 *first = if now - *last < max_gap { *first } else { now };
                 *last = now;

@@ -119,7 +119,7 @@ fn change_segments(
         world.files(host).record_damaged_mapping();
         world.parts().stats.values_damaged += values;
         // Otherwise only the few requests that read an old value would meet the damage among faults.
-        if world.random_index(2) == 0
+        if world.random_index(4) > 0
             && let Some(value) = view.and_then(|view| first_damaged_value(&view.keys))
         {
             world.report_damage(host, value);

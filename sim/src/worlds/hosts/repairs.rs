@@ -5,11 +5,13 @@ use quorate_core::base::corruption::CheckEvent;
 use quorate_core::base::disk::Op;
 use quorate_core::base::note::Note;
 use quorate_core::base::repair::RepairEvent;
+use quorate_core::interface::View;
 use quorate_core::internal::{
     DamagedValue, Exit, Input, Output, PanicCause, PanicRemedy, RestartCause, confirms_load,
     first_damaged_value,
 };
 use quorate_core::peer::members::{CONFIRMED_BY_QUORUM, CONFIRMED_HEADER};
+use quorate_core::peer::records::RECORDS_PATH;
 use quorate_core::tools::salvage::DirHealth;
 
 use super::interface::{Hosts, WorldParts};
@@ -46,6 +48,8 @@ pub(super) struct RepairWatch {
     /// Whether a peer has told the process that a quorum runs.
     has_seen_quorum: bool,
     resets: u64,
+    /// How many scans have found damaged values since the process last asked a peer for records.
+    idle_scans: u64,
     /// Whether bytes have changed that the process may have verified already.
     has_hidden_damage: bool,
     /// Whether the process has lost a log file, which may have been the one that it writes.
@@ -74,6 +78,9 @@ impl RepairWatch {
         if let Input::Http { result: Ok(response), .. } = input {
             self.has_seen_quorum |= response.header(CONFIRMED_HEADER) == Some(CONFIRMED_BY_QUORUM);
         }
+        if let Input::Computed { result, .. } = input {
+            self.idle_scans += u64::from(result.has_damaged_values());
+        }
     }
 }
 
@@ -99,10 +106,16 @@ pub(super) fn on_output(world: &mut impl Hosts, host: usize, output: &Output) {
     world.parts().host_states[host].repair.has_loaded |= confirms_load(output);
     let verdict = match output {
         Output::Disk(Op::Lock { .. }) => on_lock(world, host),
-        Output::Http { .. } => {
-            world.parts().host_states[host].repair.has_asked_peers = true;
+        Output::Http { request, .. } => {
+            let watch = &mut world.parts().host_states[host].repair;
+            watch.has_asked_peers = true;
+            if request.url.contains(RECORDS_PATH) {
+                watch.idle_scans = 0;
+            }
             Ok(())
         }
+        Output::Compute { .. } => check_fetches(world, host),
+        Output::Publish(view) => check_members(world, host, view),
         Output::Note(Note::CorruptionCheck(CheckEvent::Repair(event))) => {
             check_cause(world, host, event).and_then(|()| on_event(world, host, event))
         }
@@ -124,6 +137,28 @@ fn violation(host: usize, detail: impl Into<String>) -> Result<(), Violation> {
     let detail = detail.into();
     let file = Subject::file_in(&detail);
     Err(Violation::safety(NAME, host, detail).about(file))
+}
+
+/// Checks that a member keeps asking its peers for damaged values. One scan ends a round of calls, and
+/// the next one begins another.
+fn check_fetches(world: &mut impl Hosts, host: usize) -> Result<(), Violation> {
+    if world.parts().host_states[host].repair.idle_scans > 2
+        && world.view(host).is_some_and(|view| view.cluster.members.len() > 1)
+    {
+        return violation(host, "keeps finding damaged values, but asks no peer for them");
+    }
+    Ok(())
+}
+
+/// Checks that a member that has discarded its log still knows its cluster, which must restore it.
+fn check_members(world: &mut impl Hosts, host: usize, view: &View) -> Result<(), Violation> {
+    let state = &world.parts().host_states[host];
+    let is_known =
+        |id| view.cluster.members.contains_key(&id) || view.cluster.removed.contains(&id);
+    if state.was_reset && view.formed && view.member.is_some_and(|id| !is_known(id)) {
+        return violation(host, "has discarded its log, and no longer knows the members");
+    }
+    Ok(())
 }
 
 /// Runs `verify` and `salvage` on the directory, as the previous process has left it.
@@ -199,7 +234,9 @@ fn on_event(world: &mut impl Hosts, host: usize, event: &RepairEvent) -> Result<
     }
     if matches!(event, RepairEvent::Reset { .. }) {
         watch.resets += 1;
-        if !watch.has_seen_quorum {
+        let has_seen_quorum = watch.has_seen_quorum;
+        world.parts().host_states[host].was_reset = true;
+        if !has_seen_quorum {
             return violation(
                 host,
                 "discards its log, although no quorum has confirmed that it runs",

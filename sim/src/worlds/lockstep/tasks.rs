@@ -11,7 +11,7 @@ use crate::scenario::plan::Fault;
 use crate::worlds::hosts::{FaultEvent, Hosts as _, repairs};
 
 /// One in this many slow tasks of a follower meets an overload, which lasts this long.
-const OVERLOAD_ODDS: u64 = 30;
+const OVERLOAD_ODDS: u64 = 8;
 const OVERLOAD_MS: u64 = 2000;
 
 impl World {
