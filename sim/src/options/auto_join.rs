@@ -4,13 +4,13 @@ use super::Options;
 use crate::rng::{RngStream, SimRng};
 
 impl Options {
-    /// Gives a sixth of the runs `-auto-join`. The options that exclude it must be drawn before.
+    /// Gives a fifth of the runs `-auto-join`. The options that exclude it must be drawn before.
     pub(super) fn draw_auto_join(&mut self, seed: u64) {
         let mut rng = SimRng::new(seed, RngStream::AutoJoin);
         self.successors = 1;
         let has_other_theme =
             self.manual_learners + self.imported + self.unchecked_changes + self.old_release_ms > 0;
-        if rng.below(8) < 3 && !has_other_theme {
+        if rng.coin() && !has_other_theme {
             self.auto_join = 1;
         }
         self.lists_all_pods = rng.below(2);

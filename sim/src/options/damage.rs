@@ -9,7 +9,7 @@ impl Options {
     pub(super) fn draw_damage(&mut self, seed: u64) {
         let mut rng = SimRng::new(seed, RngStream::DamageOptions);
         let has_segments = self.log_bytes > 0 && self.writes_v3();
-        let percent = if has_segments { 85 } else { 20 };
+        let percent = if has_segments { 85 } else { 30 };
         // A cluster that grows from one member needs its founder.
         if rng.below(100) < percent && self.grows == 0 {
             self.damaged_files = if has_segments { 4 } else { 2 };
@@ -17,7 +17,7 @@ impl Options {
             if has_segments && self.corrupt_check_ms == 0 && rng.below(3) == 0 {
                 self.corrupt_check_ms = 2000;
             }
-            if has_segments && rng.below(3) > 0 {
+            if has_segments && rng.below(4) > 0 && !(self.auto_joins() && rng.coin()) {
                 self.favor_shared_damage();
                 if rng.coin() {
                     self.let_damage_last(&mut rng);
@@ -41,7 +41,8 @@ impl Options {
     /// A restart or a compaction also ends damage, and would hide a repair that is wrong or missing. So
     /// these runs have only the crashes of their episodes, and half of them keep their history.
     fn let_damage_last(&mut self, rng: &mut SimRng) {
-        (self.damaged_files, self.safety_ms) = (6, 30_000);
+        (self.damaged_files, self.safety_ms) = ([2, 6, 6][rng.index(3)], 30_000);
+        self.divergence = 0;
         (self.kill_mean_ms, self.power_mean_ms, self.stop_mean_ms, self.all_mean_ms) = (0, 0, 0, 0);
         (self.triggers, self.aimed_triggers, self.rot_mean_ms, self.misread_mean_ms) = (0, 0, 0, 0);
         (self.sync_error_ppm, self.dir_sync_error_ppm) = (0, 0);

@@ -55,6 +55,11 @@ impl Damage {
         }
     }
 
+    /// Whether every value in a segment changes, so that the next read meets the damage.
+    pub const fn hits_all_values(self) -> bool {
+        matches!(self, Self::Values(ValueDamage { every: 1, .. }))
+    }
+
     /// Whether the files stay intact, so that a restart ends the damage.
     pub const fn is_only_mapped(self) -> bool {
         matches!(self, Self::Values(ValueDamage { part: ValuePart::Mapping, .. }))

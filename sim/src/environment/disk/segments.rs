@@ -106,7 +106,7 @@ impl ValueDamage {
     fn apply(self, file: &mut [u8], until: Option<RecordId>) {
         for Record { id: id @ (revision, _), key_end, value } in parse(file).unwrap_or_default() {
             let Some(value) = value.filter(|value| !value.is_empty()) else { continue };
-            if revision % self.every.max(1) != self.offset || Some(id) > until {
+            if revision % self.every.max(1) != self.offset || until.is_some_and(|last| id > last) {
                 continue;
             }
             // Unlike a flip, an increment cannot undo earlier damage.

@@ -32,6 +32,7 @@ const REFUSALS: &[(&str, Branch)] = &[
     ("the log is damaged", Branch::RefuseDamagedLog),
     ("no snapshot up to that entry", Branch::RefuseWithoutSnapshot),
     ("is missing", Branch::RefuseLostFiles),
+    ("holds no member", Branch::RefuseLostFiles),
     ("but -name", Branch::RefuseSwapped),
     ("had another data directory", Branch::RefuseReplaced),
     ("discovery", Branch::RefuseDiscovery),

@@ -39,20 +39,24 @@ fn draw_episode(options: &Options, is_last: bool, rng: &mut SimRng) -> Vec<Fault
         Fault::Damage { host, damage }
     };
     let distinct_values = |part| hosts.iter().map(|host| values(*host, *host, part)).collect();
+    let all_mapped = |host| {
+        let damage = Damage::Values(ValueDamage { every: 1, offset: 0, part: ValuePart::Mapping });
+        Fault::Damage { host, damage }
+    };
     let has_segments = options.log_bytes > 0 && options.writes_v3();
-    let mut faults: Vec<Fault> = match if has_segments { rng.below(11) } else { 0 } {
+    let mut faults: Vec<Fault> = match if has_segments { rng.below(12) } else { 0 } {
         // No peer has a copy, so a task waits in vain. Restarts would end that wait.
         _ if has_segments && is_last && options.corrupt_check_ms > 0 && rng.coin() => {
-            return hosts.iter().map(|host| values(*host, 0, ValuePart::Mapping)).collect();
+            return hosts.iter().copied().map(all_mapped).collect();
         }
         // The copies are out of reach at first.
-        _ if has_segments && is_last && rng.coin() => {
+        _ if has_segments && (is_last || rng.below(6) == 0) && rng.below(4) > 0 => {
             let down_us = 2 * SECOND_US;
             let kill = |host| Fault::Crash { host, by: Crash::Kill, moment: Moment::Now, down_us };
             let kills = hosts[1..].iter().copied().map(kill);
-            return kills.chain([values(hosts[0], 0, ValuePart::Mapping)]).collect();
+            return kills.chain([all_mapped(hosts[0])]).collect();
         }
-        0 => return damage_one(options, hosts[0], has_segments, rng),
+        0 | 9 => return damage_one(options, hosts[0], has_segments, rng),
         1 | 2 => return distinct_values(ValuePart::Mapping),
         3 | 4 => distinct_values(ValuePart::Byte),
         5 => distinct_values(ValuePart::WithChecksum),
@@ -87,11 +91,11 @@ fn damage_one(options: &Options, host: usize, has_segments: bool, rng: &mut SimR
         Fault::Damage { host, damage }
     };
     let mut faults = Vec::new();
-    match rng.below(8) {
+    match rng.below(10) {
         // The member must restart itself.
-        0 => return vec![lose_all(FileKind::Log)],
+        0 | 6 => return vec![lose_all(FileKind::Log)],
         // The member keeps nothing, and crashes again before the leader has restored it.
-        1 | 2 => {
+        1 | 2 | 7 => {
             let again =
                 TriggeredFault { later: 0, ..power_loss_after("note Behind", options, rng) };
             let losses = [FileKind::Log, FileKind::Snapshot].map(lose_all);

@@ -41,9 +41,9 @@ impl Plan {
             add(0, Fault::Triggered(TriggeredFault { skip: options.members as u32 - 1, ..wipe }));
         }
         // The cluster grows while its last founder is down, and has never served.
-        if rng.coin() {
+        if rng.below(3) > 0 {
             let kill = after("note Formed", Effect::Kill, options, rng);
-            let (skip, length_us) = (options.members as u32 - 1, safety_us / 4);
+            let (skip, length_us) = (options.members as u32 - 1, safety_us / 5);
             add(0, Fault::Triggered(TriggeredFault { skip, length_us, ..kill }));
             let scale = Fault::Scale { replicas: 5, keeps_volumes: false, adds_members: false };
             add(safety_us / 8, scale);

@@ -52,7 +52,7 @@ pub(super) fn inject(world: &mut impl Hosts, host: usize, damage: Damage) {
     let (is_hit, records) = match damage {
         _ if damage.file() == FileKind::Segment => {
             // Later records may have no copy in a segment, so they would prevent shared damage.
-            let until = last_saved_by_all(world);
+            let until = (!damage.hits_all_values()).then(|| last_saved_by_all(world));
             let changes = world.files(host).segment_changes(damage, until);
             let keeps_history = !world.parts().options.compacts();
             let lost = changes.iter().map(|change| change.lost_records(keeps_history));
@@ -78,8 +78,9 @@ fn last_saved(world: &mut impl Hosts, host: usize) -> Option<RecordId> {
     earlier.max(world.files(host).last_saved_record())
 }
 
-fn last_saved_by_all(world: &mut impl Hosts) -> Option<RecordId> {
-    (0..world.parts().host_states.count()).filter_map(|host| last_saved(world, host)).min()
+fn last_saved_by_all(world: &mut impl Hosts) -> RecordId {
+    let hosts = 0..world.parts().host_states.count();
+    hosts.filter_map(|host| last_saved(world, host)).min().unwrap_or_default()
 }
 
 /// Whether the member is in a state in which the damage has a defined effect.
@@ -119,7 +120,7 @@ fn change_segments(
         world.files(host).record_damaged_mapping();
         world.parts().stats.values_damaged += values;
         // Otherwise only the few requests that read an old value would meet the damage among faults.
-        if world.random_index(4) > 0
+        if (damage.hits_all_values() || world.random_index(2) == 0)
             && let Some(value) = view.and_then(|view| first_damaged_value(&view.keys))
         {
             world.report_damage(host, value);
