@@ -12,6 +12,7 @@ mod bootstrap {
     mod conflicts;
     mod dns;
     mod explain;
+    mod identity;
     mod restart_messages;
     mod second_cluster;
     mod static_bootstrap;

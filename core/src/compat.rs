@@ -701,6 +701,7 @@ pub mod interface {
     }
 }
 pub mod internal {
+    pub use crate::api::peer::refusal::{refusal_event, refusal_inputs};
     pub use crate::api::diagnosis::remedy::{NamedMember, QuorumRemedy, Survivor};
     pub use crate::api::diagnosis::survey::{quorum_remedy, record_survey_results};
     pub use crate::compat::adapter::OutputDecoder;

@@ -20,7 +20,8 @@
 //! | [`runner`] | many runs: swarms, shrinking, timelines, the search for planted bugs |
 //!
 //! # In `lockstep` and `world`
-//! - **Network**: delay, loss, partitions, one-way cuts, isolated members.
+//! - **Network**: delay, loss, partitions, one-way cuts, isolated members. In `lockstep`, proxies that
+//!   forbid the streams to a stopped member.
 //! - **Disks**: data is durable after a sync of its file, names after a sync of their directory. A
 //!   power loss keeps any subset of the rest and may tear one write; a kill keeps all writes. Bits
 //!   flip, and sectors are zeroed or misplaced, but only where the files prove that the data was
@@ -116,6 +117,8 @@
 //! - In `migration`: disk faults of etcd's members, and damage to the files that a takeover reads;
 //!   wiped, swapped or restored directories; TLS, JWTs and v2 clients; etcd's own Raft, its
 //!   lease checkpoints, upgrades and downgrades; etcd 3.4 and earlier.
+//! - Two clusters in one network, clones, late mounts, and several forced starts at once. Tests of real
+//!   processes cover those.
 //! - Members that lose their data before the cluster has formed;
 //!   two processes with copies of one directory; older copies of so many directories that no quorum
 //!   is left without them.

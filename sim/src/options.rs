@@ -326,6 +326,8 @@ options! {
     /// Whether a message reaches its member on any host, as if over a stream that the member has
     /// dialed. Only scripts set this.
     dialed_streams,
+    /// Whether a proxy responds with 403 to the Raft streams of a host whose member does not listen.
+    forbidding_proxies,
     /// v3 clients that read and write registers.
     v3_registers,
     /// v3 clients that increment a counter.

@@ -51,7 +51,7 @@ fn assert_founder_survives_contact(cluster: &mut Cluster) {
     cluster.await_member(0);
     cluster.start_all();
     wait_until("the founder refuses a peer", || {
-        cluster.process(0).log().contains("it belongs to an earlier cluster")
+        cluster.process(0).log().contains("it belongs to another cluster with the same list")
     });
     cluster.put(1, "/earlier", "yes");
     assert_eq!(cluster.get_quorum(0, "/earlier").status, 404);
@@ -93,6 +93,23 @@ fn wiped_founder_stops_when_the_earlier_cluster_returns() {
     force_founder(&mut cluster);
     assert_founder_survives_contact(&mut cluster);
     assert_eq!(cluster.get_quorum(0, "/kept").at("/node/value"), "second");
+}
+
+#[test]
+fn restarted_founder_names_both_clusters_and_keeps_its_data() {
+    let mut cluster = grow(start_founder());
+    cluster.kill_all();
+    wipe_founder(&cluster);
+    cluster.start(0);
+    cluster.await_member(0);
+    cluster.put(0, "/kept", "maybe the real data");
+    cluster.terminate(0);
+    cluster.start(0);
+    cluster.await_member(0);
+    cluster.start(1);
+    let line = cluster.await_log(0, "two clusters have the ID");
+    assert!(line.contains(&cluster.peer_list(&[1])), "{line}");
+    assert_eq!(cluster.get_quorum(0, "/kept").at("/node/value"), "maybe the real data");
 }
 
 #[test]

@@ -5,6 +5,7 @@ mod hash;
 pub mod join;
 pub mod leases;
 pub mod promotion;
+pub(crate) mod refusal;
 mod releases;
 mod transfer;
 
@@ -80,11 +81,20 @@ pub fn handle(head: &RequestHead, view: &View, now: WallTime) -> Option<Reply> {
 /// - `X-Quorate-Incarnation`: its incarnation (the random ID of its data directory)
 /// - `X-Quorate-Known`: the incarnations that it has recorded for its peers
 /// - `X-Quorate-Unlisted`: the members that contact it but are not in its member list
+/// - `X-Quorate-Revision`: the v3 revision that it has applied
+/// - `X-Quorate-Votes`: `false` if it has lost data, and so counts in no quorum
 pub fn members(view: &View) -> Reply {
     if view.stored_records().is_some() {
         let mut reply =
             reply::text_error(503, "this member has damaged files, and waits for a repair\n");
         reply.headers.push(("X-Quorate-State", STATE_REPAIRING.into()));
+        return reply;
+    }
+    if let Some(owner) = view.status().and_then(|status| status.forcing) {
+        let message = "this member is starting with -force-new-cluster\n";
+        let mut reply = reply::with_cluster(reply::text_error(503, message), Some(owner.cluster));
+        reply.headers.push(("X-Quorate-State", headers::STATE_FORCING.into()));
+        reply.headers.push(("X-Quorate-Member", owner.member.to_string()));
         return reply;
     }
     if view.member.is_none() {
@@ -103,6 +113,10 @@ pub fn members(view: &View) -> Reply {
     if view.formed {
         let known = view.peers.iter().map(|(id, known)| (*id, known.incarnation));
         reply.headers.push(("X-Quorate-Known", headers::encode_known(known)));
+        reply.headers.push(("X-Quorate-Revision", view.keys.revision().to_string()));
+    }
+    if view.fitness().has_lost_vote() {
+        reply.headers.push(("X-Quorate-Votes", "false".into()));
     }
     // The headers of this member's introduction: its incarnation and the cluster's nonce.
     reply.headers.extend(view.said.headers());

@@ -143,6 +143,11 @@ impl Fitness {
         self != Self::default() && self.cause_of(restriction).is_some()
     }
 
+    /// Whether the member has lost data, so that it counts in no quorum until the others restore it.
+    pub(crate) const fn has_lost_vote(self) -> bool {
+        self.has(Impairment::DataLost) || self.has(Impairment::DirectoryLost)
+    }
+
     /// The part of the verdict that a view shows.
     pub(crate) const fn visible(self) -> Self {
         Self(self.0 & Self::VISIBLE.0)

@@ -7,7 +7,7 @@ use super::activity::Activity;
 use super::applied::AppliedEntries;
 use super::corruption::CorruptionStatus;
 use super::fitness::Fitness;
-use super::id::LogId;
+use super::id::{LogId, LogOwner};
 use super::migration::MigrationStatus;
 use super::repair::StoredRecords;
 use super::transfer::{EtcdSnapshotOrder, Transfers};
@@ -33,6 +33,8 @@ pub(crate) struct MemberStatus {
     pub(crate) is_survivor: bool,
     /// `None` unless the member cannot start, and waits for a repair.
     pub(crate) stored_records: Option<Arc<StoredRecords>>,
+    /// The member's IDs, while a start with `-force-new-cluster` has not removed its peers yet.
+    pub(crate) forcing: Option<LogOwner>,
     /// Only `compat` writes and reads this.
     pub(crate) released_orders: Vec<EtcdSnapshotOrder>,
 }

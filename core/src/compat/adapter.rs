@@ -165,7 +165,7 @@ impl From<internal::Input> for Input {
             New::Link { peer, event } => Self::Link { peer, event },
             New::Listening { result } => Self::Listening { result },
             New::Stop => Self::Stop,
-            newer @ (New::TaskFailed { .. } | New::DamagedValue(_)) => {
+            newer @ (New::TaskFailed { .. } | New::DamagedValue(_) | New::ForeignCall { .. }) => {
                 let opaque = CheckpointResult(Box::new(Disguised::Input(newer)));
                 // The IDs of tasks begin at 1.
                 Self::Computed { call: CallId(0), result: TaskResult::Checkpoint(opaque) }

@@ -123,4 +123,11 @@ pub enum Input {
         /// The peer URLs that the sender claims.
         urls: Vec<Url>,
     },
+    /// A member with another cluster ID has dialled this member, which has no log yet.
+    ForeignCall {
+        /// The ID that the sender claims.
+        from: MemberId,
+        /// The peer URLs that the sender claims.
+        urls: Vec<Url>,
+    },
 }

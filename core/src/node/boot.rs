@@ -24,6 +24,7 @@ mod join;
 mod list_check;
 pub(crate) mod lost_files;
 pub(crate) mod members_response;
+mod moved;
 mod new_cluster;
 mod outcome;
 pub(crate) mod peer_poll;
@@ -245,6 +246,24 @@ impl Boot {
         match &self.stage {
             BootStage::Loading(recovery) => recovery.records(),
             _ => None,
+        }
+    }
+
+    /// The IDs of this member, while it is about to remove its peers.
+    pub(crate) fn forcing(&self) -> Option<LogOwner> {
+        match &self.stage {
+            BootStage::Forcing(forcing) => Some(forcing.loaded.owner),
+            _ => None,
+        }
+    }
+
+    /// Records that a member with another cluster ID has dialled this member.
+    pub(crate) fn record_foreign_call(&mut self, now: Instant, from: MemberId, urls: &[Url]) {
+        if let BootStage::Forming(_, forming) = &mut self.stage
+            && forming.record_foreign_call(now, from, urls)
+            && let Some(search) = &mut self.search
+        {
+            search.add_peers(now, urls);
         }
     }
 

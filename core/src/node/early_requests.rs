@@ -37,6 +37,7 @@ struct PublishedState {
     incarnation: Option<Incarnation>,
     formed: bool,
     is_forming: bool,
+    forcing: Option<LogOwner>,
     unlisted: BTreeSet<MemberId>,
 }
 
@@ -99,6 +100,7 @@ impl EarlyRequests {
             incarnation: boot.incarnation(),
             formed: boot.has_cluster(),
             is_forming: boot.is_forming(),
+            forcing: boot.forcing(),
             unlisted: boot.unlisted_contacts(),
         });
         if self.published != published {
@@ -134,7 +136,11 @@ fn view_before_start(boot: &Boot) -> View {
         users: Users::new().image().with_provisional(is_provisional),
         ..View::new(boot.members())
     }
-    .with_status(MemberStatus { stored_records: boot.stored_records(), ..MemberStatus::default() })
+    .with_status(MemberStatus {
+        stored_records: boot.stored_records(),
+        forcing: boot.forcing(),
+        ..MemberStatus::default()
+    })
 }
 
 /// Fails a request, because no member will start to handle it.

@@ -201,7 +201,7 @@ impl Replica {
         }
         replica.replay_log(clock_updates, now, fx);
         let cx = &mut replica.cx;
-        replica.origin.load(cx, booted.origin);
+        replica.origin.load(cx, booted.origin, start);
         refuse_swapped_directory(cx);
         // A snapshot may have replaced the entry that removed this member.
         if cx.is_removed() && !planted!(IgnoreRemovalInSnapshot) {

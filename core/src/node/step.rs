@@ -128,6 +128,10 @@ fn handle_booting(
             boot.record_contact(now.mono, from, &urls);
             Ok(())
         }
+        Input::ForeignCall { from, urls } => {
+            boot.record_foreign_call(now.mono, from, &urls);
+            Ok(())
+        }
         // These concern only a running member or a proxy.
         Input::Stranger { .. }
         | Input::Link { .. }
@@ -213,6 +217,7 @@ fn handle_proxying(
         | Input::Stranger { .. }
         | Input::Unlisted { .. }
         | Input::UnlistedAt { .. }
+        | Input::ForeignCall { .. }
         | Input::Link { .. }
         | Input::Computed { .. }
         | Input::TaskFailed { .. }

@@ -18,7 +18,7 @@ use crate::base::url::Url;
 use crate::raft::{Body, Message};
 use crate::state::cluster::Cluster;
 use crate::state::cluster::boots::KnownPeer;
-use crate::state::cluster::identity::Introduction;
+use crate::state::cluster::identity::{Introduction, Nonce};
 use crate::state::cluster::version::{DEFAULT_VERSION, Version, VersionProfile};
 
 /// The ID of the sender; on every request.
@@ -293,7 +293,16 @@ impl LocalMember<'_> {
             reply.headers.push((MEMBERS, self.member_list()));
             return Err(reply);
         }
+        // The sender's ID may be that of a member here, but what is known of that member does not apply.
+        if self.other_nonce(sender_intro(head)).is_some() {
+            return Err(self.text_error(412, "another cluster with the same ID"));
+        }
         Ok(())
+    }
+
+    /// The nonce in a peer's introduction, if it proves that the peer is in another cluster.
+    pub(crate) fn other_nonce(&self, intro: Introduction) -> Option<Nonce> {
+        intro.nonce.filter(|remote| self.said.nonce.is_some_and(|local| local != *remote))
     }
 }
 
@@ -320,11 +329,11 @@ pub fn is_wrong_receiver(body: &[u8]) -> bool {
     str::from_utf8(body).is_ok_and(|body| body.contains("message to mismatch member"))
 }
 
-fn sender_id(head: &RequestHead) -> Option<MemberId> {
+pub(crate) fn sender_id(head: &RequestHead) -> Option<MemberId> {
     header(head, SERVER_FROM).and_then(MemberId::parse_hex)
 }
 
-fn sender_cluster(head: &RequestHead) -> Option<ClusterId> {
+pub(crate) fn sender_cluster(head: &RequestHead) -> Option<ClusterId> {
     header(head, CLUSTER_ID).and_then(ClusterId::parse_hex)
 }
 

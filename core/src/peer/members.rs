@@ -38,6 +38,15 @@ pub const STATE_FORMING: &str = "forming";
 /// The state once the member has a log.
 pub const STATE_FORMED: &str = "formed";
 
+/// The state while a start with `-force-new-cluster` asks its peers, or rewrites its log.
+pub(crate) const STATE_FORCING: &str = "forcing";
+
+/// The header that only a member without a vote sends.
+pub(crate) const VOTES_HEADER: &str = "x-quorate-votes";
+
+/// The header with the v3 revision of the responding member.
+pub(crate) const REVISION_HEADER: &str = "x-quorate-revision";
+
 /// The header with the ID of the responding member.
 pub const MEMBER_HEADER: &str = "x-quorate-member";
 

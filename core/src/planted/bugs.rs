@@ -427,6 +427,8 @@ bugs! {
     TrustOwnReach,
     /// A takeover reads etcd's database without its lock.
     ConvertWithoutLock,
+    /// Any 403 counts as a removal, even that of a proxy.
+    TrustAnyRefusal,
 
     @regressions
     /// After each quorum check, a leader regards all followers as silent until they respond again.

@@ -16,6 +16,7 @@ impl Options {
             (self.small_snapshot, self.snapshot_count) = (100, 50);
             (self.segment_rot, self.rot_mean_ms, self.kill_mean_ms) = (1, 2000, 4000);
         }
+        self.forbidding_proxies = u64::from(rng.below(4) == 0);
     }
 
     /// Turns off what small hosts cannot survive.

@@ -96,7 +96,7 @@ impl ForceNewCluster {
     /// Handles the result of an HTTP call.
     ///
     /// # Errors
-    /// The peers have a quorum.
+    /// The peers have a quorum, or one of them is being forced too.
     pub(super) fn handle_response(
         &mut self,
         call: CallId,

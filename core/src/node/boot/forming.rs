@@ -61,6 +61,8 @@ pub struct ClusterFormation {
     listen_until: Instant,
     /// Members with this cluster ID that have contacted this member, but are not on the list.
     unlisted: BTreeSet<MemberId>,
+    /// The members of other clusters that have dialled this sole founder, and their URLs.
+    callers: BTreeMap<MemberId, String>,
     /// Whether a running cluster is a reason to wait for a place in it, and not to refuse.
     auto_joins: bool,
     report_due: Instant,
@@ -182,6 +184,7 @@ impl ClusterFormation {
             local: Box::new(local),
             listen_until: now + MIN_LISTEN_TIME,
             unlisted: BTreeSet::new(),
+            callers: BTreeMap::new(),
             report_due: now + RETRY_INTERVAL * 5,
             auto_joins: false,
             reported: None,
@@ -241,10 +244,10 @@ impl ClusterFormation {
     /// decision or a report is due.
     pub fn deadline(&self) -> Option<Instant> {
         if self.poll.peers().is_empty() {
-            return Some(if self.unlisted.is_empty() {
-                self.listen_until
-            } else {
-                self.report_due
+            return Some(match (self.unlisted.is_empty(), self.callers.is_empty()) {
+                (true, true) => self.listen_until,
+                (true, false) => self.listen_until.min(self.report_due),
+                (false, _) => self.report_due,
             });
         }
         self.poll.deadline()

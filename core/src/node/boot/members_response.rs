@@ -23,6 +23,10 @@ pub(crate) struct ClusterInfo {
     pub(crate) nonce: Option<Nonce>,
     pub(crate) members: Vec<Member>,
     pub(crate) confirmed_by: ConfirmedBy,
+    /// False if the responder has lost data.
+    pub(crate) can_vote: bool,
+    /// The responder's v3 revision. etcd and earlier releases send none.
+    pub(crate) revision: Option<i64>,
     /// The raw header with the incarnations (data directory IDs) of the responder's peers.
     pub(crate) incarnations_header: String,
 }
@@ -80,6 +84,8 @@ impl MembersResponse {
             nonce: Introduction::read(|name| response.header(name)).nonce,
             members,
             confirmed_by,
+            can_vote: response.header(members::VOTES_HEADER).is_none(),
+            revision: response.header(members::REVISION_HEADER).and_then(|it| it.parse().ok()),
             incarnations_header: known,
         }))
     }

@@ -18,6 +18,7 @@ use alloc::string::String;
 use alloc::sync::Arc;
 use alloc::vec::Vec;
 
+use super::moved::MoveCheck;
 use super::repair_calls::{QuorumPoll, REPORT_INTERVAL};
 use super::restore::{LoadResult, MemberLoader, RebuiltSegments};
 use super::{list_dir, optional_file, read_file};
@@ -77,6 +78,7 @@ pub(super) struct Recovery {
 #[derive(Debug)]
 enum RecoveryStep {
     Reading { root: Ticket, roster: Ticket },
+    CheckingMove(Box<MoveCheck>),
     Loading(Box<MemberLoader>),
     TakingInventory(Box<Inventory>),
     Waiting(Box<PeerRepair>),
@@ -127,8 +129,11 @@ impl Recovery {
     }
 
     pub(super) fn deadline(&self) -> Option<Instant> {
-        let RecoveryStep::Waiting(repair) = &self.step else { return None };
-        repair.poll.as_ref()?.deadline()
+        match &self.step {
+            RecoveryStep::CheckingMove(check) => check.deadline(),
+            RecoveryStep::Waiting(repair) => repair.poll.as_ref()?.deadline(),
+            _ => None,
+        }
     }
 
     fn load(&mut self, fx: &mut Effects<'_>) {
@@ -169,7 +174,10 @@ impl Recovery {
                 if !is_forced {
                     self.roster = file.and_then(|file| Roster::decode(&file));
                 }
-                if self.has_diverged && self.usable_roster().is_some() {
+                let roster = self.roster.as_ref();
+                if let Some(check) = roster.and_then(|it| MoveCheck::begin(&self.config, it, now)) {
+                    self.step = RecoveryStep::CheckingMove(Box::new(check));
+                } else if self.has_diverged && self.usable_roster().is_some() {
                     self.step = RecoveryStep::TakingInventory(Inventory::begin(None, None, fx));
                 } else {
                     self.load(fx);
@@ -251,6 +259,9 @@ impl Recovery {
     /// # Errors
     /// The peers cannot repair this member.
     pub(super) fn wake(&mut self, now: Instant, fx: &mut Effects<'_>) -> Result<(), Failure> {
+        if let RecoveryStep::CheckingMove(check) = &mut self.step {
+            check.wake(now, fx);
+        }
         let RecoveryStep::Waiting(repair) = &mut self.step else { return Ok(()) };
         if self.has_diverged {
             // The files are intact, so there is nothing to rebuild, and the member never gives up.
@@ -332,6 +343,11 @@ impl Recovery {
         result: &Result<CallResponse, String>,
         fx: &mut Effects<'_>,
     ) -> Result<(), Failure> {
+        if let RecoveryStep::CheckingMove(check) = &mut self.step
+            && check.handle_response(call, result)
+        {
+            self.load(fx);
+        }
         let RecoveryStep::Waiting(repair) = &mut self.step else { return Ok(()) };
         if let Some((peer, state)) = repair.take_state(call, result)
             && self.entry_ids.contains(&state.last)

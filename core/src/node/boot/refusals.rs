@@ -38,6 +38,16 @@ pub(super) fn peers_have_quorum(
     .hint("to discard the other members and the writes that only they have, stop them first")
 }
 
+/// `-force-new-cluster` is set at this member, and at the `other` one.
+pub(super) fn peer_is_forced(owner: LogOwner, other: MemberId) -> Refusal {
+    let LogOwner { member, cluster } = owner;
+    Refusal::new(format!(
+        "-force-new-cluster: members {member} and {other} of cluster {cluster} both have this flag"
+    ))
+    .hint("no member was removed; if a majority can run, start all members without the flag")
+    .hint("otherwise set it on only one member: each would form a cluster of its own")
+}
+
 /// This member's cluster was formed although an earlier one with its ID still had members.
 pub(crate) fn duplicate_cluster(clusters: &DuplicateCluster, config: &Config) -> Refusal {
     let dir = &config.data_dir;

@@ -82,6 +82,8 @@ impl Replica {
             Input::Dns { .. } | Input::Listening { .. } | Input::EndpointFailed { .. } => {}
             // The sender may have been added a moment ago, and will retry.
             Input::Unlisted { .. } => {}
+            // The call has arrived before the first view.
+            Input::ForeignCall { .. } => {}
             Input::UnlistedAt { from, urls } => self.origin.handle_contact(cx, from, &urls, fx),
         }
     }
@@ -283,7 +285,11 @@ impl Replica {
     ) {
         let cx = &mut self.cx;
         match owner {
-            Some(Owner::Origin) => self.origin.handle_response(cx, call, &result),
+            Some(Owner::Origin) => {
+                if let Some((from, cause)) = self.origin.handle_response(cx, call, &result) {
+                    self.peers.refuse(cx, from, cause, fx);
+                }
+            }
             Some(Owner::Versions) => self.versions.handle_response(cx, call, result),
             Some(Owner::Snapshots) => fx.with_owner(Owner::Snapshots, |fx| {
                 self.snapshots.handle_response(cx, &mut self.log, call, &result, fx);

@@ -9,6 +9,7 @@ use bytes::Bytes;
 use super::{CLUSTER_ID, KNOWN_INCARNATION, LocalMember, SERVER_VERSION};
 use crate::base::http::{Reply, reply};
 use crate::base::id::MemberId;
+use crate::peer::intro::NONCE;
 use crate::state::cluster::identity::Incarnation;
 use crate::state::cluster::version::VersionProfile;
 use crate::state::entry::error::WireError;
@@ -51,6 +52,7 @@ impl LocalMember<'_> {
     pub fn removed_sender(&self) -> Reply {
         let mut headers = self.response_headers();
         headers.push(("Content-Type", "application/json".into()));
+        headers.extend(self.nonce_header());
         let body = "{\"message\":\"cannot process message from removed member\"}";
         Reply { status: 403, headers, body: Bytes::from_static(body.as_bytes()) }
     }
@@ -75,7 +77,13 @@ impl LocalMember<'_> {
     pub(super) fn text_error(&self, status: u16, line: &str) -> Reply {
         let mut reply = reply::text_error(status, format!("{line}\n"));
         reply.headers.insert(0, (CLUSTER_ID, self.cluster_id.to_string()));
+        reply.headers.extend(self.nonce_header());
         reply
+    }
+
+    /// A refusal names its cluster, because a member of another one must not act on it.
+    fn nonce_header(&self) -> Option<(&'static str, String)> {
+        self.said.nonce.map(|nonce| (NONCE, nonce.to_string()))
     }
 
     fn response_headers(&self) -> Vec<(&'static str, String)> {

@@ -1,10 +1,11 @@
 //! Encodes and decodes both kinds of peer streams, and interprets the responses of peers.
 
 use bytes::BytesMut;
-use hyper::{Response, StatusCode};
+use hyper::Response;
 use quorate_core::base::id::MemberId;
-use quorate_core::interface::LinkEvent;
-use quorate_core::peer::headers::{KNOWN_INCARNATION, StreamKind};
+use quorate_core::interface::{LinkEvent, View};
+use quorate_core::internal::refusal_event;
+use quorate_core::peer::headers::StreamKind;
 use quorate_core::peer::message::PeerFrame;
 use quorate_core::peer::stream::{
     MessageStreamDecoder, MessageStreamEncoder, MsgAppStreamDecoder, MsgAppStreamEncoder,
@@ -75,16 +76,8 @@ pub(super) fn read_intro<B>(response: &Response<B>) -> Introduction {
     Introduction::read(|name| response.headers().get(name)?.to_str().ok())
 }
 
-/// Returns the event for a response that says that this member was removed or replaced. It was
-/// replaced if the peer knows it under another incarnation (the random ID of a data directory).
-pub(super) fn removal_event<B>(response: &Response<B>) -> Option<LinkEvent> {
-    match response.status() {
-        StatusCode::FORBIDDEN | StatusCode::GONE => Some(LinkEvent::SaysRemoved),
-        StatusCode::PRECONDITION_FAILED
-            if response.headers().contains_key(KNOWN_INCARNATION.to_ascii_lowercase()) =>
-        {
-            Some(LinkEvent::SaysReplaced)
-        }
-        _ => None,
-    }
+/// Returns the event for a response that says that this member was removed or replaced.
+pub(super) fn removal_event<B>(view: &View, response: &Response<B>) -> Option<LinkEvent> {
+    let status = response.status().as_u16();
+    refusal_event(view, status, |name| response.headers().get(name)?.to_str().ok())
 }

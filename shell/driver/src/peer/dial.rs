@@ -193,7 +193,7 @@ async fn attempt<P: Platform>(
             outcome
         }
         Ok(response) => {
-            if let Some(event) = removal_event(&response) {
+            if let Some(event) = removal_event(&view, &response) {
                 return DialOutcome::Removed(event);
             }
             let status = response.status().as_u16();

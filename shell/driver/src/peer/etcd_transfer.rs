@@ -157,7 +157,8 @@ async fn post<P: Platform>(
     if status == StatusCode::NO_CONTENT {
         return Ok(());
     }
-    let event = removal_event(&response);
+    let view = link.context.shared.published.view();
+    let event = view.and_then(|view| removal_event(&view, &response));
     let reading = collect_body(response.into_body(), MAX_ERROR_BYTES);
     let text = match with_timeout(platform, STALL_TIMEOUT, reading).await {
         Some(CollectedBody::Bytes(text) | CollectedBody::TooLong(text)) => text,

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use hyper::body::Incoming;
 use hyper::{Method, Response, StatusCode};
-use quorate_core::interface::LinkEvent;
+use quorate_core::interface::{LinkEvent, View};
 use quorate_core::peer::headers::{PIPELINE_PATH, is_wrong_receiver};
 use quorate_core::peer::message::encode_message;
 use quorate_core::raft::{self, Message};
@@ -22,8 +22,11 @@ const MAX_RESPONSE_BYTES: usize = 64 << 10;
 
 /// Reads the response to a posted message. Returns the event that it implies, and whether its body
 /// was read completely. Only the body tells whether a 403 means that this member was removed.
-pub(super) async fn read_outcome(response: Response<Incoming>) -> (Option<LinkEvent>, bool) {
-    let event = removal_event(&response);
+pub(super) async fn read_outcome(
+    view: &View,
+    response: Response<Incoming>,
+) -> (Option<LinkEvent>, bool) {
+    let event = removal_event(view, &response);
     let is_forbidden = response.status() == StatusCode::FORBIDDEN;
     match collect_body(response.into_body(), MAX_RESPONSE_BYTES).await {
         CollectedBody::Bytes(body) => (event.filter(|_| !is_wrong_receiver(&body)), true),
@@ -97,7 +100,7 @@ async fn post<P: Platform>(
         match active.send(request).await {
             Ok(response) => {
                 let status = response.status();
-                let (event, is_complete) = read_outcome(response).await;
+                let (event, is_complete) = read_outcome(&view, response).await;
                 *connection = is_complete.then_some(active);
                 return Ok((status, event));
             }

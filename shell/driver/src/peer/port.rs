@@ -10,7 +10,7 @@ use quorate_core::api::{self, limits};
 use quorate_core::base::http::{Reply, RequestHead};
 use quorate_core::base::id::MemberId;
 use quorate_core::interface::{self, View};
-use quorate_core::internal::Input;
+use quorate_core::internal::{Input, refusal_inputs};
 use quorate_core::peer::headers::{
     LocalMember, PIPELINE_PATH, SNAPSHOT_PATH, STREAM_PREFIX, sender_intro, sender_peer_urls,
 };
@@ -183,7 +183,7 @@ impl<P: Platform> PeerPort<P> {
         let checked =
             if is_snapshot { local.check_snapshot(head) } else { local.check_pipeline(head) };
         if let Err(refusal) = checked {
-            self.report_refused(&local, head);
+            self.report_refused(&view, head);
             return Some(refusal);
         }
         let intro = sender_intro(head);
@@ -218,21 +218,10 @@ impl<P: Platform> PeerPort<P> {
         })
     }
 
-    /// Reports a refused peer to the node, if it belongs to another cluster, is not in this
-    /// cluster's member list, or runs an etcd release without the v2 API.
-    fn report_refused(&self, local: &LocalMember<'_>, head: &RequestHead) {
+    /// Tells the node what a refused request shows about its sender.
+    fn report_refused(&self, view: &View, head: &RequestHead) {
         self.context.shared.metrics.registry.record_peer_refusal();
-        let foreign = local.foreign_sender(head);
-        let foreign = foreign.map(|(from, cause)| Input::Stranger { from, cause });
-        let unlisted = || {
-            let from = local.unlisted_sender(head)?;
-            Some(Input::UnlistedAt { from, urls: sender_peer_urls(head) })
-        };
-        let incompatible =
-            || local.unsupported_sender(head).map(|(peer, intro)| Input::Met { peer, said: intro });
-        if let Some(input) = foreign.or_else(unlisted).or_else(incompatible) {
-            self.context.notify(input);
-        }
+        refusal_inputs(view, head).into_iter().for_each(|input| self.context.notify(input));
     }
 
     /// Checks that the caller's certificate allows it to act as the member `from`.
@@ -294,7 +283,7 @@ impl<P: Platform> PeerPort<P> {
         let request = match local.check_stream(head) {
             Ok(request) => request,
             Err(refusal) => {
-                self.report_refused(&local, head);
+                self.report_refused(&view, head);
                 return Some(refusal.into());
             }
         };

@@ -99,5 +99,5 @@ async fn post<P: Platform>(
     let mut connection = link.connect(&url).await?;
     let request = build_request(&url, Method::POST, path, headers, http::ClientBody::Full(body))?;
     let response = connection.send(request).await?;
-    Ok((response.status(), read_outcome(response).await.0))
+    Ok((response.status(), read_outcome(&view, response).await.0))
 }

@@ -8,7 +8,7 @@
 use quorate_core::base::id::MemberId;
 use quorate_core::base::url::Url;
 use quorate_core::interface::{LinkEvent, Peer};
-use quorate_core::internal::Input;
+use quorate_core::internal::{Input, refusal_event};
 use quorate_core::peer::message::{PeerFrame, decode_message, encode_message};
 use quorate_core::raft::{Body, Message};
 use quorate_core::state::cluster::identity::Introduction;
@@ -95,8 +95,12 @@ impl World {
             return;
         }
         let reached = reachable && self.handshake(process.host, to.host).is_ok();
-        let removed =
-            self.host_states[process.host].member.is_some_and(|m| self.knows_removed(to.host, m));
+        let member = self.host_states[process.host].member;
+        let removed = member.is_some_and(|member| self.knows_removed(to.host, member))
+            && !self.has_other_nonce(to.host, self.intro_of(process, to.peer));
+        if let Some(event) = self.proxy_refusal(process.host, to.host) {
+            self.link_event(process, to, event, MS);
+        }
         let Some(running) = self.hosts[process.host].process(process) else { return };
         let Some(link) = running.link(to) else { return };
         if reached && removed {
@@ -108,6 +112,21 @@ impl World {
         } else {
             self.queue.push(self.time + 500 * MS, Event::Connect { process, to });
         }
+    }
+
+    /// What a member concludes from the response of a proxy in front of a closed port.
+    fn proxy_refusal(&self, from: usize, to: usize) -> Option<LinkEvent> {
+        let view = self.hosts[from].view()?;
+        let responds = self.options.forbidding_proxies > 0
+            && !self.network.is_cut(from, to)
+            && !self.hosts[to].is_listening();
+        refusal_event(view, 403, |_| None).filter(|_| responds)
+    }
+
+    /// Whether a host can tell from an introduction that its sender is in another cluster.
+    fn has_other_nonce(&self, host: usize, intro: Introduction) -> bool {
+        let own = self.hosts[host].view().and_then(|view| view.said.nonce);
+        own.zip(intro.nonce).is_some_and(|(own, remote)| own != remote)
     }
 
     fn is_reachable(&self, from: usize, to: usize) -> bool {
@@ -315,11 +334,12 @@ impl World {
         }
         let Packet { message, attachment, .. } = packet;
         let peer = PeerAddr { peer: message.to, host: to };
-        if self.knows_removed(to, message.from) {
+        let is_same_cluster = !self.has_other_nonce(to, intro);
+        if is_same_cluster && self.knows_removed(to, message.from) {
             self.link_event(from, peer, LinkEvent::SaysRemoved, MS);
             return;
         }
-        if self.knows_other_incarnation(to, message.from, intro) {
+        if is_same_cluster && self.knows_other_incarnation(to, message.from, intro) {
             self.link_event(from, peer, LinkEvent::SaysReplaced, MS);
             return;
         }

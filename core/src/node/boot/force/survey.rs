@@ -1,7 +1,8 @@
 //! Asks the peers of a forced start whether they have a quorum without this member.
 //!
-//! A majority that responds counts as a quorum even during an election, and even if it runs etcd.
-//! One peer is enough if a quorum confirms its response: the others may be unreachable from here.
+//! A majority that responds and can vote counts as a quorum, even during an election, and even if it
+//! runs etcd. One peer is enough if a quorum confirms its response: the others may be unreachable from
+//! here. So is one that is being forced too: of two such starts, the later one always meets the other.
 
 use alloc::collections::BTreeSet;
 use alloc::format;
@@ -10,7 +11,7 @@ use alloc::vec::Vec;
 
 use crate::base::error::Refusal;
 use crate::base::http::{Call, CallResponse};
-use crate::base::id::{CallId, LogOwner, MemberId};
+use crate::base::id::{CallId, ClusterId, LogOwner, MemberId};
 use crate::base::member::Member;
 use crate::base::time::{Duration, Instant};
 use crate::base::tls::TlsRole;
@@ -18,7 +19,7 @@ use crate::internal::Effects;
 use crate::node::boot::members_response::{ClusterInfo, ConfirmedBy};
 use crate::node::boot::peer_poll::PeerPoll;
 use crate::node::boot::refusals;
-use crate::peer::members::CONFIRM_QUERY;
+use crate::peer::members::{CONFIRM_QUERY, MEMBER_HEADER, STATE_FORCING, STATE_HEADER};
 use crate::state::cluster::identity::Nonce;
 
 /// The survey counts rounds instead of time, so that a paused process still asks.
@@ -75,19 +76,32 @@ impl QuorumSurvey {
         false
     }
 
-    /// Handles the result of an HTTP call. Fails if the peers have a quorum.
+    /// The sender of a response, if that is another member of this cluster with a forced start.
+    fn forcing_peer(&self, response: &CallResponse) -> Option<MemberId> {
+        let cluster = response.header("x-etcd-cluster-id").and_then(ClusterId::parse_hex);
+        let member = response.header(MEMBER_HEADER).and_then(MemberId::parse_hex)?;
+        let is_peer = cluster == Some(self.owner.cluster) && member != self.owner.member;
+        (is_peer && response.header(STATE_HEADER) == Some(STATE_FORCING)).then_some(member)
+    }
+
+    /// Handles the result of an HTTP call. Fails if the start would split the cluster.
     pub(super) fn handle_response(
         &mut self,
         call: CallId,
         result: &Result<CallResponse, String>,
     ) -> Result<(), Refusal> {
         let Some((_, peer)) = self.poll.finish(call) else { return Ok(()) };
+        if let Some(other) = result.as_ref().ok().and_then(|it| self.forcing_peer(it)) {
+            return Err(refusals::peer_is_forced(self.owner, other));
+        }
         let Some(info) = ClusterInfo::of(self.owner.cluster, result) else { return Ok(()) };
         // A wiped peer may have formed another cluster with the same ID.
         if self.nonce.zip(info.nonce).is_some_and(|(local, remote)| local != remote) {
             return Ok(());
         }
-        self.running.insert(info.responder.unwrap_or(peer));
+        if info.can_vote {
+            self.running.insert(info.responder.unwrap_or(peer));
+        }
         self.add_peers(&info.members);
         let is_running = |id| self.running.contains(&id);
         if info.confirmed_by != ConfirmedBy::Quorum && !info.has_majority(is_running) {

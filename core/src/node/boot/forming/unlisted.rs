@@ -3,6 +3,9 @@
 //!
 //! The cluster ID is derived from the list. So an unlisted member with this cluster ID was added
 //! after the cluster had formed. It may be the last member that has the data.
+//!
+//! A restore changes the cluster ID, and a sole founder has no peer that could object. So it also
+//! waits while a member of any other cluster dials it.
 
 use alloc::collections::BTreeSet;
 use alloc::format;
@@ -13,12 +16,15 @@ use super::{ClusterFormation, FormingPeer, PeerState};
 use crate::base::http::CallResponse;
 use crate::base::id::MemberId;
 use crate::base::member::Member;
-use crate::base::time::Instant;
+use crate::base::time::{Duration, Instant};
 use crate::base::url::Url;
 use crate::peer::members::UNLISTED_HEADER;
 
 /// The maximum number of unlisted members to remember. One is enough to block formation.
 const MAX_UNLISTED: usize = 16;
+
+/// How long a sole founder waits after a call from another cluster. Members dial ten times a second.
+const CALLER_TIMEOUT: Duration = Duration::from_secs(3);
 
 /// Why this response blocks formation, if it does. It never blocks a member that starts after its
 /// peers have formed the cluster.
@@ -33,6 +39,11 @@ const LOCAL_CONTACT_CAUSE: &str = "it contacted this member for the same cluster
     data. To join that cluster, start this member with -initial-cluster-state existing. If that \
     cluster has no quorum, start the other member with -force-new-cluster. To discard its data, \
     stop the other member and start this one again";
+
+/// The same, for a member with another cluster ID.
+const FOREIGN_CALL_CAUSE: &str = "dials this address for a cluster with another ID, as after a \
+    restore. If this member was in that cluster and has lost its data, start it with 'quorate join \
+    -replace'. If that cluster has an outdated address, remove that member from it";
 
 impl ClusterFormation {
     /// Records that a member with the same cluster ID has contacted this member.
@@ -51,6 +62,21 @@ impl ClusterFormation {
             let member = Member { id, name, peer_urls, client_urls, learner: false };
             self.poll.add_due(id, FormingPeer::added(member), now);
         }
+    }
+
+    /// Records a call from a member of another cluster. Returns whether that member is a new obstacle.
+    pub(crate) fn record_foreign_call(
+        &mut self,
+        now: Instant,
+        from: MemberId,
+        urls: &[Url],
+    ) -> bool {
+        if self.poll.peers().values().any(|peer| !peer.added) {
+            return false;
+        }
+        self.listen_until = now + CALLER_TIMEOUT;
+        let urls = Vec::from_iter(urls.iter().map(Url::to_string)).join(",");
+        self.callers.len() < MAX_UNLISTED && self.callers.insert(from, urls).is_none()
     }
 
     /// The members that have contacted this member, but are not on the list.
@@ -81,6 +107,9 @@ impl ClusterFormation {
         let ready = self.poll.peers().values().filter(|peer| peer.state == PeerState::Ready);
         let remote =
             ready.filter_map(|peer| Some((peer.name.clone(), peer.unlisted_cause.clone()?)));
-        remote.chain(local).collect()
+        let callers = self.callers.iter().map(|(id, urls)| {
+            (id.to_string(), format!("it is at {urls}, and {FOREIGN_CALL_CAUSE}"))
+        });
+        remote.chain(local).chain(callers).collect()
     }
 }

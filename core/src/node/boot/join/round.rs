@@ -168,6 +168,8 @@ mod tests {
             nonce: None,
             members,
             confirmed_by,
+            can_vote: true,
+            revision: None,
             incarnations_header: String::new(),
         }
     }

@@ -2,7 +2,12 @@
 //!
 //! Founders that have all lost their data form their cluster again, unless a member that was added
 //! later reaches them in time. That member keeps dialling them. Its request proves nothing, so a
-//! founder asks for its member list, and exits if that shows an earlier cluster.
+//! founder asks for its member list, which shows whether it is in another cluster.
+//!
+//! Which of the two is the earlier one? A cluster forms only with a response from each founder's
+//! address. So the process that has formed this one, and has had that address ever since, knows that
+//! the other is older, and exits. Any later process may have the real data, on a volume that was
+//! mounted late. It only names both clusters.
 //!
 //! A restore or a forced start replaces a cluster on purpose, so such a directory never asks.
 
@@ -10,6 +15,7 @@ use alloc::collections::BTreeMap;
 use alloc::format;
 use alloc::string::{String, ToString as _};
 use alloc::vec::Vec;
+use core::cmp::Ordering;
 
 use serde::{Deserialize, Serialize};
 
@@ -25,7 +31,7 @@ use crate::base::url::Url;
 use crate::internal::{Effects, Exit};
 use crate::node::boot::members_response::ClusterInfo;
 use crate::node::boot::refusals;
-use crate::node::replica::context::Context;
+use crate::node::replica::context::{Context, Start};
 use crate::node::replica::durable_file::{DurableFile, DurableFileKind, WriteEvent};
 use crate::state::cluster::Cluster;
 use crate::state::cluster::list::describe_members;
@@ -41,18 +47,21 @@ pub(crate) struct OriginCheck {
     /// The recent calls: the sender, and for a finished call, when that sender may be asked again.
     calls: BTreeMap<CallId, (MemberId, Retry)>,
     file: DurableFile,
+    /// Whether this process has created the log.
+    is_first_process: bool,
 }
 
 impl Default for OriginCheck {
     fn default() -> Self {
         let file = DurableFile::new(DurableFileKind::Origin, Retry::default());
-        Self { calls: BTreeMap::new(), file }
+        Self { calls: BTreeMap::new(), file, is_first_process: false }
     }
 }
 
 impl OriginCheck {
     /// Adopts the `stored` origin, and records whether this start has `-force-new-cluster`.
-    pub(crate) fn load(&mut self, cx: &mut Context, stored: Origin) {
+    pub(crate) fn load(&mut self, cx: &mut Context, stored: Origin, start: Start) {
+        self.is_first_process = start == Start::First;
         cx.origin = stored;
         let is_flag_left = cx.config.force_new_cluster;
         if is_flag_left || matches!(cx.origin.kind, OriginKind::Forced { .. }) {
@@ -90,25 +99,43 @@ impl OriginCheck {
         }
     }
 
+    /// Returns the sender and a warning, if it is in another cluster that may be the later one.
     pub(crate) fn handle_response(
         &mut self,
         cx: &mut Context,
         call: CallId,
         result: &Result<CallResponse, String>,
-    ) {
-        let Some((sender, retry)) = self.calls.get_mut(&call) else { return };
+    ) -> Option<(MemberId, String)> {
+        let (sender, retry) = self.calls.get_mut(&call)?;
         retry.schedule(cx.now);
-        let OriginKind::Formed { founders } = cx.origin.kind else { return };
-        let Some(remote) = ClusterInfo::of(cx.owner.cluster, result) else { return };
+        let sender = *sender;
+        let OriginKind::Formed { founders } = cx.origin.kind else { return None };
+        let remote = ClusterInfo::of(cx.owner.cluster, result)?;
         let local = &cx.state.cluster;
-        if must_yield(local, founders, *sender, &remote) {
-            let clusters = DuplicateCluster {
-                id: cx.owner.cluster.to_string(),
-                earlier_members: describe_members(&remote.members),
-                local_members: describe_members(&local.iter().cloned().collect::<Vec<_>>()),
-            };
-            self.set_kind(cx, OriginKind::Duplicate(clusters));
+        if !is_rival(local, founders, sender, &remote) {
+            return None;
         }
+        let other_members = describe_members(&remote.members);
+        let local_members = describe_members(&local.iter().cloned().collect::<Vec<_>>());
+        if self.is_first_process {
+            let id = cx.owner.cluster.to_string();
+            let clusters = DuplicateCluster { id, earlier_members: other_members, local_members };
+            self.set_kind(cx, OriginKind::Duplicate(clusters));
+            return None;
+        }
+        // The text must not change with each write, because each new text is logged.
+        let local_revision = cx.state.keys.as_image().revision();
+        let revisions = match remote.revision.map(|it| it.cmp(&local_revision)) {
+            Some(Ordering::Less) => ", and a lower revision",
+            Some(Ordering::Greater) => ", and a higher revision",
+            Some(Ordering::Equal) | None => "",
+        };
+        let cause = format!(
+            "two clusters have the ID {}. This one has the members {local_members}; the other has \
+             {other_members}{revisions}. Compare their data, and stop the members of one of them",
+            cx.owner.cluster
+        );
+        Some((sender, cause))
     }
 
     pub(crate) fn deadline(&self) -> Option<Instant> {
@@ -137,9 +164,9 @@ impl OriginCheck {
     }
 }
 
-/// Whether the response of `sender` shows an earlier cluster, for which the `local` one must stop.
-/// The local cluster has a nonce.
-fn must_yield(local: &Cluster, founders: usize, sender: MemberId, remote: &ClusterInfo) -> bool {
+/// Whether the response of `sender` shows another cluster with the ID of the `local` one, which has a
+/// nonce.
+fn is_rival(local: &Cluster, founders: usize, sender: MemberId, remote: &ClusterInfo) -> bool {
     let is_unknown = |id| !local.members.contains_key(&id) && !local.removed.contains(&id);
     let is_sender = |member: &&Member| member.id == remote.responder.unwrap_or(sender);
     let Some(sender) = remote.members.iter().find(is_sender) else { return false };
@@ -174,9 +201,11 @@ mod tests {
             nonce: nonce.map(|byte| Nonce::new(&[byte; 32])),
             members: (1..=size).map(member).collect(),
             confirmed_by: ConfirmedBy::Mixed,
+            can_vote: true,
+            revision: None,
             incarnations_header: String::new(),
         };
-        must_yield(&local, founders, member(size).id, &remote)
+        is_rival(&local, founders, member(size).id, &remote)
     }
 
     #[test]
