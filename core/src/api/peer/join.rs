@@ -193,20 +193,13 @@ impl JoinAdmission {
                 None => Ok(None),
             };
         };
-        let is_running = |member: &Member| {
-            let mut all = progress.members.iter();
-            all.any(|it| it.id == member.id && it.followed.as_ref().is_some_and(|it| it.heard))
-        };
-        if is_running(old) && !planted!(ReplaceRunningMember) {
+        let mut all = progress.members.iter();
+        let is_running =
+            all.any(|it| it.id == old.id && it.followed.as_ref().is_some_and(|it| it.heard));
+        if is_running && !planted!(ReplaceRunningMember) {
             return Err(format!("member {} has this name, and still responds", old.id));
         }
-        let is_catching_up = |member: &&Member| {
-            member.learner && is_running(member) && !needs_manual_promotion(&view.store, member.id)
-        };
-        match view.cluster.iter().find(is_catching_up) {
-            Some(other) if !old.learner => Err(format!("member {} must catch up first", other.id)),
-            _ => Ok(Some(old)),
-        }
+        Ok(Some(old))
     }
 
     fn addition(&self, view: &View) -> Result<Request, Reply> {

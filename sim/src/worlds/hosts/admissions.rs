@@ -347,14 +347,9 @@ fn check_removal(world: &mut impl Hosts, host: usize, old: MemberId) -> Result<(
         return if in_liveness { Ok(()) } else { Err("no process has asked for that".to_owned()) };
     };
     let search = &host_states[host].search;
-    let is_heard = |member| is_leader && search.has_heard(member, applied, now, max_gap);
-    if is_heard(old) {
+    if is_leader && search.has_heard(old, applied, now, max_gap) {
         return Err("that member has kept responding".to_owned());
     }
     stats.known_hasty_replacements += u64::from(is_running && now < search.elected.1 + max_gap);
-    let mut learners = configs.latest().into_iter().flat_map(|config| &config.learners);
-    match learners.find(|learner| is_heard(**learner)) {
-        Some(learner) if configs.is_voter(old) => Err(format!("{learner} is catching up")),
-        _ => Ok(()),
-    }
+    Ok(())
 }
