@@ -195,6 +195,19 @@ fn running_member_needs_the_flag_and_with_auth_a_peer_certificate() {
 }
 
 #[test]
+fn founder_with_the_default_token_joins_another_cluster_only_once_it_is_added() {
+    let mut cluster = Cluster::new(3).with_initial(&[0]).with_flags(&["-auto-join"]);
+    cluster.start(0);
+    cluster.await_ready();
+    cluster.put(0, "/key", "kept");
+    cluster.start_with_args(1, &["-initial-cluster", &cluster.peer_list(&[0, 1, 2])]);
+    cluster.await_log(1, "it has only 1 of the 3 listed members");
+    assert_eq!(list_members(&cluster, 0).len(), 1);
+    add(&cluster, 0, 1);
+    await_voter(&mut cluster, 1);
+}
+
+#[test]
 fn member_without_a_srv_record_joins() {
     let (dns, mut cluster) = (MockDnsServer::start(), Cluster::new(2));
     dns.set_srv("_etcd-server._tcp.example.test", &[("infra0.example.test", 2380)]);

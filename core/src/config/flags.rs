@@ -13,6 +13,7 @@ mod storage;
 mod v3;
 
 pub use clustering::CLUSTERING;
+pub(crate) use clustering::DEFAULT_CLUSTER_TOKEN;
 pub use deprecated::DEPRECATED;
 pub(super) use deprecated::renamings;
 pub use limits::LIMITS;

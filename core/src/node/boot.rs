@@ -313,6 +313,9 @@ impl Boot {
             BootStage::ReadingIdentity(ticket, path) if ticket == done.ticket => {
                 self.handle_identity(now, path, done.result, fx)?;
             }
+            BootStage::ReadingOldId(ticket) if ticket == done.ticket => {
+                self.handle_old_id(now, done, fx)?;
+            }
             BootStage::ReadingOrigin(ticket, identity) if ticket == done.ticket => {
                 self.origin = Some(check_origin(&self.config, done.result)?);
                 let loader = Recovery::begin(&self.config, identity, self.is_marked_migrating, fx);
@@ -521,7 +524,7 @@ impl Boot {
                     (&mut self.search, srv.take_partial_list())
                 {
                     search.set_own_urls(now, &own);
-                    search.add_peers(now, &peers);
+                    search.set_founders(now, peers.chunks(1));
                 }
             }
             BootStage::Forming(cluster, _) => {

@@ -266,6 +266,10 @@ impl HostState {
         if *exit == Exit::Stopped(StopCause::NotReadmitted) {
             return self.nodes.follows_removal();
         }
+        // The successor of a removed member has reached only peers that lag.
+        if self.nodes.follows_removal() && matches!(exit, Exit::Refused(..)) {
+            return true;
+        }
         // A member that never took part finds itself in no member list, and refuses to start.
         self.member.or(self.assigned).is_some_and(|member| configs.was_removed(member))
             && match exit {

@@ -3,6 +3,9 @@
 use crate::config::grammar::Grammar;
 use crate::config::{Flag, Scope};
 
+/// The default of `-initial-cluster-token`, which unrelated clusters share.
+pub(crate) const DEFAULT_CLUSTER_TOKEN: &str = "etcd-cluster";
+
 /// The clustering flags. As in etcd's clustering guide, those that begin with `initial` or
 /// `discovery` apply only to the first start.
 pub const CLUSTERING: &[Flag] = &[
@@ -36,7 +39,7 @@ pub const CLUSTERING: &[Flag] = &[
         "initial-cluster-token",
         "TOKEN",
         Grammar::Text,
-        "etcd-cluster",
+        DEFAULT_CLUSTER_TOKEN,
         "Token that distinguishes this cluster from others with the same member list.",
     )
     .with_scope(Scope::FirstStart),

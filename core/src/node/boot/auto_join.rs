@@ -2,7 +2,8 @@
 //!
 //! The search runs beside the other stages of a first start, so a founder forms the cluster or joins
 //! it, whichever becomes possible. It polls the founders, the members that they list, and this
-//! member's own URLs, at which its old process may still run. The leader decides the rest.
+//! member's own URLs, at which its old process may still run. It ignores a cluster that the
+//! flags may name only by mistake. The leader decides the rest.
 
 use alloc::format;
 use alloc::string::{String, ToString as _};
@@ -11,12 +12,15 @@ use alloc::vec::Vec;
 use super::join::JoinInfo;
 use super::members_response::{ClusterInfo, ConfirmedBy, MembersResponse};
 use super::peer_poll::PeerPoll;
+use crate::base::error::Refusal;
 use crate::base::http::{Call, CallResponse, Method};
-use crate::base::id::{CallId, LogOwner};
+use crate::base::id::{CallId, ClusterId, LogOwner, MemberId};
+use crate::base::member::Member;
 use crate::base::note::Note;
 use crate::base::time::{Duration, Instant};
 use crate::base::tls::TlsRole;
 use crate::base::url::Url;
+use crate::config::flags::DEFAULT_CLUSTER_TOKEN;
 use crate::config::{Config, RejoinCause};
 use crate::internal::Effects;
 use crate::peer::join::{JOIN_PATH, JoinRequest, STATUS_OWN_REQUEST, process_id};
@@ -34,6 +38,10 @@ const ADMISSION_TIMEOUT: Duration = Duration::from_secs(15);
 /// How long a founder that has never started tries to do so under its first ID.
 const LATE_START_TIMEOUT: Duration = Duration::from_secs(3);
 
+/// How long a removed member asks, unless a peer lists a new place for it. Its removal may have been
+/// reported falsely, and the quorum may then need its files, which only a new start reads.
+const REMOVED_TIMEOUT: Duration = Duration::from_secs(10);
+
 const FIRST_REPORT_DELAY: Duration = Duration::from_secs(1);
 const REPORT_INTERVAL: Duration = Duration::from_secs(5);
 
@@ -43,6 +51,11 @@ pub(super) struct PlaceSearch {
     /// `None` for a removed member without `-auto-join`, which only asks whether it was added again.
     token: Option<String>,
     rejoin: Option<RejoinCause>,
+    /// The ID of a removed member, if its files name it.
+    pub(super) old_id: Option<MemberId>,
+    /// The peer URLs of each member in the list or in the SRV records.
+    founders: Vec<Vec<Url>>,
+    started: Instant,
     poll: PeerPoll<Url, PolledPeer>,
     /// The latest request for admission.
     admission: Option<CallId>,
@@ -57,6 +70,18 @@ struct PolledPeer {
     /// process has responded to the last call, or none has ended yet.
     is_running: bool,
     cause: Option<String>,
+    /// What its last response says about this member, if that had a member list.
+    listing: Option<Listing>,
+}
+
+/// How the member list of a peer shows a member that believes that it was removed.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Listing {
+    /// Its old ID is still a member.
+    OldId(MemberId),
+    /// Its peer URL was added again.
+    NewPlace,
+    Absent,
 }
 
 #[derive(Debug)]
@@ -65,6 +90,8 @@ pub(super) enum SearchResult {
     /// A quorum has a place for this member, so its old files are not needed.
     SetAside,
     StayOut,
+    /// The peers list the member that was reported as removed.
+    StillMember(MemberId),
 }
 
 impl PlaceSearch {
@@ -74,6 +101,9 @@ impl PlaceSearch {
             request: JoinRequest { name, process, ..JoinRequest::default() },
             token: config.auto_join_token(),
             rejoin,
+            old_id: None,
+            founders: Vec::new(),
+            started: now,
             poll: PeerPoll::new(POLL_INTERVAL, []),
             admission: None,
             late_start_until: None,
@@ -90,6 +120,17 @@ impl PlaceSearch {
         }
     }
 
+    /// Sets the list that names the cluster: the peer URLs of each of its members.
+    pub(super) fn set_founders<'a>(
+        &mut self,
+        now: Instant,
+        founders: impl IntoIterator<Item = &'a [Url]>,
+    ) {
+        let founders: Vec<Vec<Url>> = founders.into_iter().map(<[Url]>::to_vec).collect();
+        self.add_peers(now, founders.iter().flatten());
+        self.founders = founders;
+    }
+
     pub(super) fn add_peers<'a>(&mut self, now: Instant, urls: impl IntoIterator<Item = &'a Url>) {
         // Each request names this member's URLs, so no peer can be asked before they are known.
         if self.request.urls.is_empty() {
@@ -98,7 +139,8 @@ impl PlaceSearch {
         for url in urls {
             let is_own = self.request.has_url(url);
             if !is_own || self.token.is_some() {
-                self.poll.add_due(url.clone(), PolledPeer { is_running: is_own, cause: None }, now);
+                let peer = PolledPeer { is_running: is_own, cause: None, listing: None };
+                self.poll.add_due(url.clone(), peer, now);
             }
         }
     }
@@ -169,8 +211,16 @@ impl PlaceSearch {
         if let Ok(response) = result {
             peer.is_running = [200, 403].contains(&response.status);
         }
-        match result.as_ref().map_err(String::clone).and_then(MembersResponse::parse) {
-            Ok(MembersResponse::Running(info)) => {
+        let info = match result.as_ref().map_err(String::clone).and_then(MembersResponse::parse) {
+            Ok(MembersResponse::Running(info)) => self.check_cluster(&info).map(|()| info),
+            Ok(MembersResponse::Empty { .. }) => Err("it has no data".into()),
+            Err(cause) => Err(cause),
+        };
+        let listing = info.as_ref().ok().map(|info| self.listing(info));
+        let peer = self.poll.peer_mut(&url)?;
+        peer.listing = listing;
+        match info {
+            Ok(info) => {
                 peer.cause = match &info.confirmed_by {
                     ConfirmedBy::Quorum => None,
                     ConfirmedBy::Mixed => Some("it has etcd members: use 'quorate join'".into()),
@@ -183,11 +233,67 @@ impl PlaceSearch {
                     return self.handle_consent(now, call, url, info, fx);
                 }
             }
-            Ok(MembersResponse::Empty { .. }) => peer.cause = Some("it has no data".into()),
             Err(cause) => peer.cause = Some(cause),
         }
         let has_asked_all = !self.poll.is_waiting() && self.deadline().is_none();
-        has_asked_all.then_some(SearchResult::StayOut)
+        self.give_up(now).or_else(|| has_asked_all.then_some(SearchResult::StayOut))
+    }
+
+    /// Checks that the flags mean this cluster.
+    ///
+    /// A token of its own identifies a cluster, and the leader checks it. All other clusters share
+    /// the default token, and one address in the list may have passed to any of them. So that
+    /// cluster must have been founded from the list, have most of it, or list this member already.
+    fn check_cluster(&self, info: &ClusterInfo) -> Result<(), String> {
+        if self.token.as_deref() != Some(DEFAULT_CLUSTER_TOKEN) {
+            return Ok(());
+        }
+        let ids = self.founders.iter().map(|urls| MemberId::derive(urls, DEFAULT_CLUSTER_TOKEN));
+        let own = ClusterId::derive(ids);
+        let known: Vec<String> =
+            info.members.iter().flat_map(|it| &it.peer_urls).map(Url::canonical).collect();
+        let is_member = |urls: &[Url]| urls.iter().any(|url| known.contains(&url.canonical()));
+        let shared = self.founders.iter().filter(|urls| is_member(urls)).count();
+        let listed = self.founders.len();
+        if info.cluster == own || shared * 2 > listed || is_member(&self.request.urls) {
+            return Ok(());
+        }
+        Err(format!(
+            "it may belong to another cluster: its cluster ID is {}, not {own}, and it has only \
+             {shared} of the {listed} listed members. Correct the list. If that cluster is the \
+             right one, add this member with 'quorate member add'",
+            info.cluster
+        ))
+    }
+
+    fn listing(&self, info: &ClusterInfo) -> Listing {
+        if let Some(old) = info.members.iter().find(|it| Some(it.id) == self.old_id) {
+            return Listing::OldId(old.id);
+        }
+        // A member that has started could be the old one, unless that has a known ID.
+        let may_replace = self.token.is_some() && self.old_id.is_some();
+        let is_unstarted =
+            |it: &Member| it.client_urls.is_empty() && info.incarnation_of(it.id).is_none();
+        match info.members.iter().find(|it| self.request.shares_url_with(it)) {
+            Some(listed) if may_replace || is_unstarted(listed) => Listing::NewPlace,
+            _ => Listing::Absent,
+        }
+    }
+
+    /// Ends the search of a removed member for which no peer has a place, once its time is over.
+    fn give_up(&self, now: Instant) -> Option<SearchResult> {
+        if self.rejoin != Some(RejoinCause::Removed) || now < self.started + REMOVED_TIMEOUT {
+            return None;
+        }
+        let listings: Vec<_> = self.poll.peers().values().filter_map(|it| it.listing).collect();
+        match listings.first() {
+            _ if listings.contains(&Listing::NewPlace) => None,
+            // One peer without the old ID outweighs the others, which may lag.
+            Some(Listing::OldId(id)) if !listings.contains(&Listing::Absent) => {
+                Some(SearchResult::StillMember(*id))
+            }
+            _ => Some(SearchResult::StayOut),
+        }
     }
 
     fn handle_consent(
@@ -204,11 +310,12 @@ impl PlaceSearch {
             let joined = JoinInfo { owner, members: info.members, known: Vec::new() };
             return Some(SearchResult::Join(joined));
         }
-        let unstarted =
-            listed.filter(|it| it.client_urls.is_empty() && info.incarnation_of(it.id).is_none());
-        let place = if self.token.is_some() { listed } else { unstarted };
-        if self.rejoin == Some(RejoinCause::Removed) && place.is_none() {
-            return Some(SearchResult::StayOut);
+        if self.rejoin == Some(RejoinCause::Removed) {
+            match self.listing(&info) {
+                Listing::OldId(id) => return Some(SearchResult::StillMember(id)),
+                Listing::Absent => return Some(SearchResult::StayOut),
+                Listing::NewPlace => {}
+            }
         }
         let has_rival =
             self.poll.peers().iter().any(|(url, it)| it.is_running && self.request.has_url(url));
@@ -241,6 +348,13 @@ impl PlaceSearch {
     }
 }
 
+/// The exit of a member that has stopped as a removed one, although its peers list it.
+pub(super) fn still_member(id: MemberId) -> Refusal {
+    Refusal::new(format!("member {id} was told that it is removed, but its peers still list it"))
+        .hint("a proxy may have responded in place of a peer, or the peers lag")
+        .hint("start it again, and keep its data directory; nothing was changed")
+}
+
 /// Asks the member at `url` whether its cluster has a place. As a `POST`, this applies for it.
 fn inquiry(url: &Url, request: &JoinRequest, token: Option<&str>, timeout: Duration) -> Call {
     let target = match token {
@@ -248,4 +362,90 @@ fn inquiry(url: &Url, request: &JoinRequest, token: Option<&str>, timeout: Durat
         None => format!("{url}/members?{CONFIRM_QUERY}"),
     };
     Call::get(target, TlsRole::Peer, timeout)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::config::Settings;
+    use crate::state::cluster::list::InitialCluster;
+
+    const LIST: &str = "a=http://a:1,b=http://b:1,c=http://c:1";
+
+    fn list(text: &str) -> InitialCluster {
+        InitialCluster::parse(text).unwrap()
+    }
+
+    /// The search of the member `c` of [`LIST`].
+    fn search(token: &str, rejoin: Option<RejoinCause>) -> PlaceSearch {
+        let settings =
+            Settings::new().flag("auto-join", "true").flag("initial-cluster-token", token);
+        let (config, now) = (Config::validate(settings, [0; 32]).unwrap(), Instant::default());
+        let (mut search, list) = (PlaceSearch::new(&config, rejoin, now), list(LIST));
+        search.set_own_urls(now, list.urls("c").unwrap());
+        search.set_founders(now, list.iter().map(|(_, urls)| urls));
+        search
+    }
+
+    /// A cluster that was founded from one list, and now has the started members of another.
+    fn cluster(founders: &str, members: &str) -> ClusterInfo {
+        let start = |member| Member { client_urls: ["http://x:2".into()].into(), ..member };
+        ClusterInfo {
+            responder: None,
+            cluster: list(founders).cluster_id(DEFAULT_CLUSTER_TOKEN),
+            nonce: None,
+            members: list(members).members(DEFAULT_CLUSTER_TOKEN).into_iter().map(start).collect(),
+            confirmed_by: ConfirmedBy::Quorum,
+            incarnations_header: String::new(),
+        }
+    }
+
+    #[test]
+    fn default_token_needs_a_cluster_that_matches_the_list() {
+        let other = "a=http://a:1,x=http://x:1,y=http://y:1";
+        for (token, founders, members, is_accepted) in [
+            (DEFAULT_CLUSTER_TOKEN, other, other, false),
+            (DEFAULT_CLUSTER_TOKEN, "a=http://a:1", "a=http://a:1", false),
+            (DEFAULT_CLUSTER_TOKEN, LIST, other, true),
+            (DEFAULT_CLUSTER_TOKEN, other, "a=http://a:1,b=http://B:1", true),
+            (DEFAULT_CLUSTER_TOKEN, other, "x=http://x:1,c=http://c:1", true),
+            ("own", other, other, true),
+        ] {
+            let checked = search(token, None).check_cluster(&cluster(founders, members));
+            assert_eq!(checked.is_ok(), is_accepted, "{token} {founders} {members}");
+        }
+    }
+
+    #[test]
+    fn removed_member_has_a_place_only_if_its_old_id_is_gone() {
+        let id = list(LIST).member_id("c", DEFAULT_CLUSTER_TOKEN).unwrap();
+        for (old_id, members, expected) in [
+            (Some(id), LIST, Listing::OldId(id)),
+            (Some(MemberId(7)), LIST, Listing::NewPlace),
+            (Some(id), "a=http://a:1", Listing::Absent),
+            (None, LIST, Listing::Absent),
+        ] {
+            let search = PlaceSearch { old_id, ..search("own", Some(RejoinCause::Removed)) };
+            assert_eq!(search.listing(&cluster(LIST, members)), expected, "{old_id:?} {members}");
+        }
+    }
+
+    #[test]
+    fn removed_member_gives_up_unless_a_peer_has_a_place() {
+        let (old, end) = (Some(Listing::OldId(MemberId(7))), Instant::default() + REMOVED_TIMEOUT);
+        for (listings, expected) in [
+            ([None, None], "Some(StayOut)"),
+            ([None, old], "Some(StillMember"),
+            ([old, Some(Listing::Absent)], "Some(StayOut)"),
+            ([old, Some(Listing::NewPlace)], "None"),
+        ] {
+            let mut search = search("own", Some(RejoinCause::Removed));
+            for ((_, peer), listing) in search.poll.peers_mut().zip(listings) {
+                peer.listing = listing;
+            }
+            assert!(search.give_up(Instant::default()).is_none());
+            assert!(format!("{:?}", search.give_up(end)).starts_with(expected), "{listings:?}");
+        }
+        assert!(search("own", Some(RejoinCause::Damaged)).give_up(end).is_none());
+    }
 }

@@ -29,6 +29,8 @@ pub(super) enum BootStage {
     /// Before the first wake.
     Idle,
     Probing(DirProbe),
+    /// Reads the ID of a removed member, before it asks whether it was added again.
+    ReadingOldId(Ticket),
     /// Reads the files that etcd has left in the data directory.
     ReadingEtcd(Box<SourceReader>),
     /// Looks up the member list in DNS.

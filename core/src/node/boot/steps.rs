@@ -6,7 +6,7 @@ use alloc::format;
 use alloc::sync::Arc;
 use alloc::vec::Vec;
 
-use super::auto_join::{PlaceSearch, SearchResult};
+use super::auto_join::{PlaceSearch, SearchResult, still_member};
 use super::discovering::DiscoveryBoot;
 use super::enroll::Enrollment;
 use super::first_log::InitialWal;
@@ -21,8 +21,8 @@ use super::srv::{SrvList, SrvRefresh, SrvSearch};
 use super::stage::{BootPath, BootStage};
 use super::table::{self, BootPlan};
 use super::takeover::{Preflight, SourceReader, Takeover, refuse_to_form};
-use super::{Boot, BootResult, read_file};
-use crate::base::disk::{DiskOps, Op};
+use super::{Boot, BootResult, optional_file, read_file};
+use crate::base::disk::{DiskOps, Op, OpResult};
 use crate::base::error::Refusal;
 use crate::base::failure::Failure;
 use crate::base::id::LogOwner;
@@ -37,12 +37,17 @@ use crate::state::cluster::identity::Identity;
 use crate::state::cluster::list::InitialCluster;
 use crate::storage::disk_state::{self, DiskState};
 use crate::storage::peers::write_initial;
+use crate::storage::roster::{self, Roster};
 use crate::storage::wal::location::LOCATION_FILE;
 use crate::storage::{join_members, origin, sync_dir};
 
 impl Boot {
     pub(super) fn begin(&mut self, now: Instant, fx: &mut Effects<'_>) -> Result<(), Failure> {
         self.rejoin = self.config.rejoin_cause();
+        if self.is_removed() {
+            self.stage = BootStage::ReadingOldId(read_file(roster::PATH.into(), fx.ops));
+            return Ok(());
+        }
         if self.rejoin.is_some() {
             return self.begin_bootstrap(now, self.config.bootstrap()?, fx);
         }
@@ -50,6 +55,21 @@ impl Boot {
             return self.listen(BootPath::Proxy(InitialCluster::default()), fx);
         }
         self.stage = BootStage::Probing(DirProbe::begin(&self.config, fx.ops));
+        Ok(())
+    }
+
+    /// Starts the search of a removed member, whose roster has its old ID.
+    pub(super) fn handle_old_id(
+        &mut self,
+        now: Instant,
+        done: OpResult,
+        fx: &mut Effects<'_>,
+    ) -> Result<(), Failure> {
+        let roster = optional_file(&self.config, done.result)?.and_then(|it| Roster::decode(&it));
+        self.begin_bootstrap(now, self.config.bootstrap()?, fx)?;
+        if let Some(search) = &mut self.search {
+            search.old_id = roster.map(|roster| roster.owner.member);
+        }
         Ok(())
     }
 
@@ -103,7 +123,7 @@ impl Boot {
                 })?;
             }
             search.set_own_urls(now, listed.unwrap_or(&bootstrap.advertise_peer_urls));
-            search.add_peers(now, list.iter().flat_map(|(_, urls)| urls));
+            search.set_founders(now, list.iter().map(|(_, urls)| urls));
             let is_existing = matches!(bootstrap.members, MemberSource::Existing(_));
             if listed.is_none() || is_existing || self.rejoin.is_some() {
                 return self.await_place(now, fx);
@@ -169,6 +189,11 @@ impl Boot {
         match found {
             SearchResult::Join(joined) => self.advance(now, BootPath::Join(joined), fx),
             SearchResult::SetAside => self.advance(now, BootPath::SetAside, fx),
+            SearchResult::StillMember(id) => {
+                // A removed member reports its removal in place of any failure.
+                self.rejoin = None;
+                Err(still_member(id).into())
+            }
             SearchResult::StayOut => {
                 self.result = Some(BootResult::StayOut);
                 Ok(())
@@ -187,7 +212,7 @@ impl Boot {
         let SrvList { list, local_name, state } = listed;
         if let Some(search) = &mut self.search {
             search.set_own_urls(now, list.require(&local_name)?);
-            search.add_peers(now, list.iter().flat_map(|(_, urls)| urls));
+            search.set_founders(now, list.iter().map(|(_, urls)| urls));
             if state == ClusterState::Existing || self.rejoin.is_some() {
                 return self.await_place(now, fx);
             }
