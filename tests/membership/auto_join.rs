@@ -5,6 +5,7 @@ use std::process::{Command, Output};
 
 use serde_json::json;
 
+use crate::security::v3_users::enable_auth;
 use crate::support::binary;
 use crate::support::certificates::TestCa;
 use crate::support::cluster::{Cluster, clean_command, dir_contents};
@@ -192,6 +193,29 @@ fn running_member_needs_the_flag_and_with_auth_a_peer_certificate() {
     cluster.start_with(0, command(&cluster, 0, &["-auto-join"]));
     cluster.await_log(1, "needs a peer certificate");
     assert_eq!(list_members(&cluster, 0).len(), 1);
+}
+
+#[test]
+fn with_auth_and_a_ca_for_both_ports_only_an_added_member_joins() {
+    let ca = TestCa::new("members and clients");
+    let cluster = Cluster::new(2).with_tls_by(&ca, "root").with_initial(&[0]);
+    let copy = cluster.dir().join("copy.pem");
+    ca.write(&copy);
+    let flag = format!("-trusted-ca-file={}", copy.display());
+    let mut cluster = cluster.with_flags(&["-auto-join", "-bcrypt-cost=4", &flag]);
+    cluster.start(0);
+    cluster.await_ready();
+    cluster.put(0, "/key", "kept");
+    enable_auth(&cluster);
+    cluster.await_log(0, "its peer port accepts the certificates of clients");
+    assert!(cluster.get(0, "/debug/vars").body.contains("set -peer-cert-allowed-cn"));
+    let leases = format!("{}/leases/internal", cluster.peer_url(0));
+    assert_eq!(cluster.client.post(&leases, "").expect("a reply").status, 401);
+    cluster.start(1);
+    cluster.await_log(1, "only members and founders may join");
+    assert_eq!(list_members(&cluster, 0).len(), 1);
+    add(&cluster, 0, 1);
+    await_voter(&mut cluster, 1);
 }
 
 #[test]

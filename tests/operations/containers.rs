@@ -137,6 +137,10 @@ fn chart_checks_its_values_and_renders_custom_resources() {
     for expected in ["kind: PodMonitor", "QuorateQuorumLost", &format!("*.{POD_DOMAIN}"), IMAGE] {
         assert!(rendered.contains(expected), "{expected} is missing in {rendered}");
     }
+    let allow_list = format!("-peer-cert-allowed-hostname=quorate-0.{POD_DOMAIN}");
+    assert!(rendered.contains(&allow_list), "{rendered}");
+    let own_list = "tls.secretName=tls,extraArgs={-peer-cert-allowed-cn=member}";
+    assert!(!stdout_of(&mut helm_template(own_list)).contains(&allow_list));
 }
 
 /// The objects of a rendered chart, by `KIND/NAME`.

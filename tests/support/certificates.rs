@@ -66,6 +66,17 @@ impl TestCa {
         Self { issuer: Issuer::new(params, key), pem: certificate.pem() }
     }
 
+    /// Issues an intermediate CA.
+    #[allow(dead_code, reason = "only the unit tests of the daemon use it")]
+    pub(crate) fn intermediate(&self, name: &str) -> Self {
+        let mut params = CertificateParams::default();
+        params.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
+        params.distinguished_name.push(DnType::CommonName, name);
+        let key = key();
+        let pem = params.signed_by(&key, &self.issuer).expect("signing must succeed").pem();
+        Self { issuer: Issuer::new(params, key), pem }
+    }
+
     /// Issues a certificate that is valid now, for names and addresses.
     pub(crate) fn issue(&self, names: &[&str]) -> IssuedCert {
         self.issue_with(names, ValidityPeriod::Current)

@@ -66,6 +66,10 @@ impl JoinRequest {
         self.urls.iter().any(|own| own.canonical() == url.canonical())
     }
 
+    pub(crate) fn has_exactly(&self, urls: &[Url]) -> bool {
+        urls.len() == self.urls.len() && urls.iter().all(|url| self.has_url(url))
+    }
+
     pub(crate) fn shares_url_with(&self, member: &Member) -> bool {
         member.peer_urls.iter().any(|url| self.has_url(url))
     }

@@ -370,6 +370,10 @@ impl Platform for TokioPlatform {
         self.tls.certificates()
     }
 
+    fn has_shared_ca(&self) -> bool {
+        self.tls.has_shared_ca()
+    }
+
     fn log_at(&self, level: Level) {
         logging::set_level(level);
     }

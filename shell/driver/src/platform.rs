@@ -152,6 +152,13 @@ pub trait Platform: Clone + Send + Sync + 'static {
         Vec::new()
     }
 
+    /// Returns whether a CA of the peer port is also one of the client port, or one has signed the
+    /// other. It must not wait for a disk. By default, only the names of the files are compared.
+    #[doc(hidden)]
+    fn has_shared_ca(&self) -> bool {
+        false
+    }
+
     /// Changes the log level, if the platform supports that.
     fn log_at(&self, _level: Level) {}
 

@@ -12,7 +12,7 @@ use quorate_core::api::v3;
 use quorate_core::base::http::gate::OriginPolicy;
 use quorate_core::base::url::Url;
 use quorate_core::config::{ClientLimits, Exposure, PeerLinkConfig, Resources};
-use quorate_core::internal::Thresholds;
+use quorate_core::internal::{PeerAccess, Thresholds};
 use quorate_core::state::v3::auth::jwt::JwtOptions;
 use quorate_core::tools::backup::continuous::ChangeFeed;
 
@@ -20,6 +20,7 @@ use crate::audit::AuditQueue;
 use crate::mailbox::Mailbox;
 use crate::metrics::NodeMetrics;
 use crate::node_client::NodeClient;
+use crate::platform::Platform;
 use crate::published::PublishedView;
 
 /// The request timeout is this plus two election timeouts, as in etcd.
@@ -44,6 +45,13 @@ pub(crate) struct Shared {
     pub(crate) metrics: Arc<NodeMetrics>,
     pub(crate) changes: Arc<Mutex<ChangeFeed>>,
     pub(crate) audit: Option<Arc<AuditQueue>>,
+}
+
+impl Shared {
+    /// What the peer port proves about a caller, with the CAs that are loaded now.
+    pub(crate) fn peer_access(&self, platform: &impl Platform) -> PeerAccess {
+        self.join_policy.access().with_shared_ca(platform.has_shared_ca())
+    }
 }
 
 /// The capacities of the driver's queues.

@@ -16,9 +16,11 @@ use crate::base::tls::Certificate;
 use crate::config::{Config, PeerLinkConfig};
 use crate::interface::progress::Progress;
 use crate::interface::{MembersRequest, Request, Response, View};
+use crate::internal::{PeerAccess, SHARED_CA_REMEDY};
 use crate::peer::join::{JoinRequest, STATUS_OWN_REQUEST, process_id};
 use crate::peer::members::CONFIRMED_BY_QUORUM;
 use crate::state::cluster::learner::needs_manual_promotion;
+use crate::state::cluster::list::InitialCluster;
 
 const NO_LEADER: &str = "it has data, but no leader. Start the other members that have data. If a \
     majority has permanently lost its data, restart the member with the newest data once with \
@@ -31,6 +33,8 @@ pub struct JoinPolicy {
     process: String,
     requires_certificate: bool,
     checks_certificate_hosts: bool,
+    access: PeerAccess,
+    founders: InitialCluster,
 }
 
 /// The next action for a request to [`JOIN_PATH`](crate::peer::join::JOIN_PATH).
@@ -55,12 +59,22 @@ pub struct JoinAdmission {
 impl JoinPolicy {
     /// The policy of a member with this configuration.
     pub fn of(config: &Config) -> Self {
+        // A member with data ignores a malformed list.
+        let founders = config.given_initial_cluster().and_then(|it| InitialCluster::parse(it).ok());
         Self {
+            access: PeerAccess::of(config),
+            founders: founders.unwrap_or_default(),
             token: config.auto_join_token(),
             process: process_id(&config.entropy),
             requires_certificate: config.security.client.demand || config.security.peer.demand,
             checks_certificate_hosts: PeerLinkConfig::of(config).checks_certificate_hosts,
         }
+    }
+
+    /// What the flags of the peer port prove about a caller.
+    #[doc(hidden)]
+    pub const fn access(&self) -> PeerAccess {
+        self.access
     }
 
     /// Authorizes a request. `certificate` is the caller's, if the handshake has verified one.
@@ -69,6 +83,21 @@ impl JoinPolicy {
     /// The reply, if the node need not be asked.
     pub fn begin(
         &self,
+        head: &RequestHead,
+        certificate: Option<&Certificate>,
+        view: &View,
+    ) -> Result<JoinStep, Reply> {
+        self.begin_with(self.access, head, certificate, view)
+    }
+
+    /// Like [`Self::begin`], for a driver that knows more about the `access` than the flags show.
+    ///
+    /// # Errors
+    /// The reply, if the node need not be asked.
+    #[doc(hidden)]
+    pub fn begin_with(
+        &self,
+        access: PeerAccess,
         head: &RequestHead,
         certificate: Option<&Certificate>,
         view: &View,
@@ -89,6 +118,8 @@ impl JoinPolicy {
             Some(None) => return Err(error(403, "it has a different -initial-cluster-token")),
             Some(Some(request)) => request,
         };
+        // Only its host then tells a member from a client, so no flag turns that check off.
+        let may_be_client = access.may_admit_clients(view);
         match certificate {
             None if self.requires_certificate || view.auth.enabled || view.users.enabled() => {
                 return Err(error(
@@ -98,13 +129,20 @@ impl JoinPolicy {
                 ));
             }
             Some(certificate)
-                if self.checks_certificate_hosts
+                if (self.checks_certificate_hosts || may_be_client)
                     && !request.urls.iter().all(|url| certificate.is_valid_for(url)) =>
             {
                 return Err(error(
                     403,
                     "the peer certificate is not valid for the advertised URLs",
                 ));
+            }
+            Some(_) if may_be_client && !self.is_expected(&request, view) => {
+                let message = format!(
+                    "auth is on and the peers' CA also signs clients, so only members and founders \
+                     may join: run 'quorate member add' as root, {SHARED_CA_REMEDY}"
+                );
+                return Err(error(403, &message));
             }
             _ => {}
         }
@@ -120,6 +158,14 @@ impl JoinPolicy {
             }
         };
         Err(members_reply(view, cause))
+    }
+
+    /// Whether the sender has exactly the peer URLs of a member or of a founder. An operator has
+    /// chosen those, whereas anyone can claim a name.
+    fn is_expected(&self, request: &JoinRequest, view: &View) -> bool {
+        let members = view.cluster.iter().map(|member| member.peer_urls.as_slice());
+        let founders = self.founders.iter().map(|(_, urls)| urls);
+        members.chain(founders).any(|urls| request.has_exactly(urls))
     }
 }
 
@@ -172,8 +218,7 @@ impl JoinAdmission {
         let is_same = |member: &Member| {
             // A member has a provisional name, or none, until it publishes its client URLs.
             (member.name == request.name || member.client_urls.is_empty())
-                && member.peer_urls.len() == request.urls.len()
-                && member.peer_urls.iter().all(|url| request.has_url(url))
+                && request.has_exactly(&member.peer_urls)
         };
         if let Some(other) = related.iter().find(|member| !is_same(member)) {
             return Err(format!(
@@ -219,4 +264,50 @@ fn members_reply(view: &View, status: &str) -> Reply {
     let mut reply = super::members(view);
     reply.headers.push(("X-Quorate-Confirmed", status.into()));
     reply
+}
+
+#[cfg(test)]
+mod tests {
+    use alloc::sync::Arc;
+
+    use super::*;
+    use crate::api::v2::fixture::{head, view};
+    use crate::base::url::Url;
+    use crate::config::Settings;
+
+    const FLAGS: &str = "auto-join=true initial-cluster-token=t peer-cert-file=c peer-key-file=k \
+        peer-trusted-ca-file=ca peer-client-cert-auth=true trusted-ca-file=ca \
+        initial-cluster=founder=https://192.0.2.1:2380";
+
+    /// Whether a member with auth lets a process with the name of that member ask its node.
+    fn admits(flag: &str, urls: &str, certified: &str) -> bool {
+        let flags = FLAGS.split(' ').chain([flag]).filter_map(|it| it.split_once('='));
+        let settings = flags.fold(Settings::new(), |all, (flag, value)| all.flag(flag, value));
+        let policy = JoinPolicy::of(&Config::validate(settings, [0; 32]).unwrap());
+        let urls = Url::parse_list(urls).unwrap();
+        let query = JoinRequest { name: "n1".into(), urls, ..JoinRequest::default() }.encode("t");
+        let addresses = [certified.parse().unwrap()].into();
+        let certificate = Certificate { addresses, ..Certificate::default() };
+        let mut view = view();
+        Arc::make_mut(&mut view.auth).enabled = true;
+        policy.begin(&head(Method::Post, &format!("/?{query}")), Some(&certificate), &view).is_ok()
+    }
+
+    #[test]
+    fn shared_ca_admits_only_the_hosts_of_members_and_founders() {
+        let (member, stranger) = ("http://127.0.0.1:2380", "https://192.0.2.9:2380");
+        for (flag, urls, certified, expected) in [
+            ("", member, "127.0.0.1", true),
+            ("", "https://192.0.2.1:2380", "192.0.2.1", true),
+            ("", stranger, "192.0.2.9", false),
+            ("", "https://192.0.2.1:2381", "192.0.2.1", false),
+            ("", "https://192.0.2.1:2380,https://192.0.2.1:2381", "192.0.2.1", false),
+            ("", member, "192.0.2.9", false),
+            ("peer-skip-client-san-verification=true", member, "192.0.2.9", false),
+            ("peer-cert-allowed-cn=member", stranger, "192.0.2.9", true),
+            ("trusted-ca-file=other", stranger, "192.0.2.9", true),
+        ] {
+            assert_eq!(admits(flag, urls, certified), expected, "{flag} {urls} {certified}");
+        }
+    }
 }

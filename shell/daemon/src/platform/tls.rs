@@ -76,6 +76,7 @@ pub(crate) struct TlsManager {
 struct RoleContexts {
     peer: TlsContext,
     client: TlsContext,
+    has_shared_ca: bool,
 }
 
 /// The system's CAs, read on first use.
@@ -124,11 +125,16 @@ impl TlsManager {
             let tls = self.security.of(role);
             TlsContext::load(role, &tls, client_files, &self.self_signed, &self.shared)
         };
-        let loaded =
-            RoleContexts { peer: context(TlsRole::Peer)?, client: context(TlsRole::Client)? };
+        let (peer, client) = (context(TlsRole::Peer)?, context(TlsRole::Client)?);
+        let loaded = RoleContexts { has_shared_ca: peer.shares_ca_with(&client), peer, client };
         self.loaded.store(Some(Arc::new(loaded)));
         self.generation.fetch_add(1, Ordering::Release);
         Ok(())
+    }
+
+    /// Whether a certificate may pass at both ports, by the CA files that are loaded.
+    pub(super) fn has_shared_ca(&self) -> bool {
+        self.loaded.load().as_ref().is_some_and(|loaded| loaded.has_shared_ca)
     }
 
     /// Writes the self-signed certificates that were generated into the data directory.

@@ -8,8 +8,9 @@ use quorate_core::api::health::{HealthProblem, HealthVerdict};
 use quorate_core::base::member::display_name;
 use quorate_core::base::url::Url;
 use quorate_core::interface::View;
+use quorate_core::interface::condition::OpenAccess;
 use quorate_core::state::cluster::Cluster;
-use tracing::{error, info};
+use tracing::{error, info, warn};
 
 pub(crate) fn view_changes(before: &View, after: &View) {
     let (old, new) = (HealthVerdict::of(before), HealthVerdict::of(after));
@@ -31,6 +32,11 @@ pub(crate) fn view_changes(before: &View, after: &View) {
     if before.applied > 0 && !Arc::ptr_eq(&before.cluster, &after.cluster) {
         membership_changes(&before.cluster, &after.cluster);
     }
+}
+
+/// Warns that the peer port is a way around auth.
+pub(crate) fn open_peer_port(opening: &OpenAccess) {
+    warn!(event = "peer_port_open", "this member {}; {}", opening.what, opening.remedy);
 }
 
 fn membership_changes(before: &Cluster, after: &Cluster) {

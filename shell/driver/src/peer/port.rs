@@ -10,7 +10,7 @@ use quorate_core::api::{self, limits};
 use quorate_core::base::http::{Reply, RequestHead};
 use quorate_core::base::id::MemberId;
 use quorate_core::interface::{self, View};
-use quorate_core::internal::Input;
+use quorate_core::internal::{Input, PeerAccess};
 use quorate_core::peer::headers::{
     LocalMember, PIPELINE_PATH, SNAPSHOT_PATH, STREAM_PREFIX, sender_intro, sender_peer_urls,
 };
@@ -62,8 +62,8 @@ impl<P: Platform> Service for PeerPort<P> {
             }
             api::peer::HASH_PATH => Box::pin(self.handle_hash(head, body)).await,
             JOIN_PATH => Box::pin(self.handle_join(head, caller)).await,
-            RENEWAL_BATCH_PATH => Box::pin(self.handle_renewals(head, body)).await,
-            path if is_lease_path(path) => Box::pin(self.handle_lease(head, body)).await,
+            RENEWAL_BATCH_PATH => Box::pin(self.handle_renewals(head, body, caller)).await,
+            path if is_lease_path(path) => Box::pin(self.handle_lease(head, body, caller)).await,
             path if path.starts_with(PROMOTE_PREFIX) => {
                 Box::pin(promotion::handle(&self.context, head)).await
             }
@@ -79,6 +79,16 @@ impl<P: Platform> Service for PeerPort<P> {
 }
 
 impl<P: Platform> PeerPort<P> {
+    fn access(&self) -> PeerAccess {
+        self.context.shared.peer_access(&self.context.platform)
+    }
+
+    /// Checks the caller of a request that does not name its sender.
+    fn check_member(&self, caller: &ConnectInfo) -> Result<(), Reply> {
+        let check = |view: &View| self.access().check_member(caller.certificate.as_ref(), view);
+        self.context.shared.published.with_view(check).unwrap_or(Ok(()))
+    }
+
     /// Responds from the published view. Some queries wait until a quorum confirms the member list.
     async fn handle_query(&self, head: &RequestHead) -> Option<Reply> {
         let Shared { published, node, .. } = &self.context.shared;
@@ -94,7 +104,8 @@ impl<P: Platform> PeerPort<P> {
     async fn handle_join(&self, head: &RequestHead, caller: &ConnectInfo) -> Result<Reply, Reply> {
         let Shared { published, node, join_policy, .. } = &self.context.shared;
         let view = || published.view().ok_or_else(not_found);
-        let mut step = join_policy.begin(head, caller.certificate.as_ref(), &*view()?)?;
+        let certificate = caller.certificate.as_ref();
+        let mut step = join_policy.begin_with(self.access(), head, certificate, &*view()?)?;
         loop {
             let response = node.request(None, step.request).await;
             step = step.admission.resume(&response, &*view()?)?;
@@ -122,7 +133,9 @@ impl<P: Platform> PeerPort<P> {
         &self,
         head: &RequestHead,
         body: &mut Incoming<'_>,
+        caller: &ConnectInfo,
     ) -> Result<Reply, Reply> {
+        self.check_member(caller)?;
         let body = self.read_query(body).await?;
         let query = LeaseQuery::read(head, &body)?;
         let request = interface::Request::V3(Box::new(query.node_request()));
@@ -138,7 +151,9 @@ impl<P: Platform> PeerPort<P> {
         &self,
         head: &RequestHead,
         body: &mut Incoming<'_>,
+        caller: &ConnectInfo,
     ) -> Result<Reply, Reply> {
+        self.check_member(caller)?;
         let leases = read_batch(head, &self.read_query(body).await?)?;
         let renew = |lease| async move {
             let request = Box::new(LeaseQuery::KeepAlive(lease).node_request());
@@ -196,8 +211,10 @@ impl<P: Platform> PeerPort<P> {
         Some(match read {
             Ok((message, database)) => {
                 let sender = local.sender(head, &message);
-                let checked_cert =
-                    sender.and_then(|sender| self.check_certificate(&local, head, sender, caller));
+                let checked_cert = sender.and_then(|sender| {
+                    self.check_certificate(&local, head, sender, caller)?;
+                    self.access().check_message(message.from, caller.certificate.as_ref(), &view)
+                });
                 if let Err(refusal) = checked_cert {
                     return Some(refusal);
                 }

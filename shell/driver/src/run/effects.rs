@@ -46,6 +46,8 @@ pub(super) struct Effects<P: Platform> {
     ops: Vec<Op>,
     feedback: Vec<Input>,
     listener: Option<ReadinessListener>,
+    /// Whether the log has said that the peer port is a way around auth.
+    has_reported_peer_access: bool,
 }
 
 impl<P: Platform> Effects<P> {
@@ -74,6 +76,7 @@ impl<P: Platform> Effects<P> {
             ops,
             feedback,
             listener,
+            has_reported_peer_access: false,
         }
     }
 
@@ -192,6 +195,7 @@ impl<P: Platform> Effects<P> {
                 self.shared.metrics.capacity.record_view(now.mono, &self.shared.published);
                 self.observe_compaction(now, &view);
                 self.shared.published.with_view(|before| log::view_changes(before, &view));
+                self.report_peer_access(&view);
                 lock(&self.shared.changes).record(&view, now);
                 if let Some(queue) = &self.shared.audit {
                     lease_lines(&view, now.wall).for_each(|line| queue.push(&line));
@@ -226,6 +230,16 @@ impl<P: Platform> Effects<P> {
             }
             // `execute_all` handles it.
             Output::Halt(_) => {}
+        }
+    }
+
+    fn report_peer_access(&mut self, view: &View) {
+        if view.ready
+            && !self.has_reported_peer_access
+            && let Some(opening) = self.shared.peer_access(&self.platform).opening(view)
+        {
+            self.has_reported_peer_access = true;
+            log::open_peer_port(&opening);
         }
     }
 

@@ -49,6 +49,10 @@ spec:
         - -peer-key-file=/tls/tls.key
         - -peer-trusted-ca-file=/tls/ca.crt
         - -peer-client-cert-auth
+        {{- if not (contains "peer-cert-allowed-" (join " " .Values.extraArgs)) }}
+        # The issuer may sign clients too. Only the members' wildcard certificate covers this name.
+        - -peer-cert-allowed-hostname={{ $name }}-0.{{ include "quorate.domain" . }}
+        {{- end }}
         {{- end }}
         {{- if .Values.auth.secretName }}
         - -enable-v2=false

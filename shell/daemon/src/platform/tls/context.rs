@@ -198,6 +198,16 @@ impl TlsContext {
         CertInfo::parse(self.client_identity.as_ref()?.cert.first()?)
     }
 
+    /// Whether the CA files of both roles have a CA in common, or one that the other has signed.
+    pub(super) fn shares_ca_with(&self, other: &Self) -> bool {
+        let (TrustSource::Loaded(own), TrustSource::Loaded(other)) = (&self.trust, &other.trust)
+        else {
+            return false;
+        };
+        let signatures = SignatureVerifier::of(&self.shared.provider);
+        own.covers_any(other, &signatures) || other.covers_any(own, &signatures)
+    }
+
     /// Whether one of these certificates was revoked.
     pub(super) fn has_revoked(&self, presented: &[CertificateDer<'_>]) -> bool {
         let mut certs = presented.iter().filter_map(|der| RawCertificate::parse(der));

@@ -484,3 +484,23 @@ async fn handshake_fails_without_common_tls_version() {
         assert_eq!(handshake(server, client, "a.test").await.dialled.is_ok(), connects);
     }
 }
+
+#[tokio::test]
+async fn shared_ca_is_found_in_bundles_and_chains() {
+    let (root, namesake) = (TestCa::new("ca"), TestCa::new("ca"));
+    let [first, second] = ["first", "second"].map(|name| root.intermediate(name));
+    for (peer, client, expected) in [
+        (&root, &[&namesake, &root][..], true),
+        (&first, &[&first], true),
+        (&root, &[&first], true),
+        (&first, &[&root], true),
+        (&first, &[&second], false),
+        (&root, &[&namesake], false),
+    ] {
+        let mut member = TlsPeer::new().with_ca(peer);
+        let bundle: String = client.iter().map(|ca| ca.pem.as_str()).collect();
+        std::fs::write(member.dir.path().join("clients.pem"), bundle).unwrap();
+        member.set("trusted-ca-file", "clients.pem");
+        assert_eq!(member.loaded().has_shared_ca(), expected);
+    }
+}

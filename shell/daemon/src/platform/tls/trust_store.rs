@@ -2,9 +2,11 @@
 
 use rustls::DistinguishedName;
 use rustls::pki_types::{CertificateDer, TrustAnchor, UnixTime};
-use webpki::{Error, anchor_from_trusted_cert};
+use webpki::{Error, anchor_from_trusted_cert, spki_for_anchor};
 
 use super::certificate::CertInfo;
+use super::raw_certificate::RawCertificate;
+use super::signatures::SignatureVerifier;
 
 /// The CAs from a file or from the system.
 #[derive(Debug, Default)]
@@ -39,6 +41,18 @@ impl TrustStore {
     /// Whether this exact certificate is trusted, in which case it needs no issuer.
     pub(super) fn contains(&self, certificate: &CertificateDer<'_>) -> bool {
         self.cas.iter().any(|ca| ca.certificate == *certificate)
+    }
+
+    /// Whether a CA of `other` has the key of one of these, or was signed by one. Names alone prove
+    /// nothing, because tools give unrelated CAs the same default name.
+    pub(super) fn covers_any(&self, other: &Self, signatures: &SignatureVerifier) -> bool {
+        let mut cas = other.cas.iter().filter_map(|ca| RawCertificate::parse(&ca.certificate));
+        cas.any(|ca| {
+            self.anchors.iter().any(|anchor| {
+                let key = spki_for_anchor(anchor);
+                *key == *ca.key || *anchor.subject == *ca.issuer && signatures.has_signed(&key, &ca)
+            })
+        })
     }
 
     pub(super) const fn is_empty(&self) -> bool {

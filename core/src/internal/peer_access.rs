@@ -1,0 +1,178 @@
+//! Decides when a certificate of the peers' CA is not enough to act as a peer.
+//!
+//! A peer gets all keys, and can change everything. With auth on, a client must not get that by
+//! presenting its own certificate at the peer port. So if the peers' CA also signs clients, and no
+//! allow list tells them apart, only the hosts of members count as peers.
+
+use alloc::string::String;
+
+use crate::base::fitness::Fitness;
+use crate::base::http::{Reply, reply};
+use crate::base::id::MemberId;
+use crate::base::tls::{AllowedCerts, Certificate};
+use crate::base::url::{Scheme, Url};
+use crate::config::{Config, PeerLinkConfig};
+use crate::interface::View;
+use crate::interface::condition::OpenAccess;
+
+/// How an operator tells peers from clients.
+pub(crate) const SHARED_CA_REMEDY: &str = "set -peer-cert-allowed-cn or \
+    -peer-cert-allowed-hostname on all members, or give the peers a CA of their own";
+
+/// What the settings of the peer port prove about a caller.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct PeerAccess {
+    /// Whether the port requires a certificate, and takes any from its CAs.
+    accepts_any_name: bool,
+    /// Whether those CAs also sign the certificates of clients.
+    has_shared_ca: bool,
+    /// Whether other machines can connect without a certificate.
+    is_open: bool,
+    checks_hosts: bool,
+}
+
+impl PeerAccess {
+    /// The access of a member with this configuration, as far as its flags show.
+    pub fn of(config: &Config) -> Self {
+        let (peer, client) = (&config.security.peer, &config.security.client);
+        let is_open =
+            |url: &Url| !url.is_loopback() && (!peer.demand || url.scheme() == Scheme::Http);
+        Self {
+            accepts_any_name: peer.demand && peer.allowed == AllowedCerts::All,
+            has_shared_ca: client.authorities.is_some() && client.authorities == peer.authorities,
+            is_open: config.listen_peer_urls.iter().any(is_open),
+            checks_hosts: PeerLinkConfig::of(config).checks_certificate_hosts,
+        }
+    }
+
+    /// Adds whether the two CA files have a CA in common. Their names cannot show that.
+    #[must_use]
+    pub const fn with_shared_ca(self, is_shared: bool) -> Self {
+        Self { has_shared_ca: self.has_shared_ca || is_shared, ..self }
+    }
+
+    /// Whether auth is on, and the handshake may have accepted the certificate of a client.
+    pub(crate) fn may_admit_clients(self, view: &View) -> bool {
+        self.accepts_any_name && self.has_shared_ca && has_auth(view)
+    }
+
+    /// Checks a request that does not name its sender, and that only members send.
+    ///
+    /// # Errors
+    /// The reply that rejects the request, with a status after which etcd keeps retrying.
+    pub fn check_member(self, certificate: Option<&Certificate>, view: &View) -> Result<(), Reply> {
+        // Without the check of hosts, the certificates of real members need not match their URLs.
+        let is_checked = self.checks_hosts && self.may_admit_clients(view);
+        let Some(certificate) = certificate.filter(|_| is_checked) else { return Ok(()) };
+        let mut urls = view.cluster.iter().flat_map(|member| &member.peer_urls);
+        if urls.any(|url| certificate.is_valid_for(url)) {
+            return Ok(());
+        }
+        Err(reply::text_error(401, "the certificate is for no member, and its CA signs clients\n"))
+    }
+
+    /// Checks the caller that delivers a Raft message of `from`.
+    ///
+    /// A member that lags may not know its leader or a candidate yet, so it must hear strangers. That
+    /// is needless while it has a leader, if it would notice the loss of that leader. Only a member
+    /// that can campaign does. A removed sender passes, because the next check tells it to stop.
+    ///
+    /// # Errors
+    /// As [`Self::check_member`].
+    pub fn check_message(
+        self,
+        from: MemberId,
+        certificate: Option<&Certificate>,
+        view: &View,
+    ) -> Result<(), Reply> {
+        let is_voter = view.cluster.iter().any(|it| Some(it.id) == view.member && !it.learner);
+        let can_campaign = is_voter && view.ready && view.fitness() == Fitness::default();
+        if view.leader.is_none() || !can_campaign || view.cluster.removed.contains(&from) {
+            return Ok(());
+        }
+        self.check_member(certificate, view)
+    }
+
+    /// The warning for the log and the status, if the peer port is a way around auth.
+    pub fn opening(self, view: &View) -> Option<OpenAccess> {
+        let (what, remedy) = if self.is_open && has_auth(view) {
+            (
+                "has auth on, but its peer port gives all keys to callers without a certificate",
+                "use https peer URLs, and set -peer-trusted-ca-file and -peer-client-cert-auth",
+            )
+        } else if self.may_admit_clients(view) {
+            ("has auth on, but its peer port accepts the certificates of clients", SHARED_CA_REMEDY)
+        } else {
+            return None;
+        };
+        Some(OpenAccess { what: String::from(what), remedy: String::from(remedy) })
+    }
+}
+
+fn has_auth(view: &View) -> bool {
+    view.auth.enabled || view.users.enabled()
+}
+
+#[cfg(test)]
+mod tests {
+    use alloc::sync::Arc;
+
+    use super::*;
+    use crate::api::v2::fixture::{MEMBER, view, with_cluster};
+    use crate::config::Settings;
+
+    const SHARED_CA: &str = "peer-cert-file=c peer-key-file=k peer-trusted-ca-file=ca \
+        peer-client-cert-auth=true trusted-ca-file=ca listen-peer-urls=https://192.0.2.1:1";
+
+    fn access(flags: &str) -> PeerAccess {
+        let flags =
+            SHARED_CA.split(' ').chain(flags.split(' ')).filter_map(|it| it.split_once('='));
+        let settings = flags.fold(Settings::new(), |all, (flag, value)| all.flag(flag, value));
+        PeerAccess::of(&Config::validate(settings, [0; 32]).unwrap())
+    }
+
+    fn view_with_auth() -> View {
+        let mut view = view();
+        Arc::make_mut(&mut view.auth).enabled = true;
+        view
+    }
+
+    #[test]
+    fn peer_port_that_bypasses_auth_is_reported() {
+        for (flags, is_shared, expected) in [
+            ("", false, "of clients"),
+            ("trusted-ca-file=copy", true, "of clients"),
+            ("trusted-ca-file=other", false, "none"),
+            ("peer-cert-allowed-cn=member", true, "none"),
+            ("peer-client-cert-auth=false", false, "without a certificate"),
+            ("listen-peer-urls=http://192.0.2.1:1", false, "without a certificate"),
+            ("peer-client-cert-auth=false listen-peer-urls=http://127.0.0.1:1", false, "none"),
+        ] {
+            let access = access(flags).with_shared_ca(is_shared);
+            let what =
+                access.opening(&view_with_auth()).map_or_else(|| "none".into(), |it| it.what);
+            assert!(what.ends_with(expected), "{flags}: {what}");
+            assert_eq!(access.opening(&view()), None, "{flags}");
+        }
+    }
+
+    #[test]
+    fn stranger_is_heard_only_by_a_member_that_may_lag() {
+        let stranger = MemberId(7);
+        let accepts = |flags, address: &str, view: &View| {
+            let addresses = [address.parse().unwrap()].into();
+            let certificate = Certificate { addresses, ..Certificate::default() };
+            access(flags).check_message(stranger, Some(&certificate), view).is_ok()
+        };
+        let (led, client) = (view_with_auth(), "192.0.2.9");
+        assert!(!accepts("", client, &led));
+        assert!(accepts("", "127.0.0.1", &led), "the host of a member");
+        assert!(accepts("", client, &view()), "auth is off");
+        assert!(accepts("peer-cert-allowed-cn=member", client, &led));
+        assert!(accepts("peer-skip-client-san-verification=true", client, &led));
+        assert!(accepts("", client, &View { leader: None, ..led.clone() }));
+        let learner = with_cluster(&led, |it| it.members.get_mut(&MEMBER).unwrap().learner = true);
+        assert!(accepts("", client, &learner));
+        assert!(accepts("", client, &with_cluster(&led, |it| _ = it.removed.insert(stranger))));
+    }
+}
