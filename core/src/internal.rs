@@ -7,6 +7,7 @@
 //! the node uses only them. `compat/adapter.rs` translates between the two. They are exhaustive too,
 //! so that the compiler names each place that a new variant concerns.
 
+mod audit_quota;
 mod effects;
 mod exit;
 mod host;
@@ -26,6 +27,7 @@ pub use crate::base::thresholds::{Threshold, Thresholds};
 pub use crate::compat::internal::*;
 pub use crate::state::v3::keyspace::damage::{DamagedValue, set_copy_source, set_damage_handler};
 pub use crate::state::v3::keyspace::remap::{first_damaged_value, remap_segment};
+pub use audit_quota::{AuditClass, AuditQuota};
 pub(crate) use effects::Effects;
 pub use exit::{Exit, FailureKind, StopCause};
 pub use host::{DiskSpace, HostSyscalls, detect_provenance, locate_data, probe_host};

@@ -60,8 +60,11 @@ fn writes_and_refused_logins_are_logged_without_secrets() {
         json!({"method": "Put"}),
         json!({"method": "DeleteLeaseKeys", "keys": keys("delete", "leased"), "revision": 5}),
         json!({"method": "LeaseRevoke", "lease": "1a", "revision": 5}),
+        json!({"method": "UserAdd", "name": "root", "address": ""}),
         json!({"method": "UserAdd", "name": "root"}),
+        json!({"method": "UserGrantRole", "name": "root", "role": "root", "address": ""}),
         json!({"method": "UserGrantRole", "name": "root", "role": "root"}),
+        json!({"method": "AuthEnable", "address": ""}),
         json!({"method": "AuthEnable"}),
         json!({"user": "root", "keys": range, "deleted": 1, "revision": 6}),
         json!({"method": "MemberRemove", "member": "7", "result": "etcdserver: member not found"}),
@@ -73,14 +76,63 @@ fn writes_and_refused_logins_are_logged_without_secrets() {
     assert_eq!(text.lines().count(), expected.len(), "{text}");
     for (line, expected) in text.lines().zip(expected) {
         let found: Value = serde_json::from_str(line).expect("a line is JSON");
-        assert!(
-            line.contains(r#"Z","address":"127."#) || line.contains("DeleteLeaseKeys"),
-            "{line}"
-        );
+        let has_client = expected["address"] != "" && expected["method"] != "DeleteLeaseKeys";
+        assert_eq!(line.contains(r#"Z","address":"127."#), has_client, "{line}");
         for (name, value) in expected.as_object().expect("an object") {
             assert_eq!(found[name], *value, "{line}");
         }
     }
+}
+
+#[test]
+fn join_and_promotion_are_logged_once() {
+    let mut cluster = Cluster::new(2).with_initial(&[0]).with_flags(&["-auto-join"]);
+    let (path, list) = (cluster.dir().join("audit.log"), cluster.initial_cluster());
+    let args = ["-initial-cluster", &list, "-audit-log", &path.to_string_lossy()];
+    let read = || fs::read_to_string(&path).unwrap_or_default();
+    cluster.start_with_args(0, &args);
+    cluster.await_ready();
+    cluster.start(1);
+    wait_until("the promotion is logged", || read().contains("MemberPromote"));
+    cluster.terminate(0);
+    cluster.start_with_args(0, &args);
+    cluster.await_ready();
+    let url = cluster.url(0, "/v2/auth/roles/staff");
+    wait_until("a role is logged", || {
+        cluster.client.put_json(&url, r#"{"role":"staff"}"#).expect("a reply");
+        read().contains("/2/roles/staff")
+    });
+
+    let text = read();
+    let lines = text.lines().map(|line| serde_json::from_str::<Value>(line).expect("JSON"));
+    let changes: Vec<_> = lines
+        .filter(|line| line["member"].is_string() && line["entry"].is_u64())
+        .map(|line| json!([line["method"], line["peer_urls"]]))
+        .collect();
+    let joined = cluster.peer_url(1);
+    assert_eq!(changes, [json!(["MemberAdd", joined]), json!(["MemberPromote", joined])], "{text}");
+}
+
+#[test]
+fn refused_transactions_are_cut_and_displace_no_write() {
+    let cluster = Cluster::new(1);
+    let path = cluster.dir().join("audit.log");
+    let cluster = cluster.with_flags(&["-audit-log", &path.to_string_lossy()]).launch();
+    put(&cluster, "k", "v");
+    let duplicate = json!({"request_put": {"key": "////".repeat(300)}});
+    wait_until("a refusal is dropped", || {
+        for _ in 0..20 {
+            let txn = json!({"success": vec![&duplicate; 5]});
+            assert_eq!(cluster.post_v3(0, "kv/txn", &txn).status, 400);
+        }
+        cluster.metric(0, DROPPED) > Some(0.0)
+    });
+    put(&cluster, "last", "v");
+    let read = || fs::read_to_string(&path).unwrap_or_default();
+    wait_until("the write is logged", || read().contains(r#""key":"last""#));
+    let text = read();
+    let refusal = text.lines().find(|line| line.contains("duplicate key")).expect("a refusal");
+    assert!(refusal.matches(r#""op""#).count() == 4 && refusal.contains(r#""more":true"#));
 }
 
 #[test]

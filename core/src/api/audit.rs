@@ -8,8 +8,9 @@ use alloc::vec::Vec;
 use core::net::IpAddr;
 
 use super::migration::is_finish_request;
-use super::v3::{RpcRequest, RpcResponse, Status};
+use super::v3::{GrpcCode, RpcRequest, RpcResponse, Status};
 use super::{Route, path};
+use crate::base::applied::AppliedEntry;
 use crate::base::escape::escape;
 use crate::base::http::{Reply, RequestHead};
 use crate::base::json::{JsonWriter, ObjectWriter};
@@ -17,15 +18,23 @@ use crate::base::secret::redact;
 use crate::base::time::WallTime;
 use crate::base::time::rfc3339::Rfc3339;
 use crate::interface::View;
+use crate::internal::AuditClass;
 use crate::proto::kv::{OpResponse, Operation, TxnRequest, TxnResponse};
 use crate::proto::lock::{ProclaimRequest, ResignRequest};
+use crate::proto::log::Proposal;
 use crate::proto::maintenance::AlarmAction;
-use crate::state::v2::auth::basic_auth_user;
+use crate::state::cluster::json::ConfChangeContext;
+use crate::state::entry::conf_change::{ConfChange, ConfChangeKind};
+use crate::state::entry::request::EntryRequest;
+use crate::state::v2::auth::{ENABLED_KEY, basic_auth_user};
+use crate::state::v2::store::Verb;
 
 /// Longer keys and names are cut, so that one request cannot displace the lines of others.
 const MAX_TEXT_BYTES: usize = 1024;
 /// The keys of a lease are listed in the event loop, so their number is limited.
 const MAX_LEASE_KEYS: usize = 100;
+/// A refused transaction has changed none of its keys, and any client can send one.
+const MAX_REFUSED_KEYS: usize = 4;
 const LINE_BYTES: usize = 256;
 
 const ABANDONED: &str = "unknown: the client did not wait for the result";
@@ -55,6 +64,23 @@ pub enum AuditOutcome<'a> {
     Reply(&'a Reply, Option<u64>),
     /// The client has given up. The request may still be applied.
     Abandoned,
+}
+
+impl AuditOutcome<'_> {
+    /// The class of the line for this outcome.
+    #[doc(hidden)]
+    pub const fn class(&self) -> AuditClass {
+        use GrpcCode::{Canceled, DeadlineExceeded, Internal, Unavailable, Unknown};
+        match self {
+            Self::Response(_) | Self::Reply(Reply { status: ..300, .. }, _) => AuditClass::Success,
+            Self::Abandoned | Self::Reply(Reply { status: 500.., .. }, _) => AuditClass::Unknown,
+            Self::Failure(Status {
+                code: Canceled | DeadlineExceeded | Internal | Unavailable | Unknown,
+                ..
+            }) => AuditClass::Unknown,
+            Self::Failure(_) | Self::Reply(..) => AuditClass::Refusal,
+        }
+    }
 }
 
 impl<'a> AuditedRequest<'a> {
@@ -117,7 +143,7 @@ impl<'a> AuditedRequest<'a> {
                 None => out.string("address", b""),
             }
             match &self.kind {
-                RequestKind::V3 { request, user } => describe_v3(out, request, user, outcome),
+                RequestKind::V3 { request, user } => describe_v3(out, request, user, Some(outcome)),
                 RequestKind::Http { head, certified, has_login, .. } => {
                     describe_http(out, head, *certified, *has_login || is_refused);
                 }
@@ -147,6 +173,85 @@ pub fn lease_lines(view: &View, now: WallTime) -> impl Iterator<Item = Vec<u8>> 
             out.string("result", b"ok");
         })
     })
+}
+
+/// A line for each change of members, users or roles that was applied between two views. Some have
+/// no client, such as a join and a promotion, and their leader may fail, so every member writes
+/// these. It writes none while it starts, because it then applies its old entries again.
+#[doc(hidden)]
+pub fn access_lines(before: &View, view: &View, now: WallTime) -> Vec<Vec<u8>> {
+    let applied = view.applied_entries().filter(|_| before.ready);
+    let entries = applied.into_iter().flat_map(|it| &it.access_changes);
+    entries.filter_map(|entry| access_line(entry, before, now)).collect()
+}
+
+fn access_line(entry: &AppliedEntry, before: &View, now: WallTime) -> Option<Vec<u8>> {
+    let render = |describe: &dyn Fn(&mut ObjectWriter<'_>)| {
+        line(now, |out| {
+            out.string("address", b"");
+            describe(out);
+            out.uint("entry", entry.index);
+            out.string("result", b"ok");
+        })
+    };
+    if entry.is_conf_change {
+        let change = ConfChange::decode(entry.data.clone()).ok()?;
+        return Some(render(&|out| describe_conf_change(out, &change, before)));
+    }
+    Some(match EntryRequest::decode(&entry.data).ok()? {
+        EntryRequest::V3(request) => {
+            let user = request.header.unwrap_or_default().username;
+            let request = auth_request(request.proposal?)?;
+            render(&|out| describe_v3(out, &request, &user, None))
+        }
+        EntryRequest::V2(command) => render(&|out| {
+            out.string("user", b"");
+            let method = if command.verb == Verb::Delete { "DELETE" } else { "PUT" };
+            out.string("method", method.as_bytes());
+            write_text(out, "path", &command.path);
+            if command.path == ENABLED_KEY {
+                out.bool("enabled", command.value == "true");
+            }
+        }),
+    })
+}
+
+/// The request that a proposal stands for, if it changes users or roles.
+fn auth_request(proposal: Proposal) -> Option<RpcRequest> {
+    Some(match proposal {
+        Proposal::AuthEnable(it) => RpcRequest::AuthEnable(it),
+        Proposal::AuthDisable(it) => RpcRequest::AuthDisable(it),
+        Proposal::UserAdd(it) => RpcRequest::UserAdd(it),
+        Proposal::UserDelete(it) => RpcRequest::UserDelete(it),
+        Proposal::UserChangePassword(it) => RpcRequest::UserChangePassword(it),
+        Proposal::UserGrantRole(it) => RpcRequest::UserGrantRole(it),
+        Proposal::UserRevokeRole(it) => RpcRequest::UserRevokeRole(it),
+        Proposal::RoleAdd(it) => RpcRequest::RoleAdd(it),
+        Proposal::RoleDelete(it) => RpcRequest::RoleDelete(it),
+        Proposal::RoleGrantPermission(it) => RpcRequest::RoleGrantPermission(it),
+        Proposal::RoleRevokePermission(it) => RpcRequest::RoleRevokePermission(it),
+        _ => return None,
+    })
+}
+
+fn describe_conf_change(out: &mut ObjectWriter<'_>, change: &ConfChange, before: &View) {
+    let context = ConfChangeContext::decode(&change.context).ok();
+    let is_promotion = context.as_ref().is_some_and(|it| it.promote);
+    let method = match change.kind {
+        ConfChangeKind::RemoveNode => "MemberRemove",
+        ConfChangeKind::UpdateNode => "MemberUpdate",
+        _ if is_promotion => "MemberPromote",
+        ConfChangeKind::AddNode | ConfChangeKind::AddLearner => "MemberAdd",
+    };
+    out.string("user", b"");
+    out.string("method", method.as_bytes());
+    write_id(out, "member", change.node.0);
+    // The entry of a removal or a promotion has no URLs.
+    let given = context.as_ref().filter(|_| !is_promotion).map(|it| &it.member);
+    if let Some(member) = given.or_else(|| before.cluster.members.get(&change.node)) {
+        let urls: Vec<&str> = member.peer_urls.iter().map(|url| url.as_str()).collect();
+        write_text(out, "peer_urls", &*redact(&urls.join(",")));
+    }
 }
 
 /// The line that stands for `count` lost ones.
@@ -186,14 +291,14 @@ fn describe_v3(
     out: &mut ObjectWriter<'_>,
     request: &RpcRequest,
     user: &str,
-    outcome: &AuditOutcome<'_>,
+    outcome: Option<&AuditOutcome<'_>>,
 ) {
     use RpcRequest as R;
     write_text(out, "user", if let R::Authenticate(login) = request { &login.name } else { user });
     let method = request.method().path().rsplit('/').next().unwrap_or_default();
     out.string("method", method.as_bytes());
     let response =
-        if let AuditOutcome::Response(response) = outcome { Some(*response) } else { None };
+        if let Some(AuditOutcome::Response(response)) = outcome { Some(*response) } else { None };
     let mut write_grant = |user: &str, role: &str| {
         write_text(out, "name", user);
         write_text(out, "role", role);
@@ -226,7 +331,13 @@ fn describe_v3(
             let response = if let Some(RpcResponse::Txn(it)) = response { Some(it) } else { None };
             let mut writes = Vec::new();
             collect_writes(txn, response, &mut writes);
-            write_keys(out, writes);
+            let is_refused = outcome.is_some_and(|it| it.class() == AuditClass::Refusal);
+            let limit = if is_refused { MAX_REFUSED_KEYS } else { usize::MAX };
+            let has_more = writes.len() > limit;
+            write_keys(out, writes.into_iter().take(limit));
+            if has_more {
+                out.set_true("more");
+            }
         }
         R::Compact(it) => out.int("compacted", it.revision),
         R::LeaseRevoke(it) => write_id(out, "lease", it.id),

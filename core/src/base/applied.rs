@@ -45,4 +45,6 @@ pub(crate) struct AppliedEntries {
     pub(crate) entries: Vec<AppliedEntry>,
     /// Each lease whose keys were deleted, and the revision of that deletion.
     pub(crate) deleted_leases: Vec<(i64, i64)>,
+    /// The entries that have succeeded, and may have changed members, users or roles.
+    pub(crate) access_changes: Vec<AppliedEntry>,
 }

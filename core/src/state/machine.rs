@@ -83,6 +83,22 @@ pub(crate) enum Applied {
     ConfChange { id: u64, member: MemberId, result: Result<AppliedChange, ConfChangeError> },
 }
 
+impl Applied {
+    /// Whether the entry has succeeded, and is of a kind that changes members, users or roles.
+    pub(crate) fn may_change_access(&self) -> bool {
+        match self {
+            Self::ConfChange { result, .. } => result.is_ok(),
+            Self::V2 { outcome, .. } => changes_auth(&outcome.changes),
+            Self::V3 { result, .. } => matches!(result, Ok(V3Change::Done)),
+            _ => false,
+        }
+    }
+}
+
+fn changes_auth(changes: &[StoreChange]) -> bool {
+    changes.iter().any(|change| is_auth_path(&change.event().node.path))
+}
+
 /// A record about the cluster itself that a v2 command has written.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum Record {
@@ -271,7 +287,7 @@ impl State {
     }
 
     fn reload_auth(&mut self, changes: &[StoreChange]) {
-        if changes.iter().any(|change| is_auth_path(&change.event().node.path)) {
+        if changes_auth(changes) {
             self.auth = Arc::new(Auth::from_image(self.store.as_image()));
         }
     }

@@ -4,24 +4,23 @@ use std::sync::Mutex;
 use std::sync::atomic::{AtomicU64, Ordering};
 
 use quorate_core::api::audit::{AuditOutcome, AuditedRequest};
+use quorate_core::base::time::Instant;
+use quorate_core::internal::{AuditClass, AuditQuota};
 
 use crate::platform::Platform;
 use crate::sync::lock;
 
-/// Lines are dropped while this many bytes wait for the writer.
-const QUEUE_BYTES: usize = 4 << 20;
-
 /// The lines of the audit log that are not written yet. Adding one never waits for the writer.
 #[derive(Debug, Default)]
 pub struct AuditQueue {
-    lines: Mutex<Vec<u8>>,
+    waiting: Mutex<(Vec<u8>, AuditQuota)>,
     dropped: AtomicU64,
 }
 
 impl AuditQueue {
-    pub(crate) fn push(&self, line: &[u8]) {
-        let mut lines = lock(&self.lines);
-        if lines.len() < QUEUE_BYTES {
+    pub(crate) fn push(&self, class: AuditClass, line: &[u8], now: Instant) {
+        let (lines, quota) = &mut *lock(&self.waiting);
+        if quota.admit(class, line.len(), now) {
             lines.extend_from_slice(line);
         } else {
             self.count_dropped(1);
@@ -31,7 +30,9 @@ impl AuditQueue {
     /// Removes the waiting lines. They replace the content of `buffer`, whose memory is reused.
     pub fn take(&self, buffer: &mut Vec<u8>) {
         buffer.clear();
-        std::mem::swap(&mut *lock(&self.lines), buffer);
+        let (lines, quota) = &mut *lock(&self.waiting);
+        std::mem::swap(lines, buffer);
+        quota.clear_waiting();
     }
 
     /// Counts lines that could not be written.
@@ -66,7 +67,7 @@ impl<'a, P: Platform> AuditGuard<'a, P> {
         if let Some(line) =
             self.request.take().and_then(|it| it.line(outcome, self.platform.wall()))
         {
-            self.queue.push(&line);
+            self.queue.push(outcome.class(), &line, self.platform.mono());
         }
     }
 }

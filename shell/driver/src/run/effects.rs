@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use quorate_core::api::audit::lease_lines;
+use quorate_core::api::audit::{access_lines, lease_lines};
 use quorate_core::api::budget::Budget;
 use quorate_core::base::disk::Op;
 use quorate_core::base::dns::DnsQuery;
@@ -13,7 +13,7 @@ use quorate_core::base::time::Now;
 use quorate_core::base::tls::TlsRole;
 use quorate_core::base::url::Url;
 use quorate_core::interface::{LinkEvent, ListenError, View};
-use quorate_core::internal::{Exit, Input, Output, Threshold, Thresholds};
+use quorate_core::internal::{AuditClass, Exit, Input, Output, Threshold, Thresholds};
 
 use super::inbox::InputBatch;
 use super::replies::ReplyRouter;
@@ -197,9 +197,7 @@ impl<P: Platform> Effects<P> {
                 self.shared.published.with_view(|before| log::view_changes(before, &view));
                 self.report_peer_access(&view);
                 lock(&self.shared.changes).record(&view, now);
-                if let Some(queue) = &self.shared.audit {
-                    lease_lines(&view, now.wall).for_each(|line| queue.push(&line));
-                }
+                self.audit(now, &view);
                 self.publish(view);
             }
             Output::Note(note) => {
@@ -230,6 +228,18 @@ impl<P: Platform> Effects<P> {
             }
             // `execute_all` handles it.
             Output::Halt(_) => {}
+        }
+    }
+
+    /// Logs what was applied since the published view.
+    fn audit(&self, now: Now, view: &View) {
+        let Some(queue) = &self.shared.audit else { return };
+        for line in lease_lines(view, now.wall) {
+            queue.push(AuditClass::Success, &line, now.mono);
+        }
+        let lines = self.shared.published.with_view(|before| access_lines(before, view, now.wall));
+        for line in lines.unwrap_or_default() {
+            queue.push(AuditClass::AccessChange, &line, now.mono);
         }
     }
 

@@ -28,6 +28,9 @@ impl AppliedEntries {
         }
         let Some(entry) = self.entries.last_mut() else { return };
         entry.revision = state.keys.as_image().revision();
+        if applied.may_change_access() {
+            self.access_changes.push(entry.clone());
+        }
         let Applied::V3 { result: Ok(change), .. } = applied else { return };
         match change {
             // Anyone with the backup could use the token. Backups have no sessions anyway.
