@@ -9,7 +9,7 @@ use crate::support::cluster::{Cluster, clean_command};
 use crate::support::process::Process;
 use crate::support::refusal::run;
 use crate::support::sandbox;
-use crate::support::wait::wait_until;
+use crate::support::wait::{wait_for, wait_until};
 
 fn quorate(words: &str) -> Command {
     let mut command = clean_command(binary());
@@ -39,6 +39,35 @@ fn proxy_forwards_grpc_and_metrics_with_tls_and_writes_no_file() {
     let mut put = quorate(&format!("etcdctl --endpoints {host}:2400 {tls} put key value"));
     wait_until("a call is forwarded", || sandbox::run(put.current_dir(&dir)).is_ok());
     assert_eq!(dir.read_dir().unwrap().count(), 0);
+    let log = std::fs::read_to_string(cluster.dir().join("proxy.log")).unwrap();
+    assert!(!log.contains("-peer-"), "the proxy has no such flags: {log}");
+}
+
+#[test]
+fn proxy_lists_its_advertised_address_in_place_of_the_members() {
+    let cluster = Cluster::started(1);
+    let host = cluster.host();
+    let command = quorate(&format!(
+        "grpc-proxy start --endpoints {host}:2379 --listen-addr {host}:2400
+         --advertise-client-url proxy.test:1"
+    ));
+    let _proxy = Process::start(command, &cluster.dir().join("proxy.log"));
+    let mut list = quorate(&format!("etcdctl --endpoints {host}:2400 member list"));
+    let members = wait_for("the proxy responds", || sandbox::run(&mut list).ok());
+    assert!(members.contains(" proxy.test:1") && !members.contains(host), "{members}");
+}
+
+#[test]
+fn trusted_ca_without_tls_is_refused() {
+    let cluster = Cluster::new(1);
+    let host = cluster.host();
+    for flags in [format!("{host}:2400"), format!("http://{host}:2400 --cert-file c --key-file k")]
+    {
+        run(quorate(&format!(
+            "grpc-proxy start --endpoints {host}:2379 --trusted-ca-file ca --listen-addr {flags}"
+        )))
+        .assert_refused(1, "error verifying flags, -trusted-ca-file needs a listener with TLS");
+    }
 }
 
 #[test]

@@ -1,11 +1,12 @@
 //! The settings that control which APIs the client port serves, and to which clients.
 
 use alloc::format;
+use alloc::string::String;
 use alloc::vec::Vec;
 
 use super::refusals::flag_error;
 use super::security::CertSource;
-use super::{Config, Settings};
+use super::{Config, ProxyMode, Settings};
 use crate::base::error::Refusal;
 use crate::base::url::Url;
 
@@ -16,6 +17,8 @@ pub struct Exposure {
     pub(crate) v2_keys: V2Keys,
     pub(crate) gateway: bool,
     pub(crate) optional_certificates: Vec<&'static str>,
+    /// The address that a proxy lists in place of the members.
+    pub(crate) proxy_address: Option<String>,
     certificates_name_users: bool,
     http_urls: Vec<Url>,
 }
@@ -58,6 +61,7 @@ impl Exposure {
             v2_keys,
             gateway: settings.is_on("enable-grpc-gateway"),
             optional_certificates: Vec::new(),
+            proxy_address: None,
             http_urls: super::network::http_urls(settings),
             certificates_name_users: settings.is_on("client-cert-auth")
                 || !settings.value("ca-file").is_empty(),
@@ -74,12 +78,18 @@ impl Default for Exposure {
 impl Config {
     /// The APIs that the client port serves, and to which clients.
     pub fn exposure(&self) -> Exposure {
-        let ports = [(&self.security.client, ""), (&self.security.peer, "peer-")];
-        let optional = ports.into_iter().filter_map(|(tls, prefix)| {
+        // A proxy has no peer port.
+        let peer = (self.proxying.mode == ProxyMode::Off).then_some((&self.security.peer, "peer-"));
+        let ports = [(&self.security.client, "")].into_iter().chain(peer);
+        let optional = ports.filter_map(|(tls, prefix)| {
             (tls.own != CertSource::Nothing && tls.authorities.is_some() && !tls.demand)
                 .then_some(prefix)
         });
-        Exposure { optional_certificates: optional.collect(), ..self.parsed().exposure.clone() }
+        Exposure {
+            optional_certificates: optional.collect(),
+            proxy_address: self.first_start.proxy_address.clone(),
+            ..self.parsed().exposure.clone()
+        }
     }
 }
 

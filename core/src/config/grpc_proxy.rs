@@ -8,6 +8,7 @@ use super::grammar::{self, Grammar};
 use super::refusals::flag_error;
 use super::{Config, Flag, ProxyMode, Scope, Settings};
 use crate::base::error::Refusal;
+use crate::base::url::Scheme;
 
 /// The member flags that the command takes with their usual meaning.
 pub const MEMBER_FLAGS: [&str; 17] = [
@@ -58,8 +59,7 @@ pub static FLAGS: [Flag; 26] = [
     Flag::text("cert", "FILE", "Path to the certificate to present to the members."),
     Flag::text("key", "FILE", "Path to the private key of -cert."),
     Flag::text("listen-cipher-suites", "NAMES", "List of TLS cipher suites, separated by commas."),
-    Flag::text("advertise-client-url", "URL", "Address to register under -resolver-prefix.")
-        .with_scope(Scope::NoEffect { why: "the proxy does not register itself" }),
+    Flag::text("advertise-client-url", "URL", "Address to list in place of the members."),
     Flag::text("data-dir", "DIR", "Directory for the proxy's files.")
         .with_scope(Scope::NoEffect { why: "the proxy writes no files" }),
     refused("dial-keepalive-time", Grammar::Duration, "0s"),
@@ -120,7 +120,7 @@ pub fn config<'a>(
     };
     let [listen_addr, endpoints, ..] = &FLAGS;
     let serves_tls = settings.non_empty("cert-file").is_some() || settings.is_on("auto-tls");
-    let (listen, _) = urls(listen_addr, serves_tls)?;
+    let (listen, listen_urls) = urls(listen_addr, serves_tls)?;
     let (_, endpoints) = urls(endpoints, given("cacert").or_else(|| given("cert")).is_some())?;
     for (flag, member_flag) in RENAMED {
         if let Some(value) = given(flag) {
@@ -128,10 +128,16 @@ pub fn config<'a>(
         }
     }
     if settings.non_empty("trusted-ca-file").is_some() {
+        if !serves_tls || listen_urls.iter().any(|url| url.scheme() == Scheme::Http) {
+            return Err(flag_error("-trusted-ca-file needs a listener with TLS")
+                .hint("without TLS, the proxy would serve clients that have no certificate")
+                .hint("set -cert-file and -key-file, and give -listen-addr as HOST:PORT"));
+        }
         settings = settings.flag("client-cert-auth", "true");
     }
     let settings = settings.flag("proxy", "on").flag("listen-client-urls", listen);
-    let config = Config::validate(settings, entropy)?;
+    let mut config = Config::validate(settings, entropy)?;
+    config.first_start.proxy_address = given("advertise-client-url").map(String::from);
     Ok(Config { endpoints, listen_peer_urls: Vec::new(), ..config })
 }
 

@@ -48,6 +48,9 @@ pub struct Settings {
     /// Whether the default data directory is etcd's.
     #[serde(skip)]
     uses_etcd_dir: bool,
+    /// `-advertise-client-url` of `grpc-proxy`, which is no flag of a member.
+    #[serde(skip)]
+    pub(super) proxy_address: Option<String>,
     /// Why this is the second start in its process. A recording needs it to replay that start.
     #[serde(default)]
     pub(super) rejoin_cause: Option<RejoinCause>,
@@ -117,6 +120,7 @@ impl Settings {
             provenance: None,
             layout: DirLayout::Legacy,
             uses_etcd_dir: false,
+            proxy_address: None,
             rejoin_cause: None,
             thresholds: Thresholds::DEFAULT,
             parsed: ParsedCache(OnceBox::new()),

@@ -7,11 +7,15 @@
 use alloc::format;
 use alloc::vec::Vec;
 
+use prost::Message as _;
+
 use super::{GrpcCode, RpcMethod, RpcRequest, Status, gateway};
 use crate::base::http::{self, Method, RequestHead, websocket};
 use crate::base::url::Url;
-use crate::config::ProxyMode;
+use crate::config::{Exposure, ProxyMode};
 use crate::interface::{RouteDecision, Routes};
+use crate::proto::ResponseHeader;
+use crate::proto::cluster::{Member, MembersResponse};
 use crate::proto::kv::{Operation, TxnRequest};
 use crate::proto::maintenance::AlarmAction;
 
@@ -60,6 +64,19 @@ pub fn admit_grpc(routes: &Routes, path: &str) -> Result<Option<RpcMethod>, Stat
         path => path,
     };
     admit(routes, RpcMethod::of_grpc(path).ok())
+}
+
+/// The encoded response to the gRPC call at `path`, if the proxy gives that itself. It lists only
+/// its advertised address, so that clients which sync their endpoints stay with it.
+#[doc(hidden)]
+pub fn own_response(exposure: &Exposure, path: &str) -> Option<Vec<u8>> {
+    let address =
+        exposure.proxy_address.as_ref().filter(|_| path == RpcMethod::MemberList.path())?;
+    // Clients skip a member without a name, because it has not started.
+    let name = "grpc-proxy".into();
+    let proxy = Member { name, client_ur_ls: [address.clone()].into(), ..Member::default() };
+    let header = Some(ResponseHeader::default());
+    Some(MembersResponse { header, members: [proxy].into() }.encode_to_vec())
 }
 
 /// Checks that a request only reads.

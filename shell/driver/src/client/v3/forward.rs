@@ -3,14 +3,14 @@
 use std::pin::pin;
 
 use hyper::Response;
-use quorate_core::api::v3::forward::{admit_grpc, check_read_only, plan_http};
+use quorate_core::api::v3::forward::{admit_grpc, check_read_only, own_response, plan_http};
 use quorate_core::api::v3::{RpcMethod, RpcRequest, Status, cost, frame, gateway};
 use quorate_core::api::{Route, route};
 use quorate_core::base::http::Reply;
 use quorate_core::interface::Routes;
 
 use super::gateway::upgrade_refusal;
-use super::grpc::refusal;
+use super::grpc::{refusal, success};
 use super::headers::GrpcHeaders;
 use super::requests::GrpcRequests;
 use crate::client::ClientPort;
@@ -65,6 +65,9 @@ impl<P: Platform> ClientPort<P> {
         let (head, body) = call.into_parts();
         body.detach().await;
         let forwarding = async {
+            if let Some(message) = own_response(&self.shared.exposure, head.uri.path()) {
+                return Ok(success(frame::wrap(&message)?));
+            }
             let body = match admit_grpc(routes, head.uri.path())? {
                 None => CallBody::streamed(body),
                 Some(method) => {

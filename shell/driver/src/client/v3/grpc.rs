@@ -231,6 +231,11 @@ fn response(body: ResponseBody) -> Response<ResponseBody> {
     response
 }
 
+/// Builds the response to a call that succeeds with one framed message.
+pub(super) fn success(message: Bytes) -> Response<ResponseBody> {
+    response(ResponseBody::Full(message, Some(ok_trailers())))
+}
+
 /// Builds the response to a call that fails at once. Without a body, the trailers are headers.
 pub(super) fn refusal(status: &Status) -> Response<ResponseBody> {
     let mut response = response(ResponseBody::EMPTY);
