@@ -36,7 +36,6 @@ pub use notice::Notice;
 pub use output::{Output, RestartCause};
 pub use path_mapper::{DirSyscalls, PathMapper, RealPath};
 pub use peer_access::PeerAccess;
-pub(crate) use peer_access::SHARED_CA_REMEDY;
 pub use restart::{PanicRemedy, confirms_load};
 pub(crate) use succession::successor_config;
 pub use succession::{AfterExit, Succession};

@@ -6,7 +6,7 @@
 
 use alloc::string::String;
 
-use crate::base::fitness::Fitness;
+use crate::base::fitness::Impairment;
 use crate::base::http::{Reply, reply};
 use crate::base::id::MemberId;
 use crate::base::tls::{AllowedCerts, Certificate};
@@ -16,7 +16,7 @@ use crate::interface::View;
 use crate::interface::condition::OpenAccess;
 
 /// How an operator tells peers from clients.
-pub(crate) const SHARED_CA_REMEDY: &str = "set -peer-cert-allowed-cn or \
+const SHARED_CA_REMEDY: &str = "set -peer-cert-allowed-cn or \
     -peer-cert-allowed-hostname on all members, or give the peers a CA of their own";
 
 /// What the settings of the peer port prove about a caller.
@@ -73,9 +73,8 @@ impl PeerAccess {
 
     /// Checks the caller that delivers a Raft message of `from`.
     ///
-    /// A member that lags may not know its leader or a candidate yet, so it must hear strangers. That
-    /// is needless while it has a leader, if it would notice the loss of that leader. Only a member
-    /// that can campaign does. A removed sender passes, because the next check tells it to stop.
+    /// A member that lags may not know the new leader or a candidate yet, so it must hear strangers
+    /// unless it hears a leader. A removed sender passes, because the next check tells it to stop.
     ///
     /// # Errors
     /// As [`Self::check_member`].
@@ -85,9 +84,8 @@ impl PeerAccess {
         certificate: Option<&Certificate>,
         view: &View,
     ) -> Result<(), Reply> {
-        let is_voter = view.cluster.iter().any(|it| Some(it.id) == view.member && !it.learner);
-        let can_campaign = is_voter && view.ready && view.fitness() == Fitness::default();
-        if view.leader.is_none() || !can_campaign || view.cluster.removed.contains(&from) {
+        let has_leader = view.leader.is_some() && !view.fitness().has(Impairment::LeaderSilent);
+        if !has_leader || view.cluster.removed.contains(&from) {
             return Ok(());
         }
         self.check_member(certificate, view)
@@ -118,7 +116,8 @@ mod tests {
     use alloc::sync::Arc;
 
     use super::*;
-    use crate::api::v2::fixture::{MEMBER, view, with_cluster};
+    use crate::api::v2::fixture::{view, with_cluster};
+    use crate::base::fitness::Fitness;
     use crate::config::Settings;
 
     const SHARED_CA: &str = "peer-cert-file=c peer-key-file=k peer-trusted-ca-file=ca \
@@ -171,8 +170,9 @@ mod tests {
         assert!(accepts("peer-cert-allowed-cn=member", client, &led));
         assert!(accepts("peer-skip-client-san-verification=true", client, &led));
         assert!(accepts("", client, &View { leader: None, ..led.clone() }));
-        let learner = with_cluster(&led, |it| it.members.get_mut(&MEMBER).unwrap().learner = true);
-        assert!(accepts("", client, &learner));
+        let mut silent = led.clone();
+        silent.status_mut().fitness = Fitness::default().with(Impairment::LeaderSilent, true);
+        assert!(accepts("", client, &silent));
         assert!(accepts("", client, &with_cluster(&led, |it| _ = it.removed.insert(stranger))));
     }
 }

@@ -16,7 +16,7 @@ use crate::base::tls::Certificate;
 use crate::config::{Config, PeerLinkConfig};
 use crate::interface::progress::Progress;
 use crate::interface::{MembersRequest, Request, Response, View};
-use crate::internal::{PeerAccess, SHARED_CA_REMEDY};
+use crate::internal::PeerAccess;
 use crate::peer::join::{JoinRequest, STATUS_OWN_REQUEST, process_id};
 use crate::peer::members::CONFIRMED_BY_QUORUM;
 use crate::state::cluster::learner::needs_manual_promotion;
@@ -138,11 +138,12 @@ impl JoinPolicy {
                 ));
             }
             Some(_) if may_be_client && !self.is_expected(&request, view) => {
-                let message = format!(
-                    "auth is on and the peers' CA also signs clients, so only members and founders \
-                     may join: run 'quorate member add' as root, {SHARED_CA_REMEDY}"
-                );
-                return Err(error(403, &message));
+                return Err(error(
+                    403,
+                    "with auth and one CA for peers and clients, only members and founders may \
+                     join: run 'quorate member add' as root, or set -peer-cert-allowed-cn on all \
+                     members",
+                ));
             }
             _ => {}
         }
