@@ -53,7 +53,9 @@ fn proxy_lists_its_advertised_address_in_place_of_the_members() {
     ));
     let _proxy = Process::start(command, &cluster.dir().join("proxy.log"));
     let mut list = quorate(&format!("etcdctl --endpoints {host}:2400 member list"));
-    let members = wait_for("the proxy responds", || sandbox::run(&mut list).ok());
+    let output =
+        wait_for("the proxy responds", || list.output().ok().filter(|it| it.status.success()));
+    let members = String::from_utf8_lossy(&output.stdout);
     assert!(members.contains(" proxy.test:1") && !members.contains(host), "{members}");
 }
 
