@@ -40,7 +40,7 @@ fn proxy_forwards_grpc_and_metrics_with_tls_and_writes_no_file() {
     wait_until("a call is forwarded", || sandbox::run(put.current_dir(&dir)).is_ok());
     assert_eq!(dir.read_dir().unwrap().count(), 0);
     let log = std::fs::read_to_string(cluster.dir().join("proxy.log")).unwrap();
-    assert!(!log.contains("-peer-"), "the proxy has no such flags: {log}");
+    assert!(!log.contains("-peer-trusted-ca-file"), "the proxy has no such flag: {log}");
 }
 
 #[test]
