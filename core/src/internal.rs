@@ -7,6 +7,7 @@
 //! the node uses only them. `compat/adapter.rs` translates between the two. They are exhaustive too,
 //! so that the compiler names each place that a new variant concerns.
 
+mod audit_quota;
 mod effects;
 mod exit;
 mod host;
@@ -14,6 +15,7 @@ mod input;
 mod notice;
 mod output;
 mod path_mapper;
+mod peer_access;
 mod restart;
 mod succession;
 mod task;
@@ -25,6 +27,7 @@ pub use crate::base::thresholds::{Threshold, Thresholds};
 pub use crate::compat::internal::*;
 pub use crate::state::v3::keyspace::damage::{DamagedValue, set_copy_source, set_damage_handler};
 pub use crate::state::v3::keyspace::remap::{first_damaged_value, remap_segment};
+pub use audit_quota::{AuditClass, AuditQuota};
 pub(crate) use effects::Effects;
 pub use exit::{Exit, FailureKind, StopCause};
 pub use host::{DiskSpace, HostSyscalls, detect_provenance, locate_data, probe_host};
@@ -32,6 +35,7 @@ pub use input::Input;
 pub use notice::Notice;
 pub use output::{Output, RestartCause};
 pub use path_mapper::{DirSyscalls, PathMapper, RealPath};
+pub use peer_access::PeerAccess;
 pub use restart::{PanicRemedy, confirms_load};
 pub(crate) use succession::successor_config;
 pub use succession::{AfterExit, Succession};

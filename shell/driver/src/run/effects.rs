@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use quorate_core::api::audit::lease_lines;
+use quorate_core::api::audit::{access_lines, lease_lines};
 use quorate_core::api::budget::Budget;
 use quorate_core::base::disk::Op;
 use quorate_core::base::dns::DnsQuery;
@@ -13,7 +13,7 @@ use quorate_core::base::time::Now;
 use quorate_core::base::tls::TlsRole;
 use quorate_core::base::url::Url;
 use quorate_core::interface::{LinkEvent, ListenError, View};
-use quorate_core::internal::{Exit, Input, Output, Threshold, Thresholds};
+use quorate_core::internal::{AuditClass, Exit, Input, Output, Threshold, Thresholds};
 
 use super::inbox::InputBatch;
 use super::replies::ReplyRouter;
@@ -46,6 +46,8 @@ pub(super) struct Effects<P: Platform> {
     ops: Vec<Op>,
     feedback: Vec<Input>,
     listener: Option<ReadinessListener>,
+    /// Whether the log has said that the peer port is a way around auth.
+    has_reported_peer_access: bool,
 }
 
 impl<P: Platform> Effects<P> {
@@ -74,6 +76,7 @@ impl<P: Platform> Effects<P> {
             ops,
             feedback,
             listener,
+            has_reported_peer_access: false,
         }
     }
 
@@ -192,10 +195,9 @@ impl<P: Platform> Effects<P> {
                 self.shared.metrics.capacity.record_view(now.mono, &self.shared.published);
                 self.observe_compaction(now, &view);
                 self.shared.published.with_view(|before| log::view_changes(before, &view));
+                self.report_peer_access(&view);
                 lock(&self.shared.changes).record(&view, now);
-                if let Some(queue) = &self.shared.audit {
-                    lease_lines(&view, now.wall).for_each(|line| queue.push(&line));
-                }
+                self.audit(now, &view);
                 self.publish(view);
             }
             Output::Note(note) => {
@@ -226,6 +228,28 @@ impl<P: Platform> Effects<P> {
             }
             // `execute_all` handles it.
             Output::Halt(_) => {}
+        }
+    }
+
+    /// Logs what was applied since the published view.
+    fn audit(&self, now: Now, view: &View) {
+        let Some(queue) = &self.shared.audit else { return };
+        for line in lease_lines(view, now.wall) {
+            queue.push(AuditClass::Success, &line, now.mono);
+        }
+        let lines = self.shared.published.with_view(|before| access_lines(before, view, now.wall));
+        for line in lines.unwrap_or_default() {
+            queue.push(AuditClass::AccessChange, &line, now.mono);
+        }
+    }
+
+    fn report_peer_access(&mut self, view: &View) {
+        if view.ready
+            && !self.has_reported_peer_access
+            && let Some(opening) = self.shared.peer_access(&self.platform).opening(view)
+        {
+            self.has_reported_peer_access = true;
+            log::open_peer_port(&opening);
         }
     }
 
