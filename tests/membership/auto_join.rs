@@ -8,7 +8,8 @@ use serde_json::json;
 use crate::security::v3_users::enable_auth;
 use crate::support::binary;
 use crate::support::certificates::TestCa;
-use crate::support::cluster::{Cluster, clean_command, dir_contents};
+use crate::support::client::Client;
+use crate::support::cluster::{Cluster, clean_command, copy_dir, dir_contents};
 use crate::support::dns::MockDnsServer;
 use crate::support::membership::{add, id_of, join, list_members, remove};
 use crate::support::refusal::{run, run_explain};
@@ -123,6 +124,33 @@ fn member_that_is_removed_by_name_stays_out_until_it_is_added() {
 }
 
 #[test]
+fn removed_member_keeps_its_files_and_exits_if_its_peers_list_its_id() {
+    let mut cluster = form(Cluster::new(3));
+    let id = id_of(&cluster, 0, 2);
+    wait_until("the member knows its peers", || cluster.member_file(2, "roster").exists());
+    cluster.kill_all();
+    let copies = [0, 1].map(|it| (cluster.data_dir(it), cluster.dir().join(format!("copy{it}"))));
+    copies.iter().for_each(|(dir, copy)| copy_dir(dir, copy));
+    cluster.start_and_await_all();
+    wait_until("the member is removed", || {
+        member_command(&cluster, &["remove", "infra2"]);
+        list_members(&cluster, 0).len() == 2
+    });
+    await_removal(&mut cluster, 2);
+    cluster.kill_all();
+    for (dir, copy) in copies {
+        fs::remove_dir_all(&dir).unwrap();
+        fs::rename(copy, dir).unwrap();
+    }
+    cluster.start_all();
+    assert_eq!(cluster.process(2).wait().code(), Some(1));
+    let log = cluster.process(2).log();
+    assert!(log.contains(&format!("member {id} was told that it is removed")), "{log}");
+    cluster.mark_exited(2);
+    assert!(dir_contents(&cluster.data_dir(2).join("set-aside")).is_empty());
+}
+
+#[test]
 fn member_that_was_added_again_returns_with_state_existing() {
     let mut cluster = Cluster::started(3);
     cluster.put(0, "/key", "kept");
@@ -211,6 +239,19 @@ fn with_auth_and_a_ca_for_both_ports_only_an_added_member_joins() {
     assert!(cluster.get(0, "/debug/vars").body.contains("set -peer-cert-allowed-cn"));
     let leases = format!("{}/leases/internal", cluster.peer_url(0));
     assert_eq!(cluster.client.post(&leases, "").expect("a reply").status, 401);
+    let id = cluster.get(0, "/v2/members").header("x-etcd-cluster-id").expect("an ID").to_owned();
+    let headers = [
+        ("X-Etcd-Cluster-ID", id.as_str()),
+        ("X-Server-From", "7"),
+        ("X-Server-Version", "3.4.0"),
+        ("X-PeerURLs", "https://client.test:1"),
+    ];
+    let headers = headers.map(|(name, value)| (name.to_owned(), value.to_owned())).into();
+    let heartbeat_of_7 = Some("\x08\x08\x10\x01\x18\x07\x20\x01");
+    let client = Client::with_tls(&ca, Some(&ca.issue(&["client.test"])));
+    let raft = format!("{}/raft", cluster.peer_url(0));
+    let refusal = client.request("POST", &raft, &headers, heartbeat_of_7).expect("a reply");
+    assert!(refusal.body.contains("for no member"), "{refusal:?}");
     cluster.start(1);
     cluster.await_log(1, "only members and founders may join");
     assert_eq!(list_members(&cluster, 0).len(), 1);

@@ -4,8 +4,6 @@
 //! presenting its own certificate at the peer port. So if the peers' CA also signs clients, and no
 //! allow list tells them apart, only the hosts of members count as peers.
 
-use alloc::string::String;
-
 use crate::base::fitness::Impairment;
 use crate::base::http::{Reply, reply};
 use crate::base::id::MemberId;
@@ -14,10 +12,6 @@ use crate::base::url::{Scheme, Url};
 use crate::config::{Config, PeerLinkConfig};
 use crate::interface::View;
 use crate::interface::condition::OpenAccess;
-
-/// How an operator tells peers from clients.
-const SHARED_CA_REMEDY: &str = "set -peer-cert-allowed-cn or \
-    -peer-cert-allowed-hostname on all members, or give the peers a CA of their own";
 
 /// What the settings of the peer port prove about a caller.
 #[derive(Clone, Copy, Debug, Default)]
@@ -91,19 +85,27 @@ impl PeerAccess {
         self.check_member(certificate, view)
     }
 
-    /// The warning for the log and the status, if the peer port is a way around auth.
+    /// The warning for the status, if the certificate of a client is a way around auth.
     pub fn opening(self, view: &View) -> Option<OpenAccess> {
-        let (what, remedy) = if self.is_open && has_auth(view) {
-            (
-                "has auth on, but its peer port gives all keys to callers without a certificate",
-                "use https peer URLs, and set -peer-trusted-ca-file and -peer-client-cert-auth",
-            )
-        } else if self.may_admit_clients(view) {
-            ("has auth on, but its peer port accepts the certificates of clients", SHARED_CA_REMEDY)
-        } else {
-            return None;
-        };
-        Some(OpenAccess { what: String::from(what), remedy: String::from(remedy) })
+        self.may_admit_clients(view).then(|| OpenAccess {
+            what: "has auth on, but its peer port accepts the certificates of clients".into(),
+            remedy: "set -peer-cert-allowed-cn or -peer-cert-allowed-hostname on all members, or \
+                     give the peers a CA of their own"
+                .into(),
+        })
+    }
+
+    /// The warning for the log. It also covers a port without certificates. A private network may
+    /// protect that, so it must not fail `quorate status` for good.
+    pub fn warning(self, view: &View) -> Option<OpenAccess> {
+        let open = (self.is_open && has_auth(view)).then(|| OpenAccess {
+            what: "has auth on, but its peer port gives all keys to callers without a certificate"
+                .into(),
+            remedy: "keep that port in a private network, or use https peer URLs with \
+                     -peer-trusted-ca-file and -peer-client-cert-auth"
+                .into(),
+        });
+        open.or_else(|| self.opening(view))
     }
 }
 
@@ -149,9 +151,9 @@ mod tests {
         ] {
             let access = access(flags).with_shared_ca(is_shared);
             let what =
-                access.opening(&view_with_auth()).map_or_else(|| "none".into(), |it| it.what);
+                access.warning(&view_with_auth()).map_or_else(|| "none".into(), |it| it.what);
             assert!(what.ends_with(expected), "{flags}: {what}");
-            assert_eq!(access.opening(&view()), None, "{flags}");
+            assert_eq!(access.warning(&view()), None, "{flags}");
         }
     }
 

@@ -246,7 +246,7 @@ impl<P: Platform> Effects<P> {
     fn report_peer_access(&mut self, view: &View) {
         if view.ready
             && !self.has_reported_peer_access
-            && let Some(opening) = self.shared.peer_access(&self.platform).opening(view)
+            && let Some(opening) = self.shared.peer_access(&self.platform).warning(view)
         {
             self.has_reported_peer_access = true;
             log::open_peer_port(&opening);
