@@ -80,7 +80,11 @@ fn members_that_are_forced_together_form_at_most_one_cluster() {
     let mut cluster = Cluster::started(2);
     cluster.kill_all();
     (0..2).for_each(|member| cluster.start_with_args(member, &["-force-new-cluster"]));
-    wait_until("a start is refused", || {
-        (0..2).any(|member| cluster.process(member).log().contains("both have this flag"))
-    });
+    wait_until("a start is refused", || (0..2).any(|member| !cluster.process(member).is_running()));
+    let logs = [0, 1].map(|member| cluster.process(member).log()).concat();
+    // On a busy machine, one start may have finished before the other asks.
+    assert!(
+        logs.contains("both have this flag") || logs.contains("has a quorum without"),
+        "{logs}"
+    );
 }

@@ -166,7 +166,7 @@ impl Boot {
                     self.stage = BootStage::CreatingLog(Box::new(initial_wal));
                 }
             }
-            BootStage::Forcing(forcing) => forcing.wake(now, fx),
+            BootStage::Forcing(forcing) => forcing.wake(now, fx)?,
             BootStage::Loading(recovery) => recovery.wake(now, fx)?,
             BootStage::Forming(cluster, forming) => {
                 if let Some(srv_refresh) = &mut self.srv_refresh {
@@ -336,8 +336,10 @@ impl Boot {
                 self.handle_old_id(now, done, fx)?;
             }
             BootStage::ReadingOrigin(ticket, identity) if ticket == done.ticket => {
-                self.origin = Some(check_origin(&self.config, done.result)?);
-                let loader = Recovery::begin(&self.config, identity, self.is_marked_migrating, fx);
+                let origin = self.origin.insert(check_origin(&self.config, done.result)?);
+                let mut loader =
+                    Recovery::begin(&self.config, identity, self.is_marked_migrating, fx);
+                loader.first_urls = origin.first_flags.as_ref().map(|it| it.peer_urls.clone());
                 self.stage = BootStage::Loading(Box::new(loader));
             }
             BootStage::Discovering(discovering) => {

@@ -255,7 +255,9 @@ impl PlaceSearch {
         let is_member = |urls: &[Url]| urls.iter().any(|url| known.contains(&url.canonical()));
         let shared = self.founders.iter().filter(|urls| is_member(urls)).count();
         let listed = self.founders.len();
-        if info.cluster == own || shared * 2 > listed || is_member(&self.request.urls) {
+        // The cluster cannot have this member yet.
+        let others = self.founders.iter().filter(|urls| !self.request.has_exactly(urls)).count();
+        if info.cluster == own || shared * 2 > others || is_member(&self.request.urls) {
             return Ok(());
         }
         Err(format!(

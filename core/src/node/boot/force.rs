@@ -85,18 +85,23 @@ impl ForceNewCluster {
         }
     }
 
-    pub(super) fn wake(&mut self, now: Instant, fx: &mut Effects<'_>) {
+    /// Does the work that is due at `now`.
+    ///
+    /// # Errors
+    /// A peer is being forced too.
+    pub(super) fn wake(&mut self, now: Instant, fx: &mut Effects<'_>) -> Result<(), Refusal> {
         if let ForceStep::Asking(survey) = &mut self.step
-            && survey.poll(now, fx)
+            && survey.poll(now, fx)?
         {
             self.step = ForceStep::Writing(self.write_log(fx.ops));
         }
+        Ok(())
     }
 
     /// Handles the result of an HTTP call.
     ///
     /// # Errors
-    /// The peers have a quorum, or one of them is being forced too.
+    /// The peers have a quorum.
     pub(super) fn handle_response(
         &mut self,
         call: CallId,

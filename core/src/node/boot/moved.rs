@@ -83,7 +83,8 @@ impl MoveCheck {
         }
     }
 
-    /// Returns whether the result of a call shows that the cluster expects this member at its new URLs.
+    /// Returns whether the start may continue: the cluster expects this member at its new URLs, or has
+    /// removed it, so that its ID is of no use any more.
     pub(super) fn handle_response(
         &mut self,
         call: CallId,
@@ -91,8 +92,9 @@ impl MoveCheck {
     ) -> bool {
         let Roster { owner, nonce, .. } = self.roster;
         let info = self.poll.finish(call).and_then(|_| ClusterInfo::of(owner.cluster, result));
-        let members = info.iter().filter(|it| it.nonce == Some(nonce)).flat_map(|it| &it.members);
-        members.into_iter().any(|it| it.id == owner.member && has_any(it, &self.new_urls))
+        let Some(info) = info.filter(|info| info.nonce == Some(nonce)) else { return false };
+        let listed = info.members.iter().find(|member| member.id == owner.member);
+        listed.is_none_or(|member| has_any(member, &self.new_urls))
     }
 }
 

@@ -58,6 +58,8 @@ pub(super) struct Recovery {
     config: Arc<Config>,
     pub(super) identity: Identity,
     is_marked_migrating: bool,
+    /// `-initial-advertise-peer-urls` at the first start of the directory, if that is known.
+    pub(super) first_urls: Option<String>,
     /// `None` if no peer can repair this member.
     roster: Option<Roster>,
     is_out_of_service: bool,
@@ -97,6 +99,7 @@ impl Recovery {
             config: config.clone(),
             identity,
             is_marked_migrating,
+            first_urls: None,
             roster: None,
             is_out_of_service: false,
             has_diverged: false,
@@ -174,7 +177,9 @@ impl Recovery {
                 if !is_forced {
                     self.roster = file.and_then(|file| Roster::decode(&file));
                 }
-                let roster = self.roster.as_ref();
+                // The flag may be outdated since a move. Unchanged, it is no sign of a clone.
+                let has_new_urls = self.config.given_peer_urls() != self.first_urls.as_deref();
+                let roster = self.roster.as_ref().filter(|_| has_new_urls);
                 if let Some(check) = roster.and_then(|it| MoveCheck::begin(&self.config, it, now)) {
                     self.step = RecoveryStep::CheckingMove(Box::new(check));
                 } else if self.has_diverged && self.usable_roster().is_some() {

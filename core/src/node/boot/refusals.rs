@@ -44,7 +44,8 @@ pub(super) fn peer_is_forced(owner: LogOwner, other: MemberId) -> Refusal {
     Refusal::new(format!(
         "-force-new-cluster: members {member} and {other} of cluster {cluster} both have this flag"
     ))
-    .hint("no member was removed; if a majority can run, start all members without the flag")
+    .hint("this start has removed no member")
+    .hint("if a majority can run, start all members without the flag")
     .hint("otherwise set it on only one member: each would form a cluster of its own")
 }
 

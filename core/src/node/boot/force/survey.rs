@@ -35,6 +35,9 @@ pub(super) struct QuorumSurvey {
     /// that it was meant for, because a response may list another one there meanwhile.
     poll: PeerPoll<String, MemberId, MemberId>,
     running: BTreeSet<MemberId>,
+    /// A peer that is being forced too. The survey still runs to its end, so that the peer finds this
+    /// member in turn: the first start need not have the newest data.
+    rival: Option<MemberId>,
     rounds_left: u32,
 }
 
@@ -42,7 +45,7 @@ impl QuorumSurvey {
     pub(super) fn new(owner: LogOwner, nonce: Option<Nonce>, now: Instant) -> Self {
         let mut poll = PeerPoll::new(ROUND_INTERVAL, []);
         poll.schedule_round_at(now);
-        Self { owner, nonce, poll, running: BTreeSet::new(), rounds_left: ROUNDS }
+        Self { owner, nonce, poll, running: BTreeSet::new(), rival: None, rounds_left: ROUNDS }
     }
 
     pub(super) fn add_peers<'a>(&mut self, members: impl IntoIterator<Item = &'a Member>) {
@@ -58,12 +61,15 @@ impl QuorumSurvey {
     }
 
     /// Sends the requests that are due. Returns true once the survey has ended without a quorum.
-    pub(super) fn poll(&mut self, now: Instant, fx: &mut Effects<'_>) -> bool {
+    ///
+    /// # Errors
+    /// It has ended, and a peer was being forced too.
+    pub(super) fn poll(&mut self, now: Instant, fx: &mut Effects<'_>) -> Result<bool, Refusal> {
         if !self.poll.take_due_round(now) {
-            return false;
+            return Ok(false);
         }
         if self.rounds_left == 0 || self.poll.peers().is_empty() || planted!(ForceUnasked) {
-            return true;
+            return self.rival.map_or(Ok(true), |it| Err(refusals::peer_is_forced(self.owner, it)));
         }
         let timeout = ROUND_INTERVAL * self.rounds_left;
         self.poll.ask_all(|url, peer| {
@@ -73,7 +79,7 @@ impl QuorumSurvey {
         });
         self.rounds_left -= 1;
         self.poll.schedule_round(now);
-        false
+        Ok(false)
     }
 
     /// The sender of a response, if that is another member of this cluster with a forced start.
@@ -84,16 +90,14 @@ impl QuorumSurvey {
         (is_peer && response.header(STATE_HEADER) == Some(STATE_FORCING)).then_some(member)
     }
 
-    /// Handles the result of an HTTP call. Fails if the start would split the cluster.
+    /// Handles the result of an HTTP call. Fails if the peers have a quorum.
     pub(super) fn handle_response(
         &mut self,
         call: CallId,
         result: &Result<CallResponse, String>,
     ) -> Result<(), Refusal> {
         let Some((_, peer)) = self.poll.finish(call) else { return Ok(()) };
-        if let Some(other) = result.as_ref().ok().and_then(|it| self.forcing_peer(it)) {
-            return Err(refusals::peer_is_forced(self.owner, other));
-        }
+        self.rival = result.as_ref().ok().and_then(|it| self.forcing_peer(it)).or(self.rival);
         let Some(info) = ClusterInfo::of(self.owner.cluster, result) else { return Ok(()) };
         // A wiped peer may have formed another cluster with the same ID.
         if self.nonce.zip(info.nonce).is_some_and(|(local, remote)| local != remote) {

@@ -29,6 +29,7 @@ fn healthy() -> ClusterStatus {
     let mut status = ClusterStatus::default();
     status.headline = "The cluster is healthy";
     status.report.formed = true;
+    status.report.leader = "B".into();
     status.report.members =
         vec![member("a\nx", MemberRole::Follower), member("b", MemberRole::Leader)];
     status
@@ -106,6 +107,15 @@ fn text_from_a_member_stays_on_its_line_and_controls_nothing() {
     assert!(!text.contains(['\x1b', '\r', '\u{202e}']) && !text.contains("\nforged"), "{text}");
     let mut rows = text.lines().filter(|line| !line.starts_with("Before that"));
     assert!(rows.all(|line| line.chars().count() < 350), "{text}");
+}
+
+#[test]
+fn lost_leader_is_not_said_to_lead() {
+    let mut status = healthy();
+    status.report.leader.clear();
+    status.leadership = vec![period("B", 2)];
+    let text = render(&status);
+    assert!(text.contains("The last known leader was b, in term 3."), "{text}");
 }
 
 #[test]
