@@ -34,7 +34,7 @@ const PREEMPTED: &[(&str, Bug)] = &[
 ];
 
 /// Unit tests prove that these fire. `repetition` needs more seeds than fit here, and `fairness` and
-/// `isolation` need the real driver.
+/// `isolation` guard code of the driver, which has no planted bugs.
 const PROVEN_ELSEWHERE: [&str; 3] = ["fairness", "isolation", "repetition"];
 
 /// The oracles without a file of their own.

@@ -10,7 +10,7 @@ use thiserror::Error;
 use super::RecordingHeader;
 use super::event::Event;
 
-const MAGIC: &[u8] = b"quorate recording 11\n";
+const MAGIC: &[u8] = b"quorate recording 12\n";
 
 /// The start of the first line, which is the same in all layouts.
 const MAGIC_PREFIX: &[u8] = b"quorate recording ";
