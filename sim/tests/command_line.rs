@@ -16,8 +16,10 @@ fn closed_pipe_ends_the_command_silently() {
 
 #[test]
 fn run_names_failed_seeds_last() {
-    // No cluster converges within a millisecond.
-    let arguments = "run --seeds 1 --first 1 --set LIVENESS_MS=1 --set safety_ms=1".split(' ');
+    // No cluster converges within a millisecond. Runs with `-auto-join` would get more time.
+    let arguments =
+        "run --seeds 1 --first 1 --set LIVENESS_MS=1 --set safety_ms=1 --set auto_join=0"
+            .split(' ');
     let output =
         Command::new(env!("CARGO_BIN_EXE_sim")).args(arguments).output().expect("sim runs");
     assert!(output.stdout.ends_with(b"FAILED: lockstep seed 1, by liveness\n"), "{output:?}");
