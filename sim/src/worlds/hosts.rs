@@ -122,6 +122,8 @@ pub(crate) struct HostState {
     data_lost: bool,
     /// Whether the member has ever discarded its log for a repair.
     was_reset: bool,
+    /// Whether the member has ever requested a file of a peer's checkpoint.
+    has_downloaded: bool,
     /// Whether the member reported that it has recovered from the data loss. The next start shows
     /// whether the recovery is durable.
     recovered: bool,

@@ -12,6 +12,7 @@ use quorate_core::internal::{
 };
 use quorate_core::peer::members::{CONFIRMED_BY_QUORUM, CONFIRMED_HEADER};
 use quorate_core::peer::records::RECORDS_PATH;
+use quorate_core::peer::transfer::FILE_PREFIX;
 use quorate_core::tools::salvage::DirHealth;
 
 use super::interface::{Hosts, WorldParts};
@@ -107,7 +108,9 @@ pub(super) fn on_output(world: &mut impl Hosts, host: usize, output: &Output) {
     let verdict = match output {
         Output::Disk(Op::Lock { .. }) => on_lock(world, host),
         Output::Http { request, .. } => {
-            let watch = &mut world.parts().host_states[host].repair;
+            let state = &mut world.parts().host_states[host];
+            state.has_downloaded |= request.url.contains(FILE_PREFIX);
+            let watch = &mut state.repair;
             watch.has_asked_peers = true;
             if request.url.contains(RECORDS_PATH) {
                 watch.idle_scans = 0;
@@ -218,8 +221,11 @@ fn check_cause(
 ) -> Result<(), Violation> {
     let files = world.files(host);
     let has_fault = files.was_damaged() || files.misreads() > 0;
-    let is_download =
-        salvage::names_download(&format!("{step:?}")) && may_have_bad_downloads(world);
+    let WorldParts { host_states, stats, .. } = world.parts();
+    let may_have_download = host_states[host].has_downloaded || stats.swapped > 0;
+    let is_download = may_have_download
+        && salvage::names_download(&format!("{step:?}"))
+        && may_have_bad_downloads(world);
     if has_fault || is_download || world.parts().stats.directories_lost > 0 {
         return Ok(());
     }
