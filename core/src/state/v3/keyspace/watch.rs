@@ -351,7 +351,9 @@ impl WatchStream {
                 None => (deferred.take(usize::MAX), None),
             };
         }
-        watch.next = if planted!(WatchLastAgain) { revision } else { revision.saturating_add(1) };
+        // With batches of one revision, the planted bug would otherwise never catch up.
+        let repeats = planted!(WatchLastAgain) && revision >= until;
+        watch.next = if repeats { revision } else { revision.saturating_add(1) };
         watch.unsynced = revision < until;
         if watch.unsynced {
             self.unsynced.push_back(id);
