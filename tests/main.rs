@@ -53,6 +53,7 @@ mod membership {
     mod joining;
     pub(crate) mod learners;
     mod members;
+    mod verdicts;
 }
 
 /// Moving from etcd: imports, and clusters with members of both.

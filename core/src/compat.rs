@@ -703,7 +703,12 @@ pub mod interface {
 pub mod internal {
     pub use crate::api::peer::refusal::{refusal_event, refusal_inputs};
     pub use crate::api::diagnosis::remedy::{NamedMember, QuorumRemedy, Survivor};
-    pub use crate::api::diagnosis::survey::{quorum_remedy, record_survey_results};
+    pub use crate::api::diagnosis::survey::{
+        quorum_remedy, record_peer_report, record_survey_results, take_relay_urls,
+    };
+    pub use crate::api::diagnosis::relay::{
+        PeerReport, PeerSurvey, RELAY_PATH, report_reply, reported_paths,
+    };
     pub use crate::compat::adapter::OutputDecoder;
 }
 pub mod node {

@@ -23,8 +23,10 @@ mod task_failure;
 mod timer;
 
 pub use crate::base::http::call_error::{CallError, CallErrorKind};
+pub use crate::base::links::StreamDirection;
 pub use crate::base::thresholds::{Threshold, Thresholds};
 pub use crate::compat::internal::*;
+pub use crate::peer::report::PEER_REPORT_PATH;
 pub use crate::state::v3::keyspace::damage::{DamagedValue, set_copy_source, set_damage_handler};
 pub use crate::state::v3::keyspace::remap::{first_damaged_value, remap_segment};
 pub use audit_quota::{AuditClass, AuditQuota};

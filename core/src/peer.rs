@@ -13,6 +13,7 @@ pub mod leases;
 pub mod members;
 pub mod message;
 pub mod records;
+pub(crate) mod report;
 pub mod snapshot;
 pub mod state;
 pub mod stream;

@@ -142,6 +142,8 @@ pub struct Raft {
     installing: bool,
     disk_full: bool,
     integrity: Integrity,
+    /// This member supports no candidate whose log ends before this entry, not even itself.
+    vote_floor: LogId,
     /// The members that must not lead.
     ineligible: BTreeSet<MemberId>,
     pending_snapshot: Option<Snapshot>,
@@ -222,6 +224,7 @@ impl Raft {
             installing: false,
             disk_full: false,
             integrity: Integrity::Sound,
+            vote_floor: LogId::default(),
             ineligible: BTreeSet::new(),
             pending_snapshot: None,
             read_states: Vec::new(),

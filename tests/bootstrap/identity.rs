@@ -5,7 +5,7 @@ use std::fs;
 use std::io::{Read as _, Write as _};
 use std::net::TcpListener;
 
-use crate::support::cluster::{Cluster, copy_dir};
+use crate::support::cluster::{Cluster, copy_dir, name};
 use crate::support::membership::{id_of, list_members};
 use crate::support::wait::wait_until;
 
@@ -87,4 +87,37 @@ fn members_that_are_forced_together_form_at_most_one_cluster() {
         logs.contains("both have this flag") || logs.contains("has a quorum without"),
         "{logs}"
     );
+}
+
+#[test]
+fn force_flag_that_is_rolled_out_removes_no_member() {
+    let mut cluster = start_three();
+    for member in 0..3 {
+        cluster.terminate(member);
+        cluster.start_with_args(member, &["-force-new-cluster"]);
+        cluster.await_log(member, "so no member is removed");
+        cluster.await_member(member);
+    }
+    assert_eq!(list_members(&cluster, 0).len(), 3);
+}
+
+#[test]
+fn clone_with_the_flags_of_a_running_member_is_refused() {
+    let mut cluster = start_three();
+    cluster.terminate(2);
+    copy_dir(&cluster.data_dir(2), &cluster.data_dir(3));
+    cluster.start(2);
+    cluster.await_member(2);
+    let (name, url) = (name(2), cluster.peer_url(2));
+    for (force, cause) in [
+        ("-force-new-cluster=false", "is already running at"),
+        ("-force-new-cluster", "has a quorum without"),
+    ] {
+        cluster.start_with_args(3, &["-name", &name, "-initial-advertise-peer-urls", &url, force]);
+        wait_until("the clone exits", || !cluster.process(3).is_running());
+        let log = cluster.process(3).log();
+        assert!(log.contains(cause), "{log}");
+        cluster.mark_exited(3);
+    }
+    assert!(!cluster.process(2).log().contains("does not vote"));
 }

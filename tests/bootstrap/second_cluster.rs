@@ -186,9 +186,14 @@ fn forced_start_removes_members_only_with_a_new_flag_and_without_a_quorum() {
     cluster.await_member(0);
     cluster.terminate(0);
     force_founder(&mut cluster);
-    assert!(await_refusal(&mut cluster).contains("has a quorum without member"));
-    assert_eq!(list_members(&cluster, 1).len(), 3);
+    cluster.await_log(0, "has a quorum without member");
+    cluster.await_member(0);
+    assert_eq!(list_members(&cluster, 0).len(), 3);
 
+    cluster.terminate(0);
+    cluster.start(0);
+    cluster.await_member(0);
+    cluster.terminate(0);
     cluster.kill(1);
     force_founder(&mut cluster);
     cluster.await_member(0);

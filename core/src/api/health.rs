@@ -118,17 +118,19 @@ enum ProbeCheck {
     LinearizableRead,
     NonLearner,
     Disk,
+    PeerLinks,
 }
 
-const LIVEZ_CHECKS: [Option<ProbeCheck>; 5] =
-    [Some(ProbeCheck::SerializableRead), None, None, None, None];
+const LIVEZ_CHECKS: [Option<ProbeCheck>; 6] =
+    [Some(ProbeCheck::SerializableRead), None, None, None, None, None];
 
-const READYZ_CHECKS: [Option<ProbeCheck>; 5] = [
+const READYZ_CHECKS: [Option<ProbeCheck>; 6] = [
     Some(ProbeCheck::DataCorruption),
     Some(ProbeCheck::SerializableRead),
     Some(ProbeCheck::LinearizableRead),
     Some(ProbeCheck::NonLearner),
     Some(ProbeCheck::Disk),
+    Some(ProbeCheck::PeerLinks),
 ];
 
 impl ProbeCheck {
@@ -139,6 +141,7 @@ impl ProbeCheck {
             Self::LinearizableRead => "linearizable_read",
             Self::NonLearner => "non_learner",
             Self::Disk => "disk",
+            Self::PeerLinks => "peer_links",
         }
     }
 
@@ -165,6 +168,11 @@ impl ProbeCheck {
                 (verdict.has(HealthProblem::NoLeader), "etcdserver: no leader")
             }
             Self::NonLearner => (is_learner(view), "not supported for learner"),
+            // A rolling restart would stop the next member, which may be the only link of this one.
+            Self::PeerLinks => (
+                view.links().is_some_and(|links| links.is_connecting),
+                "a voter is connected in only one direction",
+            ),
             Self::Disk => return verdict.disk_fault().map(HealthProblem::name),
         };
         fails.then_some(reason)
@@ -176,7 +184,7 @@ impl ProbeCheck {
 pub struct Probe {
     /// True for `/readyz`, false for `/livez`.
     readiness: bool,
-    checks: [Option<ProbeCheck>; 5],
+    checks: [Option<ProbeCheck>; 6],
     /// Whether a successful reply lists the checks.
     verbose: bool,
     /// Why the linearizable read has failed.
@@ -239,8 +247,10 @@ impl Probe {
             failed |= failure.is_some();
             checks.push_str(&match failure {
                 Some(reason) => format!("[-]{name} failed: {reason}\n"),
-                // etcd lacks this check, and a healthy member responds exactly as etcd does.
-                None if name == ProbeCheck::Disk.name() => continue,
+                // etcd lacks these checks, and a healthy member responds exactly as etcd does.
+                None if [ProbeCheck::Disk.name(), ProbeCheck::PeerLinks.name()].contains(&name) => {
+                    continue;
+                }
                 None => format!("[+]{name} ok\n"),
             });
         }

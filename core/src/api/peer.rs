@@ -10,6 +10,7 @@ mod releases;
 mod transfer;
 
 use alloc::string::ToString as _;
+use alloc::vec::Vec;
 
 use crate::base::http::{Method, Reply, RequestHead, reply};
 use crate::base::json::JsonWriter;
@@ -83,6 +84,8 @@ pub fn handle(head: &RequestHead, view: &View, now: WallTime) -> Option<Reply> {
 /// - `X-Quorate-Unlisted`: the members that contact it but are not in its member list
 /// - `X-Quorate-Revision`: the v3 revision that it has applied
 /// - `X-Quorate-Votes`: `false` if it has lost data, and so counts in no quorum
+/// - `X-Quorate-Links`: the peers with which it has streams in both directions
+/// - `X-Quorate-Log`: the summary of its log
 pub fn members(view: &View) -> Reply {
     if view.stored_records().is_some() {
         let mut reply =
@@ -117,6 +120,13 @@ pub fn members(view: &View) -> Reply {
     }
     if view.fitness().has_lost_vote() {
         reply.headers.push(("X-Quorate-Votes", "false".into()));
+    }
+    if let Some(linked) = view.links().and_then(|links| links.linked.as_ref()) {
+        let ids = Vec::from_iter(linked.iter().map(|id| id.to_string()));
+        reply.headers.push(("X-Quorate-Links", ids.join(",")));
+    }
+    if let Some(Ok(summary)) = view.log_summary().map(serde_json::to_string) {
+        reply.headers.push(("X-Quorate-Log", summary));
     }
     // The headers of this member's introduction: its incarnation and the cluster's nonce.
     reply.headers.extend(view.said.headers());

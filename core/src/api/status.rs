@@ -13,6 +13,7 @@ use super::versions::ClientVersions;
 use crate::base::http::{Reply, reply};
 use crate::base::id::LogId;
 use crate::base::json::JsonWriter;
+use crate::base::log_summary::LogSummary;
 pub use crate::compat::api::status::*;
 use crate::interface::View;
 use crate::interface::condition::{LeaderLoss, MemberCondition, OpenAccess};
@@ -94,6 +95,11 @@ pub(crate) struct LogReport {
     pub(crate) last: LogId,
     /// The IDs of the learners. `/v2/members` does not tell them from voters.
     pub(crate) learners: Vec<String>,
+    /// The cluster's nonce, in hex; empty if it has none.
+    pub(crate) nonce: String,
+    /// The v3 revision that the member has applied.
+    pub(crate) revision: i64,
+    pub(crate) summary: Option<LogSummary>,
 }
 
 impl LogReport {
@@ -101,7 +107,13 @@ impl LogReport {
     fn of(view: &View) -> Option<Self> {
         let last = view.status()?.last_entry?;
         let learners = view.cluster.iter().filter(|member| member.learner);
-        Some(Self { last, learners: learners.map(|member| member.id.to_string()).collect() })
+        Some(Self {
+            last,
+            learners: learners.map(|member| member.id.to_string()).collect(),
+            nonce: view.said.nonce.map(|nonce| nonce.to_string()).unwrap_or_default(),
+            revision: view.keys.revision(),
+            summary: view.log_summary().cloned(),
+        })
     }
 }
 

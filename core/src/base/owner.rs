@@ -11,6 +11,7 @@ pub(crate) enum Owner {
     Peers,
     Origin,
     Versions,
+    LearnerLinks,
     // What is on the disk?
     Log,
     Snapshots,
@@ -22,6 +23,7 @@ pub(crate) enum Owner {
     RestartCheck,
     // May this member take part?
     DataLoss,
+    LogComparison,
     Hashing,
     Comparison,
     Quarantine,

@@ -8,6 +8,8 @@ use super::applied::AppliedEntries;
 use super::corruption::CorruptionStatus;
 use super::fitness::Fitness;
 use super::id::{LogId, LogOwner};
+use super::links::LinkStatus;
+use super::log_summary::LogSummary;
 use super::migration::MigrationStatus;
 use super::repair::StoredRecords;
 use super::transfer::{EtcdSnapshotOrder, Transfers};
@@ -19,6 +21,12 @@ pub(crate) struct MemberStatus {
     /// The end of the log; `None` until that is loaded. An append causes no new view, but the loss
     /// of the leader does. So this is exact whenever the member has no leader.
     pub(crate) last_entry: Option<LogId>,
+    /// `None` until the log is loaded. Exact whenever the member has no leader.
+    pub(crate) log: Option<LogSummary>,
+    /// `None` until the member runs.
+    pub(crate) links: Option<Arc<LinkStatus>>,
+    /// Whether this member has led so briefly that a running follower may not have responded yet.
+    pub(crate) is_new_leader: bool,
     pub(crate) extended_quota: Option<u64>,
     pub(crate) nearer_limit: Option<u64>,
     pub(crate) transfers: Transfers,

@@ -13,6 +13,8 @@
 //! | a directory has both layouts | the message of a disk error |
 //! | an existing cluster blocks the formation | a word in the causes of the wait |
 //! | send etcd a snapshot | an order in the view |
+//! | the newest log wins | the note for a refusal, without a peer |
+//! | a forced start has found a quorum | the note for an ignored flag |
 //! | the memory limit is reached | the note for the quota, with another limit |
 //! | a call failed because of a certificate | a word in its message |
 //! | which error a gRPC status is | its text, as in etcd's protocol |
@@ -165,7 +167,7 @@ impl From<internal::Input> for Input {
             New::Link { peer, event } => Self::Link { peer, event },
             New::Listening { result } => Self::Listening { result },
             New::Stop => Self::Stop,
-            newer @ (New::TaskFailed { .. } | New::DamagedValue(_) | New::ForeignCall { .. }) => {
+            newer @ (New::TaskFailed { .. } | New::DamagedValue(_) | New::ForeignCall { .. } | New::Stream { .. }) => {
                 let opaque = CheckpointResult(Box::new(Disguised::Input(newer)));
                 // The IDs of tasks begin at 1.
                 Self::Computed { call: CallId(0), result: TaskResult::Checkpoint(opaque) }
@@ -209,6 +211,10 @@ impl From<Notice> for Note {
     fn from(notice: Notice) -> Self {
         match notice {
             Notice::FormingBlocked { missing } => Self::WaitingToForm { missing },
+            Notice::NewestLogWins { warning } => Self::PeerRefused { peer: None, cause: warning },
+            Notice::ForceDeclined { data_dir, .. } => {
+                Self::FlagIgnored { flag: "force-new-cluster", data_dir }
+            }
             Notice::MemoryFull { bytes, limit } => Self::StoreFull { bytes, limit },
             Notice::MemoryFilling { bytes, limit, largest } => {
                 Self::StoreFilling { bytes, limit, largest }
@@ -338,6 +344,7 @@ impl From<internal::Timer> for Timer {
             | New::DirectoryCheck
             | New::DataLoss
             | New::Origin
+            | New::LogComparison
             | New::Roster
             | New::Scrubber => Self::DiskRetry,
             New::Peers => Self::Remember,

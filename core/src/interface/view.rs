@@ -14,6 +14,8 @@ use crate::base::applied::AppliedEntries;
 use crate::base::corruption::CorruptionStatus;
 use crate::base::fitness::Fitness;
 use crate::base::id::{ClusterId, MemberId};
+use crate::base::links::LinkStatus;
+use crate::base::log_summary::LogSummary;
 use crate::base::member::Member;
 use crate::base::migration::MigrationStatus;
 use crate::base::repair::StoredRecords;
@@ -144,6 +146,16 @@ impl View {
     /// What this member may not do, and why.
     pub(crate) fn fitness(&self) -> Fitness {
         self.status().map(|status| status.fitness).unwrap_or_default()
+    }
+
+    /// The links to the peers, once this member runs.
+    pub(crate) fn links(&self) -> Option<&LinkStatus> {
+        self.status()?.links.as_deref()
+    }
+
+    /// The outline of the log, once that is loaded.
+    pub(crate) fn log_summary(&self) -> Option<&LogSummary> {
+        self.status()?.log.as_ref()
     }
 
     /// Whether this data directory takes, or took, part in a migration from etcd.

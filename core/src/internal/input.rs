@@ -12,6 +12,7 @@ use crate::base::dns;
 use crate::base::http::CallResponse;
 use crate::base::http::call_error::CallError;
 use crate::base::id::{CallId, ClientId, MemberId};
+use crate::base::links::StreamDirection;
 use crate::base::url::Url;
 use crate::interface::{LinkEvent, ListenError, Request};
 use crate::raft::Message;
@@ -123,11 +124,20 @@ pub enum Input {
         /// The peer URLs that the sender claims.
         urls: Vec<Url>,
     },
-    /// A member with another cluster ID has dialled this member, which has no log yet.
+    /// A member has dialled this process, which has no log yet, and another cluster ID or none.
     ForeignCall {
         /// The ID that the sender claims.
         from: MemberId,
         /// The peer URLs that the sender claims.
         urls: Vec<Url>,
+    },
+    /// A stream for Raft's messages has opened or closed. Each stream is reported once for either.
+    Stream {
+        /// The peer.
+        peer: MemberId,
+        /// Which side has dialled.
+        direction: StreamDirection,
+        /// Whether it has opened.
+        is_open: bool,
     },
 }

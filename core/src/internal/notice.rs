@@ -14,6 +14,18 @@ pub enum Notice {
         /// The members that are missing or block the formation, each with the cause.
         missing: Vec<(String, String)>,
     },
+    /// Too many voters have lost data, so this one votes again, for the newest log that is left.
+    NewestLogWins {
+        /// Names that log, and the entries that are lost.
+        warning: String,
+    },
+    /// The peers have a quorum, so a start with `-force-new-cluster` continues as an ordinary one.
+    ForceDeclined {
+        /// Names the cluster and this member.
+        cause: String,
+        /// The data directory.
+        data_dir: String,
+    },
     /// The store has reached the memory limit, so writes that would grow it are refused.
     MemoryFull {
         /// The approximate size of the part of the store that stays in memory, in bytes.
@@ -40,7 +52,10 @@ impl Notice {
             Self::FormingBlocked { missing } => {
                 Some(Note::WaitingToForm { missing: missing.clone() })
             }
-            Self::MemoryFull { .. } | Self::MemoryFilling { .. } => None,
+            Self::NewestLogWins { .. }
+            | Self::ForceDeclined { .. }
+            | Self::MemoryFull { .. }
+            | Self::MemoryFilling { .. } => None,
         }
     }
 }

@@ -47,6 +47,8 @@ pub enum Timer {
     LeaderSilence,
     /// The member writes its identity, or has waited long enough for its peers' records of it.
     DataLoss,
+    /// A member without a leader asks its peers for their logs again.
+    LogComparison,
     /// A corruption check is due, or times out.
     CorruptionCheck,
     /// The member proposes its name and client URLs again.

@@ -26,6 +26,7 @@ pub(crate) mod lost_files;
 pub(crate) mod members_response;
 mod moved;
 mod new_cluster;
+mod original;
 mod outcome;
 pub(crate) mod peer_poll;
 mod probe;
@@ -80,7 +81,7 @@ use forming::FormDecision;
 pub(crate) use outcome::{BootOutcome, BootRepairs, BootResult, RestoredSnapshot};
 use probe::{DirProbe, ProbeResult};
 use recovery::Recovery;
-use restore::LoadResult;
+use restore::{LoadResult, LoadedMember};
 use srv::SrvRefresh;
 use stage::{BootPath, BootStage};
 use table::BootPlan;
@@ -257,8 +258,11 @@ impl Boot {
         }
     }
 
-    /// Records that a member with another cluster ID has dialled this member.
+    /// Records that a member has dialled this process, which has another cluster ID or none.
     pub(crate) fn record_foreign_call(&mut self, now: Instant, from: MemberId, urls: &[Url]) {
+        if let (BootStage::AwaitingPlace, Some(search)) = (&self.stage, &mut self.search) {
+            search.add_caller(now, urls);
+        }
         if let BootStage::Forming(_, forming) = &mut self.stage
             && forming.record_foreign_call(now, from, urls)
             && let Some(search) = &mut self.search
@@ -416,18 +420,23 @@ impl Boot {
         match loader.handle(now, completion, self.should_force(), fx)? {
             None => self.stage = BootStage::Loading(loader),
             Some(LoadResult::Member(loaded)) if self.should_force() => {
-                let forcing = ForceNewCluster::begin(&self.config, *loaded, now)?;
+                let mut forcing = ForceNewCluster::begin(&self.config, *loaded, now)?;
+                let kind = self.origin.as_ref().map(|origin| &origin.kind);
+                forcing.may_restart =
+                    loader.may_drop_force && !matches!(kind, Some(OriginKind::Duplicate(_)));
                 self.stage = BootStage::Forcing(Box::new(forcing));
             }
-            Some(LoadResult::Member(loaded)) => {
-                if let Some(identity) = self.identity {
-                    self.log_restart(&loaded, fx);
-                    self.result = Some(BootResult::Member(Box::new(loaded.into_booted(identity))));
-                }
-            }
+            Some(LoadResult::Member(loaded)) => self.finish_restart(*loaded, fx),
             Some(LoadResult::Blank(segments)) => self.start_over(now, segments, fx)?,
         }
         Ok(())
+    }
+
+    fn finish_restart(&mut self, loaded: LoadedMember, fx: &mut Effects<'_>) {
+        if let Some(identity) = self.identity {
+            self.log_restart(&loaded, fx);
+            self.result = Some(BootResult::Member(Box::new(loaded.into_booted(identity))));
+        }
     }
 
     /// Whether `-force-new-cluster` is set, and is not left over from an earlier forced start.
@@ -644,10 +653,17 @@ impl Boot {
                 preflight.handle_response(call, outcome);
                 self.advance_preflight(now, preflight, fx)?;
             }
-            BootStage::Forcing(mut forcing) => {
-                forcing.handle_response(call, &result)?;
-                self.stage = BootStage::Forcing(forcing);
-            }
+            BootStage::Forcing(mut forcing) => match forcing.handle_response(call, &result) {
+                Ok(()) => self.stage = BootStage::Forcing(forcing),
+                // The flag may be rolled out to all members. If this one stayed down, the next
+                // would find no quorum, and remove the others.
+                Err(Refusal { message: cause, .. }) if forcing.may_restart => {
+                    let data_dir = self.config.data_dir.clone();
+                    fx.out.push(Output::Notice(Notice::ForceDeclined { cause, data_dir }));
+                    self.finish_restart(forcing.loaded, fx);
+                }
+                Err(refusal) => return Err(refusal.into()),
+            },
             BootStage::Loading(mut recovery) => {
                 recovery.handle_response(now, call, &result, fx)?;
                 self.stage = BootStage::Loading(recovery);

@@ -71,6 +71,7 @@ use disk::durable_log::DurableLog;
 use disk::repair::Repair;
 use disk::snapshots::Snapshots;
 use disk::start_files::StartFiles;
+use membership::learner_links::LearnerLinks;
 use membership::origin::OriginCheck;
 use membership::peers::KnownPeers;
 use membership::versions::Versions;
@@ -79,6 +80,7 @@ use participation::corruption::CorruptionDetector;
 use participation::data_loss::DataLossDetector;
 use participation::lifecycle::Lifecycle;
 use participation::lifecycle::swapped_directory::refuse_swapped_directory;
+use participation::log_comparison::{self, LogComparison};
 use serving::clients::Clients;
 use serving::space::Space;
 use ttl::expiry::KeyExpiry;
@@ -105,7 +107,9 @@ pub(crate) struct Replica {
     snapshots: Snapshots,
     peers: KnownPeers,
     origin: OriginCheck,
+    learner_links: LearnerLinks,
     data_loss: DataLossDetector,
+    log_comparison: LogComparison,
     corruption: CorruptionDetector,
     repair: Repair,
     /// The cluster version, and the upgrades that depend on the versions of the members.
@@ -175,6 +179,8 @@ impl Replica {
             peers,
             repair: Repair::default(),
             origin: OriginCheck::default(),
+            learner_links: LearnerLinks::new(&cx),
+            log_comparison: LogComparison::new(start),
             data_loss: DataLossDetector::new(
                 booted.identity,
                 booted.is_marked_migrating,
@@ -257,7 +263,7 @@ impl Replica {
         let cx = &mut self.cx;
         cx.raft.set_release(self.versions.etcd_release(cx));
         self.snapshots.compact_log(cx);
-        self.data_loss.finish_integrity_check(cx);
+        self.data_loss.finish_integrity_check(cx, self.log_comparison.is_waiting());
         self.log.latency.measure(cx);
         // Before Raft's timers, so that an unfit member does not campaign.
         self.enforce_fitness();
@@ -276,10 +282,13 @@ impl Replica {
         if planted!(ExpireByOwnClock) && !cx.raft.leads() {
             cx.state.store.expire(now.wall.unix_nanos());
         }
+        cx.update_links();
+        self.learner_links.advance(cx, fx);
+        self.log_comparison.advance(cx, &mut self.peers, self.data_loss.has_lost_data(), fx);
         if cx.is_established_leader() {
             self.expiry.expire_keys(cx, now);
             self.versions.monitor(cx, fx);
-            self.versions.propose_nonce(cx, &self.peers);
+            self.versions.propose_nonce(cx, &self.peers, now.wall);
             promote::promote_learner(cx);
         } else {
             self.versions.stop_monitoring();
@@ -418,6 +427,8 @@ impl Replica {
         let has_migrated = self.data_loss.is_marked_migrating;
         self.cx.fitness = self.assess_fitness();
         self.cx.update_status(self.snapshots.is_rewriting(), has_migrated);
+        let has_lost_data = self.data_loss.has_lost_data();
+        self.log_comparison.refresh_summary(&mut self.cx, has_lost_data);
         if !self.may_publish_view() || !core::mem::take(&mut self.cx.view_dirty) {
             return;
         }
@@ -429,6 +440,10 @@ impl Replica {
         let status = MemberStatus {
             applied: core::mem::take(&mut self.journal),
             last_entry: Some(cx.raft.log().last_durable()),
+            // The log of a detached member exists only in its memory, and it cannot lead.
+            log: (!self.directory.is_lost()).then(|| log_comparison::summarize(cx, has_lost_data)),
+            links: (!self.directory.is_lost()).then(|| cx.links.status.clone()),
+            is_new_leader: cx.is_new_leader(),
             nearer_limit: self.space.nearer_limit(cx),
             extended_quota: self.space.extended_quota,
             transfers: self.snapshots.transfers().unwrap_or_default(),
@@ -514,6 +529,7 @@ impl Replica {
             (only_if(!planted!(NoIdentityTimer), self.directory.deadline()), Timer::DirectoryCheck),
             (self.peers.deadline(), Timer::Peers),
             (self.origin.deadline(), Timer::Origin),
+            (self.log_comparison.deadline(), Timer::LogComparison),
             (self.repair.scrubber.deadline(), Timer::Scrubber),
             (only_if(!is_leader_silent, cx.raft.leader_silent_at()), Timer::LeaderSilence),
             (self.lifecycle.stop.deadline(), Timer::Stop),

@@ -135,6 +135,7 @@ fn handle_booting(
         // These concern only a running member or a proxy.
         Input::Stranger { .. }
         | Input::Link { .. }
+        | Input::Stream { .. }
         | Input::EndpointFailed { .. }
         | Input::TaskFailed { .. }
         | Input::DamagedValue(_) => Ok(()),
@@ -217,6 +218,7 @@ fn handle_proxying(
         | Input::Stranger { .. }
         | Input::Unlisted { .. }
         | Input::UnlistedAt { .. }
+        | Input::Stream { .. }
         | Input::ForeignCall { .. }
         | Input::Link { .. }
         | Input::Computed { .. }

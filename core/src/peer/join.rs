@@ -19,6 +19,10 @@ pub const JOIN_PATH: &str = "/quorate/join";
 /// The status of the response if a process has reached its own port.
 pub(crate) const STATUS_OWN_REQUEST: u16 = 508;
 
+/// Set in the response to a `GET` if the sender would replace a learner that only a client may promote.
+/// The sender repeats that, because the cluster forgets it if a `POST` ends after the removal.
+pub(crate) const STANDBY_HEADER: &str = "x-quorate-standby";
+
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct JoinRequest {
     pub(crate) name: String,
@@ -27,6 +31,8 @@ pub(crate) struct JoinRequest {
     pub(crate) process: String,
     /// The member that is listed at these URLs. A delayed request cannot remove its successor.
     pub(crate) replaces: Option<MemberId>,
+    /// Whether a response has had [`STANDBY_HEADER`].
+    pub(crate) is_standby: bool,
 }
 
 impl JoinRequest {
@@ -37,6 +43,7 @@ impl JoinRequest {
             .append_pair("process", &self.process)
             .extend_pairs(self.urls.iter().map(|url| ("url", url.as_str())))
             .extend_pairs(self.replaces.map(|id| ("replaces", id.to_string())))
+            .extend_pairs(self.is_standby.then_some(("standby", "true")))
             .finish();
         format!("{query}&proof={}", keyed_hash(token.as_bytes(), &query))
     }
@@ -55,6 +62,7 @@ impl JoinRequest {
                 "process" => request.process = value.into(),
                 "url" => request.urls.push(Url::parse(&value).and_then(Url::into_peer_url).ok()?),
                 "replaces" => request.replaces = Some(MemberId::parse_hex(&value)?),
+                "standby" => request.is_standby = true,
                 _ => {}
             }
         }

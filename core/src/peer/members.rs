@@ -47,6 +47,17 @@ pub(crate) const VOTES_HEADER: &str = "x-quorate-votes";
 /// The header with the v3 revision of the responding member.
 pub(crate) const REVISION_HEADER: &str = "x-quorate-revision";
 
+/// The header with the comma-separated IDs of the peers that the responding member is linked with.
+pub(crate) const LINKS_HEADER: &str = "x-quorate-links";
+
+/// The header with the summary of the responding member's log, in JSON.
+pub(crate) const LOG_HEADER: &str = "x-quorate-log";
+
+/// Parses the value of [`LINKS_HEADER`].
+pub(crate) fn parse_links(header: &str) -> BTreeSet<MemberId> {
+    header.split(',').filter_map(MemberId::parse_hex).collect()
+}
+
 /// The header with the ID of the responding member.
 pub const MEMBER_HEADER: &str = "x-quorate-member";
 

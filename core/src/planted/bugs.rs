@@ -425,6 +425,16 @@ bugs! {
     RestoreFirstOfRevision,
     /// The status finds no quorum if its own client cannot reach one.
     TrustOwnReach,
+    /// Members on older copies wait for ever, although all voters have shown their logs.
+    WaitDespiteAllLogs,
+    /// Members on older copies elect one of themselves, although a peer has a newer log.
+    IgnoreNewerLog,
+    /// A learner is promoted although no member reaches it at its peer URL.
+    PromoteUnreachable,
+    /// A voter is removed although the remaining ones are not linked.
+    RemoveDespiteLinks,
+    /// A new leader lets a member be replaced before that has had time to respond.
+    ReplaceBeforeListening,
     /// A takeover reads etcd's database without its lock.
     ConvertWithoutLock,
     /// Any 403 counts as a removal, even that of a proxy.

@@ -49,6 +49,7 @@ impl Raft {
     pub(super) fn may_campaign(&self) -> bool {
         self.conf.is_voter(self.settings.id)
             && self.integrity != Integrity::Behind
+            && self.log.last() >= self.vote_floor
             && self.is_eligible(self.settings.id)
             && !self.leads()
             && !self.installing
@@ -127,7 +128,7 @@ impl Raft {
         if planted!(CompareTermsOnly) {
             up_to_date = last.term >= local.term;
         }
-        let granted = can_vote && up_to_date;
+        let granted = can_vote && up_to_date && last >= self.vote_floor;
         if granted && !pre {
             // A candidate may repeat its request, but the vote is reported only once.
             if self.vote.replace(from) != Some(from) {

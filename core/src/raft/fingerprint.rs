@@ -37,6 +37,7 @@ impl Hash for Raft {
             installing,
             disk_full,
             integrity,
+            vote_floor,
             ineligible,
             pending_snapshot,
             read_states,
@@ -45,7 +46,8 @@ impl Hash for Raft {
         } = self;
         (settings.id, release, term, vote, last_written, role, leader, log).hash(state);
         (reordered, conf, commit, conf_scan_index, pending_conf_index, applied).hash(state);
-        (leader_closed, timeout_now_pending, installing, disk_full, integrity).hash(state);
+        (leader_closed, timeout_now_pending, installing, disk_full, integrity, vote_floor)
+            .hash(state);
         (ineligible, pending_snapshot, read_states, outbox).hash(state);
     }
 }

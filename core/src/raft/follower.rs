@@ -2,7 +2,7 @@
 
 use alloc::format;
 use alloc::vec::Vec;
-use core::mem;
+use core::{iter, mem};
 
 use bytes::Bytes;
 
@@ -49,6 +49,9 @@ impl Raft {
         {
             return;
         }
+        if let Some(index) = self.find_contradiction(prev, &entries) {
+            return self.refuse_contradiction(from, index);
+        }
         if prev.index < self.commit {
             self.acknowledge(from, self.match_index(self.commit));
             return;
@@ -80,11 +83,24 @@ impl Raft {
                 let rejection = Body::AppendRejected { index: prev.index, hint };
                 self.send(from, Gate::HardState, rejection);
             }
-            AppendResult::Contradiction(index) => {
-                let cause = format!("its entry {index} contradicts a committed entry here");
-                self.notes.push(Note::PeerRefused { peer: Some(from), cause });
-            }
+            AppendResult::Contradiction(index) => self.refuse_contradiction(from, index),
         }
+    }
+
+    /// The first index at which an append differs from the committed log. A leader has such entries
+    /// only if members on older copies have elected it. An acknowledgement would commit them.
+    fn find_contradiction(&self, prev: LogId, entries: &[Entry]) -> Option<u64> {
+        let offered = iter::once(prev).chain(entries.iter().map(Entry::id));
+        let differs = |id: &LogId| self.log.get(id.index).is_some_and(|own| own.term != id.term);
+        offered.take_while(|id| id.index <= self.commit).find(differs).map(|id| id.index)
+    }
+
+    fn refuse_contradiction(&mut self, leader: MemberId, index: u64) {
+        let cause = format!(
+            "its entry {index} contradicts a committed entry here, so the two have different \
+             writes; run 'quorate status'"
+        );
+        self.notes.push(Note::PeerRefused { peer: Some(leader), cause });
     }
 
     /// Returns the last index known to match the leader's log, given a match at `index`. An entry

@@ -9,6 +9,9 @@
 //!
 //! A member that has just started is [`Integrity::Unsure`]. It neither votes nor acknowledges until
 //! its peers have reported whether they know of such a loss.
+//!
+//! A member's own log says too little if it is an older copy. So the node can set a *vote floor*: an
+//! entry that a peer has, and that a candidate's log must reach.
 
 use core::mem;
 
@@ -16,7 +19,7 @@ use serde::{Deserialize, Serialize};
 
 use super::progress::Progress;
 use super::{Body, Gate, Raft, RaftRole};
-use crate::base::id::MemberId;
+use crate::base::id::{LogId, MemberId};
 use crate::base::time::Instant;
 
 /// Whether a member may vote and acknowledge.
@@ -44,6 +47,23 @@ impl Raft {
         if integrity != Integrity::Sound && !matches!(self.role, RaftRole::Follower) {
             self.become_follower(now, self.term, None);
         }
+    }
+
+    /// Sets the entry that the log of a candidate must reach. That only withholds votes, so it is
+    /// always safe.
+    pub(crate) const fn set_vote_floor(&mut self, floor: LogId) {
+        self.vote_floor = floor;
+    }
+
+    /// The entry that the log of a candidate must reach.
+    #[doc(hidden)]
+    pub const fn vote_floor(&self) -> LogId {
+        self.vote_floor
+    }
+
+    /// Leaves all terms up to `term`, because this member may have forgotten its votes in them.
+    pub(crate) fn skip_past_term(&mut self, now: Instant, term: u64) {
+        self.become_follower(now, self.term.max(term).saturating_add(1), None);
     }
 
     /// Gives up any role and forgets the leader, because this member handles no more messages.

@@ -188,6 +188,21 @@ impl Log {
         LogId { term: 0, index: at }
     }
 
+    /// The first position of each term that the log retains, the newest first.
+    pub(crate) fn term_starts(&self) -> impl Iterator<Item = LogId> {
+        let start_of = |term| {
+            let earlier = self.entries.partition_point(|entry| entry.term < term) as u64;
+            if term == self.base.term {
+                self.base
+            } else {
+                LogId { term, index: self.base.index + 1 + earlier }
+            }
+        };
+        core::iter::successors(Some(start_of(self.last().term)), move |start| {
+            self.term_at(start.index.checked_sub(1)?).map(start_of)
+        })
+    }
+
     pub(super) fn entries_mut(&mut self) -> impl Iterator<Item = &mut Entry> {
         self.entries.iter_mut()
     }

@@ -13,6 +13,7 @@ mod migration;
 mod observe;
 mod page;
 mod pinned;
+mod reports;
 mod scans;
 mod throttle;
 mod trace;
@@ -40,12 +41,12 @@ use quorate_core::api::v2::read::not_ready;
 use quorate_core::api::v2::render;
 use quorate_core::api::{RenderContext, Rendered, Route, limits, route};
 use quorate_core::base::http::gate::CorsGrant;
-use quorate_core::base::http::{Reply, RequestHead};
+use quorate_core::base::http::{Method, Reply, RequestHead};
 use quorate_core::base::id::ClusterId;
 use quorate_core::base::time::{Instant, WallTime};
 use quorate_core::config::{ClientLimits, Resources};
 use quorate_core::interface::{self, Request, Task, TaskResult, View};
-use quorate_core::internal::{Threshold, Thresholds};
+use quorate_core::internal::{PeerReport, RELAY_PATH, Threshold, Thresholds};
 use quorate_core::tools::backup::continuous::ChangesRequest;
 use tokio::sync::{Semaphore, oneshot};
 
@@ -109,6 +110,7 @@ pub(crate) struct PortState<P: Platform> {
     backups: Arc<Semaphore>,
     snapshots: Arc<Semaphore>,
     computations: Arc<Semaphore>,
+    peer_surveys: Semaphore,
     writes: Turns,
     scans: Turns,
     tasks: TaskGroup,
@@ -209,6 +211,7 @@ impl<P: Platform> ClientPort<P> {
             backups: Arc::new(Semaphore::new(MAX_BACKUPS)),
             snapshots: Arc::new(Semaphore::new(MAX_SNAPSHOTS)),
             computations: Arc::new(Semaphore::new(MAX_COMPUTATIONS)),
+            peer_surveys: Semaphore::new(reports::MAX_PEER_SURVEYS),
             tasks,
             rng,
             sessions: ActiveSessions::default(),
@@ -265,6 +268,9 @@ impl<P: Platform> ClientPort<P> {
             Route::Variables => Box::pin(self.handle_debug_vars()),
             Route::LogLevel => Box::pin(self.handle_log_level(head, caller, body)),
             Route::Reply(_) if requests_usage(head) => Box::pin(self.handle_usage(head, caller)),
+            Route::Reply(_) if head.method == Method::Get && head.path == RELAY_PATH => {
+                Box::pin(async { Ok(PeerReport::reply(&self.peer_reports().await)) })
+            }
             Route::Reply(_) if is_finish_request(head) => {
                 Box::pin(self.handle_finish(head, caller, body))
             }

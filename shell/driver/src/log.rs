@@ -42,7 +42,7 @@ pub(crate) fn note_with_names(note: &Note, names: MemberNames<'_>) {
             event = "flag_ignored",
             flag,
             "-{flag} is ignored, and no member is removed: the flag has been set ever since an \
-             earlier start forced {data_dir}. Remove it. To force again, first start once without it"
+             earlier start of {data_dir}. Remove it. To force again, first start once without it"
         ),
         Note::FlagIgnored { flag, data_dir } => {
             info!(

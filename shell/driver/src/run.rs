@@ -6,6 +6,7 @@
 pub(crate) mod driver;
 mod effects;
 mod inbox;
+mod peer_service;
 mod replies;
 mod tasks;
 #[cfg(test)]

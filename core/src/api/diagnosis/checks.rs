@@ -3,6 +3,8 @@
 mod capacity;
 mod corruption;
 mod health;
+mod histories;
+mod links;
 mod member;
 mod quorum;
 
@@ -54,6 +56,7 @@ pub(super) fn findings(
     leader: Option<&Responses>,
     store: Option<&(Capacity, &Responses)>,
     results: &[EndpointResult],
+    strangers: &[(String, Responses)],
     now: WallTime,
 ) -> FindingList {
     let now_s = now.unix_nanos() / 1_000_000_000;
@@ -63,7 +66,10 @@ pub(super) fn findings(
         return found;
     }
     health::check_leaders(report, results, &mut found);
-    let has_quorum = quorum::check(report, members, results, &mut found);
+    let has_quorum = histories::check_logs(report, members, &mut found)
+        && quorum::check(report, members, results, &mut found);
+    histories::check_clusters(results, strangers, &mut found);
+    links::check(members, &mut found);
     health::check(report, members, has_quorum, &mut found);
     if let Some((capacity, source)) = store {
         capacity::check(capacity, source, &mut found);
@@ -77,13 +83,12 @@ pub(super) fn findings(
         if let Some(condition) = &member.condition {
             member::check_condition(member.label(), condition, now, &mut found);
         }
-        let result = results.iter().find(|result| result.url == member.url);
-        let responses = result.and_then(|result| result.outcome.as_ref().ok());
-        for access in responses.iter().flat_map(|responses| &responses.vars.open_access) {
+        let own = members.iter().filter(|(other, _)| other.id == member.id);
+        for access in own.flat_map(|(_, responses)| &responses.vars.open_access) {
             found.warn(format!("{} {}", member.label(), access.what), &access.remedy);
         }
     }
-    corruption::check(report, results, &mut found);
+    corruption::check(report, members, &mut found);
     check_elections(report, now_s, &mut found);
     check_topology(report, &mut found);
     let responses = results.iter().flat_map(|result| &result.outcome);
@@ -93,7 +98,7 @@ pub(super) fn findings(
 }
 
 fn check_no_members(report: &ClusterReport, results: &[EndpointResult], found: &mut FindingList) {
-    for EndpointResult { url, outcome } in results {
+    for EndpointResult { url, outcome, .. } in results {
         let Ok(Responses { list_error, version, .. }) = outcome else { continue };
         if !list_error.is_empty() {
             let problem = format!("{url} is etcd {}, but {list_error}", version.etcdserver);

@@ -34,7 +34,7 @@ pub struct Survivor {
 
 impl fmt::Display for Survivor {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        // A forced start is refused while a majority responds, even one that cannot vote.
+        // A member that kept running would serve stale reads until it learns of its removal.
         let force = "stop all members, and start";
         let label = &self.member.label;
         if !self.unsynced.is_empty() {
@@ -85,6 +85,8 @@ pub enum QuorumRemedy {
     Reconnect(Vec<NamedMember>),
     /// All voters run, but some cannot write their logs.
     RepairDisks,
+    /// These members have committed different entries, and neither side has a quorum.
+    ChooseLog([NamedMember; 2]),
 }
 
 impl fmt::Display for QuorumRemedy {
@@ -122,6 +124,12 @@ impl fmt::Display for QuorumRemedy {
                      list), and firewalls between them",
                 )
             }
+            Self::ChooseLog([one, other]) => write!(
+                f,
+                "stop all members, and copy their data directories. Then start either {} or {} with \
+                 -force-new-cluster, which discards the writes that only the other has",
+                one.label, other.label
+            ),
             Self::RepairDisks => {
                 f.write_str("follow the remedy for each disk or data directory below")
             }

@@ -17,9 +17,20 @@ use crate::api::usage::{self, Usage};
 use crate::base::http::CallResponse;
 use crate::base::http::call_error::CallError;
 use crate::base::id::{ClusterId, MemberId};
+use crate::base::log_summary::LogSummary;
 use crate::base::transfer::TransferStatus;
 use crate::interface::condition::{LeaderLoss, MemberCondition, OpenAccess};
 use crate::proto::cluster::MembersResponse;
+
+/// The paths to request from each URL, in this order.
+pub const SURVEY_PATHS: [&str; 6] =
+    ["/v2/members", "/debug/vars", "/metrics", "/health", "/version", "/quorate/members"];
+
+/// The [`SURVEY_PATHS`], and then the one that a `ClusterStatus` needs for its usage.
+pub const STATUS_PATHS: [&str; 7] = {
+    let [members, vars, metrics, health, version, progress] = SURVEY_PATHS;
+    [members, vars, metrics, health, version, progress, usage::PATH]
+};
 
 /// How `/debug/vars` prints an absent member ID.
 pub(super) const NO_MEMBER: &str = "0";
@@ -32,6 +43,8 @@ const ALARM_NOSPACE: &str = "ALARM NOSPACE";
 #[derive(Clone, Debug)]
 pub(super) struct EndpointResult {
     pub(super) url: String,
+    /// Whether a member has relayed the responses. `url` is then a peer URL.
+    pub(super) is_relayed: bool,
     pub(super) outcome: Result<Responses, CallError>,
 }
 
@@ -164,10 +177,50 @@ impl FollowerStatus {
 }
 
 impl Responses {
+    /// Parses the results for [`SURVEY_PATHS`] or [`STATUS_PATHS`]. One response is enough.
+    pub(super) fn parse(replies: Vec<Result<CallResponse, CallError>>) -> Result<Self, CallError> {
+        let mut responses: Option<Self> = None;
+        let mut first_error = None;
+        for (path, reply) in STATUS_PATHS.iter().zip(replies) {
+            if let ("/health", Err(error), Some(responses)) = (*path, &reply, &mut responses) {
+                responses.health_failure = Some(error.message.clone());
+            }
+            match reply {
+                Ok(response) => responses.get_or_insert_default().record(path, &response),
+                Err(error) if first_error.is_none() => first_error = Some(error),
+                Err(_) => {}
+            }
+        }
+        responses.ok_or_else(|| first_error.unwrap_or_else(|| "no response".into()))
+    }
+
+    pub(super) fn member_id(&self) -> Option<&str> {
+        Some(self.vars.raft.id.as_str()).filter(|id| !matches!(*id, "" | NO_MEMBER))
+    }
+
+    /// The cluster's nonce; empty if the member reports none.
+    pub(super) fn nonce(&self) -> &str {
+        self.vars.log.as_ref().map_or("", |log| &log.nonce)
+    }
+
+    /// Whether the cluster IDs or the nonces prove that.
+    pub(super) fn is_in_other_cluster_than(&self, other: &Self) -> bool {
+        let differ = |one: &str, other: &str| one != other && !one.is_empty() && !other.is_empty();
+        differ(&self.cluster_id, &other.cluster_id) || differ(self.nonce(), other.nonce())
+    }
+
+    /// `None` for etcd, for earlier releases, and for a member without a log.
+    pub(super) fn log_summary(&self) -> Option<&LogSummary> {
+        self.vars.log.as_ref()?.summary.as_ref()
+    }
+
     /// The member's verdict. etcd and earlier releases serve none, but show some problems elsewhere.
     pub(super) fn verdict(&self) -> HealthVerdict {
         let DebugVars { health, raft, quorate, corruption, .. } = &self.vars;
         let condition = quorate.as_ref();
+        // A member that votes for the newest log still names the cause of its loss.
+        let has_lost_data =
+            self.log_summary().is_none() && condition.is_some_and(|it| !it.lost_data.is_empty());
         health
             .problems
             .with(HealthProblem::OutOfService, !corruption.out_of_service.is_empty())
@@ -175,7 +228,7 @@ impl Responses {
             .with(HealthProblem::AlarmCorrupt, self.health.reason == ALARM_CORRUPT)
             .with(HealthProblem::AlarmNospace, self.has_nospace_alarm())
             .with(HealthProblem::NoLeader, raft.lead == NO_MEMBER)
-            .with(HealthProblem::DataLost, condition.is_some_and(|it| !it.lost_data.is_empty()))
+            .with(HealthProblem::DataLost, has_lost_data)
     }
 
     /// Whether the member is in contact with a leader. A member that may not campaign, such as a
@@ -187,6 +240,14 @@ impl Responses {
     /// Whether the member has loaded a log. An empty member, and one that waits for a repair, has not.
     pub(super) const fn has_log(&self) -> bool {
         self.vars.raft.term > 0
+    }
+
+    /// Whether the process has found its directory empty. Until then, it reports no ID without a log,
+    /// unless it waits for a repair.
+    pub(super) fn is_empty(&self) -> bool {
+        !self.has_log()
+            && self.member_id().is_some()
+            && !self.verdict().has(HealthProblem::DamagedFiles)
     }
 
     /// The last committed index that the member has on disk, as far as it reports that.

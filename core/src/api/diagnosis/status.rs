@@ -1,5 +1,6 @@
 //! Everything that `quorate ctl status` and the status page show.
 
+use alloc::collections::BTreeMap;
 use alloc::string::String;
 use alloc::vec::Vec;
 use core::cmp::Reverse;
@@ -9,7 +10,8 @@ use serde::Serialize;
 use super::leadership::LeadershipPeriod;
 use super::migration::MigrationProgress;
 use super::remedy::QuorumRemedy;
-use super::report::ClusterReport;
+use super::report::{ClusterReport, MemberReport};
+use super::responses::Responses;
 use crate::api::capacity::Capacity;
 use crate::api::usage::{Activity, MAX_ROWS, SlowRequest, Usage};
 use crate::base::time::rfc3339;
@@ -35,9 +37,40 @@ pub struct ClusterStatus {
     /// The migration from etcd, while the way back is open.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub migration: Option<MigrationProgress>,
+    /// Without a quorum: the log of each member that reports its own, by member ID. It is `None` for
+    /// a process that is empty, or cannot load its files.
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    pub logs: BTreeMap<String, Option<LogEnd>>,
     /// The report has its text.
     #[serde(skip)]
     pub(super) quorum_remedy: Option<QuorumRemedy>,
+}
+
+/// The last entry on a member's disk.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
+#[serde(rename_all = "camelCase")]
+#[non_exhaustive]
+pub struct LogEnd {
+    /// The term of the entry.
+    pub term: u64,
+    /// The index of the entry.
+    pub index: u64,
+    /// Whether no member reports a later term, or a higher index in this one.
+    pub is_newest: bool,
+}
+
+pub(super) fn log_ends(
+    members: &[(&MemberReport, &Responses)],
+) -> BTreeMap<String, Option<LogEnd>> {
+    let last = |own: &Responses| own.vars.log.as_ref().map(|log| log.last);
+    let newest = members.iter().filter_map(|(_, own)| last(own)).max();
+    let known = members
+        .iter()
+        .filter(|(_, own)| last(own).is_some() || own.cannot_vote() && !own.has_log());
+    let end = |own| {
+        last(own).map(|it| LogEnd { term: it.term, index: it.index, is_newest: Some(it) == newest })
+    };
+    known.map(|(member, own)| (member.id.clone(), end(own))).collect()
 }
 
 impl ClusterStatus {

@@ -9,13 +9,13 @@ use alloc::vec::Vec;
 use super::checks::{self, FindingList};
 use super::leadership::{self, Witness};
 use super::migration::MigrationProgress;
+use super::relay::PeerReport;
 use super::remedy::QuorumRemedy;
 use super::report::{ClusterReport, MemberReport, MemberRole, Severity, UnavailableUrl};
-use super::responses::{EndpointResult, FollowerStatus, ListedMember, NO_MEMBER, Responses};
-use super::status::{ClusterStatus, merge_usage};
+use super::responses::{EndpointResult, FollowerStatus, ListedMember, Responses};
+use super::status::{ClusterStatus, log_ends, merge_usage};
 use crate::api::capacity::Capacity;
 use crate::api::health::HealthProblem;
-use crate::api::usage;
 use crate::base::http::CallResponse;
 use crate::base::http::call_error::CallError;
 use crate::base::release::UNREPORTED_RELEASE;
@@ -23,23 +23,53 @@ use crate::base::time::WallTime;
 use crate::interface::condition::Election;
 use crate::proto::cluster::MembersResponse;
 
-/// The paths to request from each URL, in this order.
-pub const SURVEY_PATHS: [&str; 6] =
-    ["/v2/members", "/debug/vars", "/metrics", "/health", "/version", "/quorate/members"];
-
-/// The [`SURVEY_PATHS`], and then the one that a [`ClusterStatus`] needs for its usage.
-pub const STATUS_PATHS: [&str; 7] = {
-    let [members, vars, metrics, health, version, progress] = SURVEY_PATHS;
-    [members, vars, metrics, health, version, progress, usage::PATH]
-};
-
-/// Like [`Survey::answered`], for errors that have a kind.
+/// Like [`Survey::answered`], for errors that have a kind. Returns whether the URL counts as having
+/// responded.
 pub fn record_survey_results(
     survey: &mut Survey,
     url: &str,
     results: Vec<Result<CallResponse, CallError>>,
-) {
+) -> bool {
     survey.record(url, results);
+    survey.results.last().is_some_and(|result| result.outcome.is_ok())
+}
+
+/// Takes the client URLs to ask for the reports of their peers, once all others have been queried.
+/// There are none if all members have responded.
+pub fn take_relay_urls(survey: &mut Survey) -> Vec<String> {
+    let Survey { results, relays, .. } = survey;
+    let mut listed = successes(results).flat_map(|(_, state)| &state.members);
+    if listed.all(|member| find_member(results, member).is_some()) || planted!(TrustOwnReach) {
+        return Vec::new();
+    }
+    let can_relay = |result: &&EndpointResult| {
+        !result.is_relayed && result.outcome.as_ref().is_ok_and(|it| it.vars.quorate.is_some())
+    };
+    let urls = results.iter().filter(can_relay).map(|result| result.url.clone());
+    urls.filter(|url| relays.insert(url.clone())).collect()
+}
+
+/// Records a report that a member has relayed. Returns whether it has added a process to the survey.
+pub fn record_peer_report(survey: &mut Survey, report: &PeerReport) -> bool {
+    let Some(responses) = report.responses() else { return false };
+    let Ok(responses) = survey.admit(&report.url, responses) else { return false };
+    let is_known = successes(&survey.results).any(|(url, known)| {
+        *url == report.url
+            || known.member_id().is_some() && known.member_id() == responses.member_id()
+    });
+    if is_known {
+        return false;
+    }
+    // The member need not be asked at its client port any more.
+    for own in responses.members.iter().filter(|it| Some(it.id.as_str()) == responses.member_id()) {
+        survey.next.retain(|url| own.client_urls.iter().all(|it| it.trim_end_matches('/') != url));
+    }
+    survey.results.push(EndpointResult {
+        url: report.url.clone(),
+        is_relayed: true,
+        outcome: Ok(responses),
+    });
+    true
 }
 
 /// The remedy of the finding that the cluster has no quorum, if the status has that finding.
@@ -53,16 +83,30 @@ pub struct Survey {
     /// The URLs that are queued or were already handed out.
     known: BTreeSet<String>,
     next: Vec<String>,
+    /// The URLs that the caller has named.
+    endpoints: BTreeSet<String>,
+    /// The URLs that were asked for the reports of their peers.
+    relays: BTreeSet<String>,
     results: Vec<EndpointResult>,
+    /// The members of other clusters that have responded at the URLs of this one.
+    strangers: Vec<(String, Responses)>,
 }
 
 impl Survey {
     /// Starts a survey at these client URLs.
     pub fn new(endpoints: &[String]) -> Self {
-        let mut survey = Self { known: BTreeSet::new(), next: Vec::new(), results: Vec::new() };
+        let mut survey = Self {
+            known: BTreeSet::new(),
+            next: Vec::new(),
+            endpoints: BTreeSet::new(),
+            relays: BTreeSet::new(),
+            results: Vec::new(),
+            strangers: Vec::new(),
+        };
         for url in endpoints {
             survey.add(url);
         }
+        survey.endpoints.clone_from(&survey.known);
         survey
     }
 
@@ -78,27 +122,28 @@ impl Survey {
         core::mem::take(&mut self.next)
     }
 
-    /// Records a URL's results for [`SURVEY_PATHS`] or [`STATUS_PATHS`]. One response is enough to
-    /// count as reachable.
+    /// Records a URL's results for the paths of a survey.
     pub(crate) fn record(&mut self, url: &str, replies: Vec<Result<CallResponse, CallError>>) {
-        let mut responses: Option<Responses> = None;
-        let mut first_error = None;
-        for (path, reply) in STATUS_PATHS.iter().zip(replies) {
-            if let ("/health", Err(error), Some(responses)) = (*path, &reply, &mut responses) {
-                responses.health_failure = Some(error.message.clone());
-            }
-            match reply {
-                Ok(response) => responses.get_or_insert_default().record(path, &response),
-                Err(error) if first_error.is_none() => first_error = Some(error),
-                Err(_) => {}
-            }
-        }
-        let members = responses.iter().flat_map(|responses| &responses.members);
+        let outcome = Responses::parse(replies).and_then(|responses| self.admit(url, responses));
+        let members = outcome.iter().flat_map(|responses| &responses.members);
         for url in members.flat_map(|member| &member.client_urls) {
             self.add(url);
         }
-        let outcome = responses.ok_or_else(|| first_error.unwrap_or_else(|| "no response".into()));
-        self.results.push(EndpointResult { url: url.to_owned(), outcome });
+        self.results.push(EndpointResult { url: url.to_owned(), is_relayed: false, outcome });
+    }
+
+    /// Keeps a member of another cluster out of the report, unless the caller has named its URL. An
+    /// advertised URL may have changed hands, or mean another machine here.
+    fn admit(&mut self, url: &str, responses: Responses) -> Result<Responses, CallError> {
+        let members = || successes(&self.results).map(|(_, it)| it).filter(|it| it.has_log());
+        let is_stranger = responses.has_log()
+            && members().next().is_some()
+            && members().all(|member| member.is_in_other_cluster_than(&responses));
+        if !is_stranger || self.endpoints.contains(url) {
+            return Ok(responses);
+        }
+        self.strangers.push((url.to_owned(), responses));
+        Err("a member of another cluster responds there".into())
     }
 
     /// Returns the URL of an etcd member to ask for the members by the v3 API, if no endpoint has
@@ -165,7 +210,7 @@ impl Survey {
             report.waiting =
                 successes(&self.results).filter_map(|(url, state)| waiting(url, state)).collect();
         }
-        for EndpointResult { url, outcome } in &self.results {
+        for EndpointResult { url, outcome, .. } in &self.results {
             match outcome {
                 Ok(Responses { cluster_id, .. }) => {
                     if !cluster_id.is_empty() && !report.clusters.contains(cluster_id) {
@@ -180,15 +225,23 @@ impl Survey {
         }
         report.election = last_election(&report);
         // An endpoint of another cluster is not among the members, so it does not count.
-        let members = report.members.iter().filter(|member| member.has_responded());
-        let members = members.filter_map(|member| {
-            let (_, responses) = successes(&self.results).find(|(url, _)| **url == member.url)?;
-            Some((member, responses))
+        let members = report.members.iter().filter_map(|member| {
+            let listed = best?.members.iter().find(|listed| listed.id == member.id)?;
+            Some((member, find_member(&self.results, listed)?.1))
         });
         let members: Vec<_> = members.collect();
         let store = fullest_store(&members);
-        let FindingList { mut findings, quorum_remedy } =
-            checks::findings(&report, &members, leader, store.as_ref(), &self.results, now);
+        let FindingList { mut findings, quorum_remedy } = checks::findings(
+            &report,
+            &members,
+            leader,
+            store.as_ref(),
+            &self.results,
+            &self.strangers,
+            now,
+        );
+        let has_lost_quorum = quorum_remedy.is_some() && report.formed;
+        let logs = log_ends(if has_lost_quorum { &members } else { &[] });
         let migration = MigrationProgress::of(&report, &members);
         findings.extend(migration.iter().flat_map(|migration| migration.findings(&report, now)));
         findings.sort_by_key(|finding| finding.severity);
@@ -217,6 +270,7 @@ impl Survey {
             usage,
             usage_withheld,
             migration,
+            logs,
             quorum_remedy,
         }
     }
@@ -248,6 +302,19 @@ fn successes(results: &[EndpointResult]) -> impl Iterator<Item = (&String, &Resp
     results.iter().filter_map(|result| Some((&result.url, result.outcome.as_ref().ok()?)))
 }
 
+/// The responses of a member. A process that has no ID yet is recognized by its URL.
+fn find_member<'a>(
+    results: &'a [EndpointResult],
+    listed: &ListedMember,
+) -> Option<(&'a EndpointResult, &'a Responses)> {
+    let mut responded = results.iter().filter_map(|it| Some((it, it.outcome.as_ref().ok()?)));
+    responded.find(|(result, responses)| match responses.member_id() {
+        Some(id) => id == listed.id,
+        None if result.is_relayed => listed.peer_urls.contains(&result.url),
+        None => listed.client_urls.contains(&result.url),
+    })
+}
+
 /// Describes what a process without a cluster is waiting for.
 fn waiting(url: &str, state: &Responses) -> Option<UnavailableUrl> {
     let waits_for = &state.vars.quorate.as_ref()?.waits_for;
@@ -273,11 +340,6 @@ fn member_report(
     results: &[EndpointResult],
     leader: Option<&Responses>,
 ) -> MemberReport {
-    let responded =
-        successes(results).find(|(url, responses)| match responses.vars.raft.id.as_str() {
-            "" | NO_MEMBER => listed.client_urls.contains(url),
-            id => id == listed.id,
-        });
     let follower = leader.and_then(|leader| leader.follower(&listed.id));
     let learners = lister.vars.log.as_ref().map(|log| &log.learners);
     let learner = listed.is_learner
@@ -296,7 +358,7 @@ fn member_report(
         hurdle: follower.map(|follower| follower.waits_for.clone()).unwrap_or_default(),
         ..MemberReport::default()
     };
-    let Some((url, responses)) = responded else {
+    let Some((result, responses)) = find_member(results, listed) else {
         if listed.name.is_empty() && listed.client_urls.is_empty() {
             // A new member publishes its name and URLs only after it has installed its snapshot.
             report.role = match follower.and_then(|follower| follower.transfer.as_ref()) {
@@ -318,7 +380,9 @@ fn member_report(
         true => MemberRole::Leader,
         false => MemberRole::Follower,
     };
-    report.url.clone_from(url);
+    if !result.is_relayed {
+        report.url.clone_from(&result.url);
+    }
     report.release = match &responses.vars.quorate {
         Some(condition) => condition.version.clone(),
         None if responses.is_etcd() => format!("etcd {}", responses.version.etcdserver),

@@ -10,6 +10,7 @@ use super::clock::ClockOffset;
 use crate::base::corruption;
 use crate::base::fitness::Impairment;
 use crate::base::id::MemberId;
+use crate::base::links::LinkState;
 use crate::base::time::WallTime;
 use crate::interface::View;
 use crate::interface::condition::CertificateSummary;
@@ -202,6 +203,9 @@ pub struct HealthReport {
     pub clock_offsets_ms: BTreeMap<String, ClockOffset>,
     /// The damaged files that the member has replaced since its start.
     pub repairs: u64,
+    /// The streams to and from each peer, by its ID, unless they have just changed.
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    pub(crate) links: BTreeMap<String, LinkState>,
 }
 
 impl HealthReport {
@@ -218,6 +222,8 @@ impl HealthReport {
             .with(HealthProblem::ClockSkew, clocks.clone().any(|(_, offset)| offset.is_skewed()))
             .with(HealthProblem::CertificateExpiring, days.any(|days| days <= EXPIRY_WARNING_DAYS));
         let clock_offsets_ms = clocks.map(|(peer, offset)| (peer.to_string(), *offset)).collect();
-        Self { problems, clock_offsets_ms, repairs: view.activity().repairs }
+        let links = view.links().into_iter().flat_map(|links| &links.settled);
+        let links = links.map(|(peer, state)| (peer.to_string(), *state)).collect();
+        Self { problems, clock_offsets_ms, repairs: view.activity().repairs, links }
     }
 }

@@ -41,7 +41,7 @@ function map(report) {
   const nodes = positions.map(({ member, x, y }, at) => {
     const above = at === 0;
     const silent = member.heard ? "unreachable from here" : "unreachable";
-    const known = report.formed ? member.role : "waiting";
+    const known = report.formed && report.logs?.[member.id] !== null ? member.role : "waiting";
     const role = member.role === "silent" ? silent : known;
     return shape(
       "g",
@@ -69,8 +69,16 @@ const COLUMNS = {
   Release: (member) => member.release || "–",
 };
 
+function lastEntry(log) {
+  if (!log) return log === null ? "no data" : "unknown";
+  return `${log.index} of term ${log.term}${log.isNewest ? " (newest)" : ""}`;
+}
+
 function table(report) {
-  const titles = ["", ...Object.keys(COLUMNS)].map((name) => element("th", { class: "quiet" }, name));
+  // Without a quorum there is no lag, but it matters which member has the newest data.
+  const { "Entries behind": _, ...others } = COLUMNS;
+  const columns = report.logs ? { "Last entry": (member) => lastEntry(report.logs[member.id]), ...others } : COLUMNS;
+  const titles = ["", ...Object.keys(columns)].map((name) => element("th", { class: "quiet" }, name));
   // Until a member has published its client URLs, only its peer URL is known.
   const address = ({ url, clientUrls, peerUrls }) =>
     clientUrls.includes(url) ? link(url) : element("span", {}, peerUrls[0] ?? "");
@@ -79,7 +87,7 @@ function table(report) {
       "tr",
       { class: appearance(report, member) },
       element("td", {}, element("b", {}, label(member)), address(member)),
-      ...Object.entries(COLUMNS).map(([name, of]) => element("td", { "data-name": name }, of(member))),
+      ...Object.entries(columns).map(([name, of]) => element("td", { "data-name": name }, of(member))),
     ),
   );
   return [element("thead", {}, element("tr", {}, ...titles)), element("tbody", {}, ...rows)];

@@ -17,7 +17,7 @@ use crate::config::{Config, PeerLinkConfig};
 use crate::interface::progress::Progress;
 use crate::interface::{MembersRequest, Request, Response, View};
 use crate::internal::PeerAccess;
-use crate::peer::join::{JoinRequest, STATUS_OWN_REQUEST, process_id};
+use crate::peer::join::{JoinRequest, STANDBY_HEADER, STATUS_OWN_REQUEST, process_id};
 use crate::peer::members::CONFIRMED_BY_QUORUM;
 use crate::state::cluster::learner::needs_manual_promotion;
 use crate::state::cluster::list::InitialCluster;
@@ -154,7 +154,8 @@ impl JoinPolicy {
             _ if view.migration().is_some() => "it is migrating from etcd: use 'quorate join'",
             _ => {
                 let is_dry_run = head.method == Method::Get;
-                let admission = JoinAdmission { request, is_dry_run, stays_learner: false };
+                let admission =
+                    JoinAdmission { stays_learner: request.is_standby, request, is_dry_run };
                 return Ok(JoinStep { request: Request::Progress, admission });
             }
         };
@@ -180,11 +181,14 @@ impl JoinAdmission {
         let request = match response {
             Response::Progress(None) => return Err(reply("it is not the leader")),
             Response::Progress(Some(progress)) => {
-                match self.find_predecessor(progress, view).map_err(|cause| reply(&cause))? {
+                let old = self.find_predecessor(progress, view).map_err(|cause| reply(&cause))?;
+                if let Some(old) = old {
+                    self.stays_learner = needs_manual_promotion(&view.store, old.id);
+                }
+                match old {
                     _ if self.is_dry_run => Request::Confirm,
                     None => self.addition(view)?,
                     Some(old) if Some(old.id) == self.request.replaces => {
-                        self.stays_learner = needs_manual_promotion(&view.store, old.id);
                         Request::Members(MembersRequest::Remove { id: old.id })
                     }
                     Some(_) => return Err(reply("the members have changed")),
@@ -196,7 +200,11 @@ impl JoinAdmission {
             }
             Response::Members(Ok(Some(_))) => return Err(reply("the members have changed")),
             Response::Members(Err(failure)) => return Err(reply(&failure.to_string())),
-            _ => return Err(super::quorum_check_reply(view, response)),
+            _ => {
+                let mut reply = super::quorum_check_reply(view, response);
+                reply.headers.extend(self.stays_learner.then(|| (STANDBY_HEADER, "true".into())));
+                return Err(reply);
+            }
         };
         Ok(JoinStep { request, admission: self })
     }
@@ -244,6 +252,9 @@ impl JoinAdmission {
             all.any(|it| it.id == old.id && it.followed.as_ref().is_some_and(|it| it.heard));
         if is_running && !planted!(ReplaceRunningMember) {
             return Err(format!("member {} has this name, and still responds", old.id));
+        }
+        if view.status().is_some_and(|it| it.is_new_leader) && !planted!(ReplaceBeforeListening) {
+            return Err(format!("it has just been elected, and member {} may yet respond", old.id));
         }
         Ok(Some(old))
     }

@@ -12,11 +12,15 @@ use crate::peer::headers::{
 };
 use crate::state::cluster::identity::Introduction;
 
-/// The inputs for the node after this member has refused a request of Raft's transport.
+/// The inputs for the node after this member has refused a request of Raft's transport, or holds it
+/// back because it has no ID yet.
 pub fn refusal_inputs(view: &View, head: &RequestHead) -> Vec<Input> {
     let mut inputs = Vec::new();
-    let (Some(local), Some(from)) = (view.local_member(), sender_id(head)) else { return inputs };
+    let Some(from) = sender_id(head) else { return inputs };
     let urls = sender_peer_urls(head);
+    let Some(local) = view.local_member() else {
+        return [Input::ForeignCall { from, urls }].into();
+    };
     if sender_cluster(head).is_some_and(|remote| remote != local.cluster_id) {
         inputs.extend((!view.formed).then_some(Input::ForeignCall { from, urls }));
         let cause = local.foreign_sender(head);

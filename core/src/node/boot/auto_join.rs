@@ -23,7 +23,7 @@ use crate::base::url::Url;
 use crate::config::flags::DEFAULT_CLUSTER_TOKEN;
 use crate::config::{Config, RejoinCause};
 use crate::internal::Effects;
-use crate::peer::join::{JOIN_PATH, JoinRequest, STATUS_OWN_REQUEST, process_id};
+use crate::peer::join::{JOIN_PATH, JoinRequest, STANDBY_HEADER, STATUS_OWN_REQUEST, process_id};
 use crate::peer::members::CONFIRM_QUERY;
 
 const POLL_INTERVAL: Duration = Duration::from_millis(250);
@@ -42,6 +42,9 @@ const LATE_START_TIMEOUT: Duration = Duration::from_secs(3);
 /// reported falsely, and the quorum may then need its files, which only a new start reads.
 const REMOVED_TIMEOUT: Duration = Duration::from_secs(10);
 
+/// Limits the calls that unknown senders can cause.
+const MAX_CALLERS: usize = 16;
+
 const FIRST_REPORT_DELAY: Duration = Duration::from_secs(1);
 const REPORT_INTERVAL: Duration = Duration::from_secs(5);
 
@@ -55,6 +58,8 @@ pub(super) struct PlaceSearch {
     pub(super) old_id: Option<MemberId>,
     /// The peer URLs of each member in the list or in the SRV records.
     founders: Vec<Vec<Url>>,
+    /// The URLs that are known only because a member has dialled this process.
+    callers: Vec<Url>,
     started: Instant,
     poll: PeerPoll<Url, PolledPeer>,
     /// The latest request for admission.
@@ -103,6 +108,7 @@ impl PlaceSearch {
             rejoin,
             old_id: None,
             founders: Vec::new(),
+            callers: Vec::new(),
             started: now,
             poll: PeerPoll::new(POLL_INTERVAL, []),
             admission: None,
@@ -129,6 +135,16 @@ impl PlaceSearch {
         let founders: Vec<Vec<Url>> = founders.into_iter().map(<[Url]>::to_vec).collect();
         self.add_peers(now, founders.iter().flatten());
         self.founders = founders;
+    }
+
+    /// Asks a member that has dialled this process too, because all founders may be down.
+    pub(super) fn add_caller(&mut self, now: Instant, urls: &[Url]) {
+        for url in urls {
+            if self.callers.len() < MAX_CALLERS && !self.poll.peers().contains_key(url) {
+                self.callers.push(url.clone());
+                self.add_peers(now, [url]);
+            }
+        }
     }
 
     pub(super) fn add_peers<'a>(&mut self, now: Instant, urls: impl IntoIterator<Item = &'a Url>) {
@@ -210,9 +226,13 @@ impl PlaceSearch {
         }
         if let Ok(response) = result {
             peer.is_running = [200, 403].contains(&response.status);
+            self.request.is_standby |= response.header(STANDBY_HEADER).is_some();
         }
         let info = match result.as_ref().map_err(String::clone).and_then(MembersResponse::parse) {
-            Ok(MembersResponse::Running(info)) => self.check_cluster(&info).map(|()| info),
+            Ok(MembersResponse::Running(info)) => self
+                .check_caller(&url, &info)
+                .and_then(|()| self.check_cluster(&info))
+                .map(|()| info),
             Ok(MembersResponse::Empty { .. }) => Err("it has no data".into()),
             Err(cause) => Err(cause),
         };
@@ -266,6 +286,21 @@ impl PlaceSearch {
              right one, add this member with 'quorate member add'",
             info.cluster
         ))
+    }
+
+    /// Any cluster may dial an address that it once had. So with the default token, the cluster of a
+    /// caller must still have a member of the list.
+    fn check_caller(&self, url: &Url, info: &ClusterInfo) -> Result<(), String> {
+        let mut listed = self.founders.iter().flatten().filter(|it| !self.request.has_url(it));
+        let known = || info.members.iter().flat_map(|member| &member.peer_urls);
+        let is_related = listed.any(|url| known().any(|it| it.canonical() == url.canonical()));
+        if is_related
+            || !self.callers.contains(url)
+            || self.token.as_deref() != Some(DEFAULT_CLUSTER_TOKEN)
+        {
+            return Ok(());
+        }
+        Err("it dials this address, but its cluster has none of the listed members".into())
     }
 
     fn listing(&self, info: &ClusterInfo) -> Listing {

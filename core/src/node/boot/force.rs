@@ -37,6 +37,8 @@ use survey::QuorumSurvey;
 pub(super) struct ForceNewCluster {
     pub(super) loaded: LoadedMember,
     pub(super) rewrite: LogRewrite,
+    /// Whether the member restarts as usual if its peers have a quorum. A possible clone must not.
+    pub(super) may_restart: bool,
     step: ForceStep,
 }
 
@@ -75,7 +77,7 @@ impl ForceNewCluster {
             .map_or_else(|cluster| cluster, |it| it.cluster);
         let mut survey = QuorumSurvey::new(loaded.owner, rewrite.cluster.nonce, now);
         survey.add_peers(rewrite.cluster.iter().chain(latest.iter()));
-        Ok(Self { loaded, rewrite, step: ForceStep::Asking(Box::new(survey)) })
+        Ok(Self { loaded, rewrite, may_restart: false, step: ForceStep::Asking(Box::new(survey)) })
     }
 
     pub(super) const fn deadline(&self) -> Option<Instant> {

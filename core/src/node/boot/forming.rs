@@ -52,6 +52,10 @@ const REPORT_INTERVAL: Duration = Duration::from_secs(5);
 /// as soon as it is reachable.
 const MIN_LISTEN_TIME: Duration = Duration::from_millis(300);
 
+/// How much longer a sole founder with `-auto-join` listens. Its orchestrator may have replaced a
+/// machine that has lost power, and the peers dial again only after their default read timeout.
+const REDIAL_TIME: Duration = Duration::from_secs(5);
+
 /// Polls the peers, and decides when this member may form the cluster.
 #[derive(Debug)]
 pub struct ClusterFormation {
@@ -198,8 +202,11 @@ impl ClusterFormation {
         self
     }
 
-    pub(super) const fn with_auto_join(mut self, auto_joins: bool) -> Self {
+    pub(super) fn with_auto_join(mut self, auto_joins: bool) -> Self {
         self.auto_joins = auto_joins;
+        if auto_joins && self.poll.peers().is_empty() {
+            self.listen_until = self.listen_until + REDIAL_TIME;
+        }
         self
     }
 

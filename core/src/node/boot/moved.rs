@@ -98,6 +98,16 @@ impl MoveCheck {
     }
 }
 
+/// Whether the flags give both the name and a peer URL that the `roster` has for this member.
+pub(super) fn is_in_place(config: &Config, roster: &Roster) -> bool {
+    let urls =
+        config.given_peer_urls().and_then(|urls| Url::parse_list(urls).ok()).unwrap_or_default();
+    let members = roster.members();
+    members
+        .iter()
+        .any(|it| it.id == roster.owner.member && it.name == config.name && has_any(it, &urls))
+}
+
 fn has_any(member: &Member, urls: &[Url]) -> bool {
     member.peer_urls.iter().any(|own| urls.iter().any(|url| url.canonical() == own.canonical()))
 }

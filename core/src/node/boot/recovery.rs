@@ -18,7 +18,8 @@ use alloc::string::String;
 use alloc::sync::Arc;
 use alloc::vec::Vec;
 
-use super::moved::MoveCheck;
+use super::moved::{MoveCheck, is_in_place};
+use super::original::OriginalCheck;
 use super::repair_calls::{QuorumPoll, REPORT_INTERVAL};
 use super::restore::{LoadResult, MemberLoader, RebuiltSegments};
 use super::{list_dir, optional_file, read_file};
@@ -60,6 +61,8 @@ pub(super) struct Recovery {
     is_marked_migrating: bool,
     /// `-initial-advertise-peer-urls` at the first start of the directory, if that is known.
     pub(super) first_urls: Option<String>,
+    /// Whether a forced start has passed the checks of an ordinary one, and so may continue as that.
+    pub(super) may_drop_force: bool,
     /// `None` if no peer can repair this member.
     roster: Option<Roster>,
     is_out_of_service: bool,
@@ -81,6 +84,7 @@ pub(super) struct Recovery {
 enum RecoveryStep {
     Reading { root: Ticket, roster: Ticket },
     CheckingMove(Box<MoveCheck>),
+    CheckingOriginal { check: Box<OriginalCheck>, is_forced: bool },
     Loading(Box<MemberLoader>),
     TakingInventory(Box<Inventory>),
     Waiting(Box<PeerRepair>),
@@ -100,6 +104,7 @@ impl Recovery {
             identity,
             is_marked_migrating,
             first_urls: None,
+            may_drop_force: false,
             roster: None,
             is_out_of_service: false,
             has_diverged: false,
@@ -139,6 +144,14 @@ impl Recovery {
         }
     }
 
+    fn open_files(&mut self, fx: &mut Effects<'_>) {
+        if self.has_diverged && self.usable_roster().is_some() {
+            self.step = RecoveryStep::TakingInventory(Inventory::begin(None, None, fx));
+        } else {
+            self.load(fx);
+        }
+    }
+
     fn load(&mut self, fx: &mut Effects<'_>) {
         let mut loader = MemberLoader::begin(&self.config, fx.ops);
         loader.rebuilt = self.rebuilt.clone();
@@ -173,19 +186,25 @@ impl Recovery {
                 if *roster == done.ticket =>
             {
                 let file = optional_file(&self.config, done.result.clone())?;
+                let stored = file.and_then(|file| Roster::decode(&file));
                 // A forced start declares the peers lost, so it must not wait for their repair.
                 if !is_forced {
-                    self.roster = file.and_then(|file| Roster::decode(&file));
+                    self.roster.clone_from(&stored);
                 }
                 // The flag may be outdated since a move. Unchanged, it is no sign of a clone.
                 let has_new_urls = self.config.given_peer_urls() != self.first_urls.as_deref();
                 let roster = self.roster.as_ref().filter(|_| has_new_urls);
                 if let Some(check) = roster.and_then(|it| MoveCheck::begin(&self.config, it, now)) {
                     self.step = RecoveryStep::CheckingMove(Box::new(check));
-                } else if self.has_diverged && self.usable_roster().is_some() {
-                    self.step = RecoveryStep::TakingInventory(Inventory::begin(None, None, fx));
+                } else if let Some(stored) = stored
+                    && let Some(check) = OriginalCheck::begin(&self.config, &stored, fx)
+                {
+                    let needs_peers = stored.is_reset && self.identity.behind || self.has_diverged;
+                    self.may_drop_force = !needs_peers && is_in_place(&self.config, &stored);
+                    self.step =
+                        RecoveryStep::CheckingOriginal { check: Box::new(check), is_forced };
                 } else {
-                    self.load(fx);
+                    self.open_files(fx);
                 }
             }
             (RecoveryStep::Loading(loader), _) => match loader.handle(completion, fx) {
@@ -352,6 +371,16 @@ impl Recovery {
             && check.handle_response(call, result)
         {
             self.load(fx);
+        }
+        if let RecoveryStep::CheckingOriginal { check, is_forced } = &mut self.step {
+            match check.handle_response(&self.config, call, result) {
+                Ok(false) => return Ok(()),
+                Ok(true) => {}
+                // A copy may be forced into a cluster of its own.
+                Err(_) if *is_forced => self.may_drop_force = false,
+                Err(refusal) => return Err(refusal.into()),
+            }
+            self.open_files(fx);
         }
         let RecoveryStep::Waiting(repair) = &mut self.step else { return Ok(()) };
         if let Some((peer, state)) = repair.take_state(call, result)

@@ -4,6 +4,7 @@ pub(super) mod background_apply;
 mod damage;
 mod gate;
 mod leadership;
+mod links;
 mod migration;
 
 use alloc::boxed::Box;
@@ -62,6 +63,7 @@ pub(crate) struct Context {
     #[serde(skip)]
     pub(super) background_apply: Option<background_apply::BackgroundApply>,
     pub(super) leadership: Leadership,
+    pub(super) links: links::Links,
     /// The membership that this member received when it joined.
     join_members: Arc<Cluster>,
     migration: MigrationContext,
@@ -145,6 +147,7 @@ impl Context {
             state,
             background_apply: None,
             leadership: Leadership::new(now.mono),
+            links: links::Links::new(now.mono),
             join_members: Arc::new(join_members),
             ready: false,
             last_request_id: owner.member.0 << 48 | (start_millis & 0xff_ffff_ffff) << 8,
@@ -236,6 +239,11 @@ impl Context {
     /// Whether this member leads, and has applied all entries of earlier terms.
     pub(super) fn is_established_leader(&self) -> bool {
         self.raft.leads() && self.raft.term() == self.state.term
+    }
+
+    /// Whether this member has led so briefly that a running follower may not have responded yet.
+    pub(super) fn is_new_leader(&self) -> bool {
+        self.raft.leads() && self.now.since(self.leadership.since()) < self.config.election_timeout
     }
 
     /// Records the leader that Raft currently knows.

@@ -60,6 +60,9 @@ impl Replica {
             Input::Met { peer, said: intro } => self.handle_intro(peer, intro, fx),
             Input::Stranger { from, cause } => self.peers.refuse(cx, from, cause, fx),
             Input::Link { peer, event } => self.handle_link_event(peer, event),
+            Input::Stream { peer, direction, is_open } => {
+                cx.links.record(cx.now, peer, direction, is_open);
+            }
             Input::Client { id, request: Request::Transfer(request) } => {
                 fx.with_owner(Owner::Snapshots, |fx| self.handle_transfer(id, *request, fx));
             }
@@ -192,6 +195,7 @@ impl Replica {
 
     fn handle_data_loss(&mut self, cause: String, fx: &mut Effects<'_>) {
         if self.data_loss.mark_data_lost() {
+            self.log_comparison.restart();
             self.enforce_fitness();
             let cx = &mut self.cx;
             // The held messages may contain votes and acknowledgements that are no longer valid.
@@ -291,6 +295,8 @@ impl Replica {
                 }
             }
             Some(Owner::Versions) => self.versions.handle_response(cx, call, result),
+            Some(Owner::LearnerLinks) => self.learner_links.handle_response(cx, call, &result),
+            Some(Owner::LogComparison) => self.log_comparison.handle_response(cx, call, &result),
             Some(Owner::Snapshots) => fx.with_owner(Owner::Snapshots, |fx| {
                 self.snapshots.handle_response(cx, &mut self.log, call, &result, fx);
             }),

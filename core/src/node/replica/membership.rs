@@ -6,6 +6,7 @@
 //! - [`versions`] tracks what the members run, and raises the cluster version.
 //! - [`migration`] finishes a migration from etcd, and keeps it safe until then.
 
+pub(super) mod learner_links;
 pub(super) mod migration;
 pub(super) mod origin;
 pub(super) mod peers;

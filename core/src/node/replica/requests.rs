@@ -31,6 +31,8 @@ impl Replica {
             }
             Request::Watch(watch) => clients.watches.start(cx, client, &watch),
             Request::Progress => {
+                // An admission reads from the view how long this member has led.
+                cx.view_dirty = true;
                 cx.reply(client, Response::Progress(promote::progress(cx).map(Box::new)));
             }
             // A joining member asks whether the member list is current. With etcd members in the

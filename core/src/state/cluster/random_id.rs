@@ -1,9 +1,17 @@
 //! The random 128-bit identifiers of a data directory and of a cluster.
 
+use alloc::format;
+use alloc::string::String;
 use core::{array, fmt};
 
 use serde::{Deserialize, Serialize};
 use sha1::{Digest as _, Sha1};
+
+use crate::base::time::WallTime;
+use crate::base::time::rfc3339::Rfc3339;
+
+/// The end of a nonce that has its time of creation. Those of earlier releases are wholly random.
+const TIME_MARK: [u8; 4] = *b"time";
 
 /// The permanent random ID of a data directory, by which peers detect that it was wiped.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
@@ -40,6 +48,26 @@ impl Nonce {
         // The incarnation comes from the same entropy, so hash it to get a different value.
         let hash = Sha1::new().chain_update(entropy).chain_update(b"nonce").finalize();
         Self(array::from_fn(|at| hash[at]))
+    }
+
+    /// Like [`Self::new`], with 64 random bits and the time in seconds. The time helps an operator to
+    /// tell two clusters apart. Clocks can be wrong, so no decision depends on it.
+    pub(crate) fn created_at(entropy: &[u8; 32], now: WallTime) -> Self {
+        let Self(mut bytes) = Self::new(entropy);
+        if let Ok(seconds) = u32::try_from(now.unix_nanos() / 1_000_000_000) {
+            bytes[8..12].copy_from_slice(&seconds.to_be_bytes());
+            bytes[12..].copy_from_slice(&TIME_MARK);
+        }
+        Self(bytes)
+    }
+
+    /// ` (formed TIME)`, or nothing if that time is unknown.
+    pub(crate) fn describe_age(nonce: Option<Self>) -> String {
+        let Some(Self(bytes)) = nonce.filter(|it| it.0.ends_with(&TIME_MARK)) else {
+            return String::new();
+        };
+        let seconds = u32::from_be_bytes(array::from_fn(|at| bytes[8 + at]));
+        format!(" (formed {})", Rfc3339(i64::from(seconds) * 1_000_000_000))
     }
 
     /// Parses 32 hexadecimal digits.

@@ -10,7 +10,9 @@ use std::time::Duration;
 use quorate_core::api::diagnosis::{ClusterStatus, STATUS_PATHS, Survey};
 use quorate_core::base::http::CallResponse;
 use quorate_core::base::time::rfc3339::Rfc3339;
-use quorate_core::internal::{CallError, record_survey_results};
+use quorate_core::internal::{
+    CallError, PeerReport, RELAY_PATH, record_peer_report, record_survey_results, take_relay_urls,
+};
 use quorate_shell::Platform;
 use quorate_shell::join::join_all;
 use tokio::time::sleep;
@@ -73,6 +75,7 @@ async fn survey<P: Platform>(
         let urls = survey.next_urls();
         if urls.is_empty() {
             let Some(url) = survey.next_v3_url() else {
+                add_peer_reports(cluster, &mut survey).await;
                 return survey.status(cluster.platform().now().wall);
             };
             let list = member_list::fetch(cluster.platform(), settings, &url, user).await;
@@ -83,6 +86,17 @@ async fn survey<P: Platform>(
         for (url, response) in urls.iter().zip(responses) {
             record_survey_results(&mut survey, url, response);
         }
+    }
+}
+
+/// Asks the members that have responded about those that have not.
+async fn add_peer_reports<P: Platform>(cluster: &ClusterClient<P>, survey: &mut Survey) {
+    // The response may wait for a peer that is down, so only the total timeout applies.
+    let request = Request { long_poll: true, ..Request::get(RELAY_PATH) };
+    let urls = take_relay_urls(survey);
+    let responses = join_all(urls.iter().map(|url| cluster.send_to(url, &request))).await;
+    for report in responses.iter().flatten().flat_map(PeerReport::parse_all) {
+        record_peer_report(survey, &report);
     }
 }
 

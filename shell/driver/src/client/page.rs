@@ -1,18 +1,17 @@
 //! Serves the status page, and surveys all members for its report.
 
+use futures_util::future::join;
 use quorate_core::api::diagnosis::{STATUS_PATHS, Survey};
 use quorate_core::api::page::{self, MAX_SURVEY_URLS, PageResource, REPORT_TTL, SURVEY_TIMEOUT};
-use quorate_core::api::{Route, discovery_service, route, usage};
-use quorate_core::base::http::{CallResponse, Method, Reply, RequestHead};
+use quorate_core::base::http::{Reply, RequestHead};
 use quorate_core::interface::View;
-use quorate_core::internal::{CallError, record_survey_results};
+use quorate_core::internal::{record_peer_report, record_survey_results};
 use quorate_core::state::v2::auth::Access;
 
 use super::ClientPort;
-use crate::join;
+use crate::join::join_all;
 use crate::outbound::get_all;
 use crate::platform::{ConnectInfo, Platform};
-use crate::timer::with_timeout;
 
 /// The result of a survey, for root and for all other clients.
 #[derive(Clone)]
@@ -54,12 +53,19 @@ impl<P: Platform> ClientPort<P> {
         }
     }
 
-    /// Queries all members concurrently. The local member is queried without a connection. The
-    /// others get no password, so with auth on they withhold their usage.
+    /// Queries all members on their peer ports. Only those without a report there, such as etcd, are
+    /// asked on their client ports. They get no password, so with auth on they withhold their usage.
     async fn survey(&self) -> StatusReplies {
         let view = self.shared.published.view();
         let self_urls = view.as_deref().map(local_urls).unwrap_or_default();
         let mut survey = Survey::new(&self_urls);
+        let (own, reports) = join(self.local_responses(&STATUS_PATHS), self.peer_reports()).await;
+        for url in survey.next_urls() {
+            record_survey_results(&mut survey, &url, own.clone());
+        }
+        for report in reports {
+            record_peer_report(&mut survey, &report);
+        }
         let mut queried = 0;
         loop {
             let mut urls = survey.next_urls();
@@ -74,48 +80,14 @@ impl<P: Platform> ClientPort<P> {
                     without_usage: page::status(&status.without_usage(), asked, now),
                 };
             }
-            let queries = urls.iter().map(|url| async {
-                if self_urls.contains(url) {
-                    return self.local_responses().await;
-                }
-                get_all(&self.platform, &self.tasks, url, &STATUS_PATHS, SURVEY_TIMEOUT).await
+            let queries = urls.iter().map(|url| {
+                get_all(&self.platform, &self.tasks, url, &STATUS_PATHS, SURVEY_TIMEOUT)
             });
-            let responses = join::join_all(queries).await;
+            let responses = join_all(queries).await;
             for (url, response) in urls.iter().zip(responses) {
                 record_survey_results(&mut survey, url, response);
             }
         }
-    }
-
-    /// Returns this member's responses to the survey requests.
-    async fn local_responses(&self) -> Vec<Result<CallResponse, CallError>> {
-        let mut responses = Vec::new();
-        for path in STATUS_PATHS {
-            let head = RequestHead {
-                method: Method::Get,
-                path: path.to_owned(),
-                query: String::new(),
-                headers: Vec::new(),
-            };
-            let responding = async {
-                match route(&head) {
-                    Route::Resource(resource) => {
-                        let (resource, view) = self.resolve_resource(resource).await?;
-                        Ok(resource.reply(&view))
-                    }
-                    Route::Variables => self.handle_debug_vars().await,
-                    Route::Metrics => self.handle_metrics().await,
-                    Route::Progress => self.handle_progress().await,
-                    _ if usage::is_requested(&head) => Ok(self.usage().await.reply()),
-                    _ => Err(page::disabled()),
-                }
-            };
-            responses.push(match with_timeout(&self.platform, SURVEY_TIMEOUT, responding).await {
-                Some(Ok(reply) | Err(reply)) => Ok(discovery_service::to_response(reply)),
-                None => Err(format!("no response within {SURVEY_TIMEOUT:?}").into()),
-            });
-        }
-        responses
     }
 }
 

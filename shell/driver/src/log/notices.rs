@@ -12,6 +12,13 @@ pub(crate) fn log_notice(notice: &Notice) {
         Notice::FormingBlocked { missing } => {
             info!(event = "bootstrap_waiting", "{}", describe_forming(missing));
         }
+        Notice::NewestLogWins { warning } => warn!(event = "newest_log_wins", "{warning}"),
+        Notice::ForceDeclined { cause, .. } => warn!(
+            event = "flag_ignored",
+            flag = "force-new-cluster",
+            "{cause}, so no member is removed, and this one starts as usual. Remove the flag. To \
+             discard the other members, start once without it, and stop them before you set it again"
+        ),
         Notice::MemoryFull { bytes, limit } => error!(
             event = "store_full",
             bytes,

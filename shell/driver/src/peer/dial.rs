@@ -10,14 +10,14 @@ use quorate_core::base::id::MemberId;
 use quorate_core::base::tls::TlsRole;
 use quorate_core::base::url::Url;
 use quorate_core::interface::LinkEvent;
-use quorate_core::internal::Input;
+use quorate_core::internal::{Input, StreamDirection};
 use quorate_core::peer::headers::StreamKind;
 use quorate_core::peer::message::PeerFrame;
 use quorate_core::state::cluster::identity::Introduction;
 use tracing::{debug, info, warn};
 
 use super::codec::{StreamDecoder, read_intro, removal_event};
-use super::handle::{LinkHandle, UrlPicker, build_request};
+use super::handle::{LinkHandle, OpenStream, UrlPicker, build_request};
 use super::{CONNECT_TIMEOUT, REDIAL_DELAY, REMOVED_REDIAL_DELAY};
 use crate::http::{ClientBody, CollectedBody, Download, HttpClientError, HttpError, collect_body};
 use crate::platform::{Endpoint, Platform};
@@ -173,6 +173,12 @@ async fn attempt<P: Platform>(
             // The stream can last for months, and the view would keep deleted segments mapped.
             drop(view);
             link.report(LinkEvent::Connected);
+            let _open = OpenStream::report(
+                &link.context.shared,
+                link.peer,
+                kind,
+                StreamDirection::Outgoing,
+            );
             if kind == StreamKind::Message {
                 // The wording is etcd's: the start scripts of container images wait for it.
                 let label = link.label();

@@ -8,7 +8,9 @@ use quorate_core::base::id::MemberId;
 use quorate_core::base::tls::TlsRole;
 use quorate_core::base::url::Url;
 use quorate_core::interface::LinkEvent;
-use quorate_core::internal::Input;
+use quorate_core::internal::{Input, StreamDirection};
+use quorate_core::peer::headers::StreamKind;
+use tokio::sync::mpsc;
 
 use super::CONNECT_TIMEOUT;
 use crate::http::{ClientBody, ClientConnection, HttpError, authority};
@@ -30,6 +32,43 @@ impl<P: Platform> PeerContext<P> {
     /// Sends an input to the node, unless the node has halted.
     pub(super) fn notify(&self, input: Input) {
         let _ = self.shared.mailbox.control.send(input);
+    }
+}
+
+/// Reports a stream to the node as open, until this value is dropped.
+pub(super) struct OpenStream {
+    control: mpsc::UnboundedSender<Input>,
+    peer: MemberId,
+    direction: StreamDirection,
+}
+
+impl OpenStream {
+    /// Returns `None` for the stream of appends, which the other one can replace.
+    pub(super) fn report(
+        shared: &Shared,
+        peer: MemberId,
+        kind: StreamKind,
+        direction: StreamDirection,
+    ) -> Option<Self> {
+        (kind == StreamKind::Message).then(|| {
+            let stream = Self { control: shared.mailbox.control.clone(), peer, direction };
+            stream.send(true);
+            stream
+        })
+    }
+
+    fn send(&self, is_open: bool) {
+        let _ = self.control.send(Input::Stream {
+            peer: self.peer,
+            direction: self.direction,
+            is_open,
+        });
+    }
+}
+
+impl Drop for OpenStream {
+    fn drop(&mut self) {
+        self.send(false);
     }
 }
 

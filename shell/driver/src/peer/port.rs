@@ -84,7 +84,7 @@ impl<P: Platform> PeerPort<P> {
     }
 
     /// Checks the caller of a request that does not name its sender.
-    fn check_member(&self, caller: &ConnectInfo) -> Result<(), Reply> {
+    pub(crate) fn check_member(&self, caller: &ConnectInfo) -> Result<(), Reply> {
         let check = |view: &View| self.access().check_member(caller.certificate.as_ref(), view);
         self.context.shared.published.with_view(check).unwrap_or(Ok(()))
     }
@@ -295,6 +295,9 @@ impl<P: Platform> PeerPort<P> {
         body: &mut Incoming<'_>,
         caller: &ConnectInfo,
     ) -> Option<ServerResponse> {
+        if let Some(view) = self.context.shared.published.view_if(|view| view.member.is_none()) {
+            refusal_inputs(&view, head).into_iter().for_each(|input| self.context.notify(input));
+        }
         let view = self.wait_for_member_id(body).await?;
         let Some(local) = view.local_member() else { return Some(not_found().into()) };
         let request = match local.check_stream(head) {

@@ -7,14 +7,14 @@ use std::task::{Context, Poll};
 use bytes::{Bytes, BytesMut};
 use quorate_core::base::id::MemberId;
 use quorate_core::interface::LinkEvent;
-use quorate_core::internal::{Input, Threshold};
+use quorate_core::internal::{Input, StreamDirection, Threshold};
 use quorate_core::peer::headers::StreamKind;
 use quorate_core::raft::Message;
 use tokio::sync::mpsc;
 
 use super::HEARTBEAT_INTERVAL;
 use super::codec::StreamEncoder;
-use super::handle::PeerContext;
+use super::handle::{OpenStream, PeerContext};
 use crate::http::{BodyError, BodyStream};
 use crate::platform::Platform;
 
@@ -29,6 +29,7 @@ pub(super) struct StreamBody<P: Platform> {
     buffer: BytesMut,
     heartbeat: Pin<Box<P::Sleep>>,
     replaced: bool,
+    _open: Option<OpenStream>,
 }
 
 impl<P: Platform> StreamBody<P> {
@@ -40,6 +41,7 @@ impl<P: Platform> StreamBody<P> {
     ) -> Self {
         let heartbeat = Box::pin(context.platform.sleep(HEARTBEAT_INTERVAL));
         Self {
+            _open: OpenStream::report(&context.shared, peer, kind, StreamDirection::Incoming),
             context,
             peer,
             messages,

@@ -16,6 +16,7 @@ use quorate_core::interface::{LinkEvent, ListenError, View};
 use quorate_core::internal::{AuditClass, Exit, Input, Output, Threshold, Thresholds};
 
 use super::inbox::InputBatch;
+use super::peer_service::PeerService;
 use super::replies::ReplyRouter;
 use super::tasks::TaskRunner;
 use crate::bind::bind;
@@ -301,6 +302,7 @@ impl<P: Platform> Effects<P> {
         let Self { tasks, shared, .. } = self;
         let platform = &self.platform.for_clients();
         let port = client::ClientPort::new(platform.clone(), tasks.clone(), shared.clone());
+        let peer = (peer, PeerService { peers: self.links.port(), clients: port.clone() });
         let Some(config) = shared.options.tokens.clone() else {
             return self.serve(peer, client, |audience| port.clone().with_audience(audience));
         };
@@ -314,13 +316,18 @@ impl<P: Platform> Effects<P> {
     }
 
     /// Opens all ports. `port` creates the services for the client and metrics ports.
-    fn serve<S: Service>(&self, peer: Vec<Url>, client: Vec<Url>, port: impl Fn(Audience) -> S) {
+    fn serve<S: Service>(
+        &self,
+        peers: (Vec<Url>, PeerService<P>),
+        client: Vec<Url>,
+        port: impl Fn(Audience) -> S,
+    ) {
         let is_split = !self.shared.exposure.http_urls().is_empty();
         let ports = Ports {
             platform: self.platform.clone(),
             tasks: self.tasks.clone(),
             shared: self.shared.clone(),
-            peers: (peer, self.links.port()),
+            peers,
             clients: (client, port(if is_split { Audience::Grpc } else { Audience::Clients })),
             http_port: port(Audience::Http),
             metrics_port: port(Audience::Metrics),
@@ -350,7 +357,7 @@ struct Ports<P: Platform, S> {
     platform: P,
     tasks: TaskGroup,
     shared: Shared,
-    peers: (Vec<Url>, peer::PeerPort<P>),
+    peers: (Vec<Url>, PeerService<P>),
     clients: (Vec<Url>, S),
     http_port: S,
     metrics_port: S,

@@ -6,13 +6,16 @@ use alloc::vec::Vec;
 use super::{FindingList, Severity};
 use crate::api::corruption::{CorruptionReport, ReportedMismatch};
 use crate::api::diagnosis::report::{ClusterReport, MemberReport};
-use crate::api::diagnosis::responses::EndpointResult;
+use crate::api::diagnosis::responses::Responses;
 use crate::base::corruption::{DISPUTE_REMEDY, REMEDY};
 
-pub(super) fn check(report: &ClusterReport, results: &[EndpointResult], found: &mut FindingList) {
+pub(super) fn check(
+    report: &ClusterReport,
+    members: &[(&MemberReport, &Responses)],
+    found: &mut FindingList,
+) {
     let reported_by = |member: &MemberReport| -> Option<&CorruptionReport> {
-        let result = results.iter().find(|result| result.url == member.url)?;
-        Some(&result.outcome.as_ref().ok()?.vars.corruption)
+        members.iter().find(|(other, _)| other.id == member.id).map(|(_, own)| &own.vars.corruption)
     };
     let known = report.members.iter().filter_map(reported_by).flat_map(|it| &it.mismatches);
     let known: Vec<&ReportedMismatch> = known.collect();

@@ -57,7 +57,13 @@ fn check_member(
             | HealthProblem::Starting => "",
         };
         let colon = if cause.is_empty() { "" } else { ": " };
-        found.warn(format!("{name} {}{colon}{cause}", problem.description()), problem.remedy());
+        let remedy = if problem == HealthProblem::DataLost && !has_quorum {
+            "if it runs on an older copy of its data directory, and the newer one still exists, \
+             start it on that one. Otherwise follow the first remedy"
+        } else {
+            problem.remedy()
+        };
+        found.warn(format!("{name} {}{colon}{cause}", problem.description()), remedy);
     }
     if let repairs @ 1.. = responses.vars.health.repairs {
         found.advise(
@@ -114,7 +120,7 @@ pub(super) fn check_leaders(
     found: &mut FindingList,
 ) {
     let mut leaders = BTreeMap::new();
-    for EndpointResult { url, outcome } in results {
+    for EndpointResult { url, outcome, .. } in results {
         let Ok(Responses { cluster_id, vars, .. }) = outcome else { continue };
         let raft = &vars.raft;
         let listed = report.members.iter().find(|member| member.id == raft.id);

@@ -54,6 +54,10 @@ pub(super) fn check(
         } else if report.formed && has_too_few && missing.len() + unable.len() > 0 {
             let survivor = if may_have_leader(report, members) { None } else { survivor(members) };
             QuorumRemedy::RestoreVoters { missing, unable, survivor }
+        } else if report.leader.is_empty() && is_learner_ahead(members) {
+            let voters = members.iter().filter(|(member, _)| member.votes);
+            let unable = voters.map(|(member, _)| NamedMember::of(member)).collect();
+            QuorumRemedy::RestoreVoters { missing, unable, survivor: survivor(members) }
         } else {
             QuorumRemedy::Reconnect(missing)
         };
@@ -76,7 +80,7 @@ pub(super) fn check(
         let problem = format!("{} is unreachable at {}: {cause}", member.label(), member.url);
         if is_unverified(member) && !member.heard {
             found.warn(problem, "check its certificate, and this client's. quorate status trusts the CAs in --cacert, \
-                 and the status page those in -trusted-ca-file or SSL_CERT_FILE");
+                 and the status page those in -trusted-ca-file");
             continue;
         }
         if member.heard {
@@ -100,6 +104,16 @@ pub(super) fn check(
         );
     }
     !writes_fail && present >= majority
+}
+
+/// Whether only a learner has a committed entry. The voters then run on older copies, and elect none
+/// of themselves.
+fn is_learner_ahead(members: &[Respondent<'_>]) -> bool {
+    let logs = members.iter().filter_map(|(_, own)| own.log_summary());
+    let committed = logs.map(|log| log.committed).max().unwrap_or_default();
+    let mut voters = members.iter().filter(|(member, _)| member.votes).peekable();
+    voters.peek().is_some()
+        && voters.all(|(_, own)| own.log_summary().is_some_and(|log| log.last < committed))
 }
 
 /// Adds to `problem` which voters cannot vote, and what the members wait for.
@@ -135,6 +149,14 @@ fn may_have_leader(report: &ClusterReport, members: &[Respondent<'_>]) -> bool {
 ///
 /// Any member that may have newer writes, in damaged files or only in memory, is named too.
 fn survivor(members: &[Respondent<'_>]) -> Option<Survivor> {
+    // The logs of two clusters cannot be ranked.
+    if members.iter().any(|(_, one)| {
+        members
+            .iter()
+            .any(|(_, it)| one.has_log() && it.has_log() && it.is_in_other_cluster_than(one))
+    }) {
+        return None;
+    }
     let can_be_forced = |own: &Responses| {
         let verdict = own.verdict();
         own.has_log()
@@ -155,7 +177,7 @@ fn survivor(members: &[Respondent<'_>]) -> Option<Survivor> {
     })?;
     let (_, kept_index) = position(best);
     let (mut unsynced, mut may_be_newer) = (Vec::new(), Vec::new());
-    for (other, own) in members {
+    for (other, own) in members.iter().filter(|(_, own)| !own.is_empty()) {
         let has_more =
             !own.has_log() || position(own) > position(best) || own.vars.raft.commit > kept_index;
         if has_more {

@@ -75,7 +75,7 @@ impl ClusterFormation {
         if self.poll.peers().values().any(|peer| !peer.added) {
             return false;
         }
-        self.listen_until = now + CALLER_TIMEOUT;
+        self.listen_until = self.listen_until.max(now + CALLER_TIMEOUT);
         let urls = Vec::from_iter(urls.iter().map(Url::to_string)).join(",");
         self.callers.len() < MAX_UNLISTED && self.callers.insert(from, urls).is_none()
     }

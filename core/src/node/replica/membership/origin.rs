@@ -34,6 +34,7 @@ use crate::node::boot::refusals;
 use crate::node::replica::context::{Context, Start};
 use crate::node::replica::durable_file::{DurableFile, DurableFileKind, WriteEvent};
 use crate::state::cluster::Cluster;
+use crate::state::cluster::identity::Nonce;
 use crate::state::cluster::list::describe_members;
 use crate::storage::origin::{DuplicateCluster, Origin, OriginKind};
 
@@ -131,9 +132,11 @@ impl OriginCheck {
             Some(Ordering::Equal) | None => "",
         };
         let cause = format!(
-            "two clusters have the ID {}. This one has the members {local_members}; the other has \
+            "two clusters have the ID {}. This one{} has the members {local_members}; the other{} has \
              {other_members}{revisions}. Compare their data, and stop the members of one of them",
-            cx.owner.cluster
+            cx.owner.cluster,
+            Nonce::describe_age(local.nonce),
+            Nonce::describe_age(remote.nonce)
         );
         Some((sender, cause))
     }
@@ -184,7 +187,6 @@ mod tests {
     use super::*;
     use crate::base::id::ClusterId;
     use crate::node::boot::members_response::ConfirmedBy;
-    use crate::state::cluster::identity::Nonce;
 
     /// Whether the founders yield to the last of `size` members. Their own nonce is 1.
     fn yields(founders: usize, size: usize, nonce: Option<u8>, has_started: bool) -> bool {

@@ -1,7 +1,8 @@
 //! Promotes learners to voters.
 //!
 //! Once all members run Quorate, a new member starts as a learner. So a wrong URL, or a member that
-//! never starts, cannot cost the quorum. The leader promotes the learner when it has caught up. A
+//! never starts, cannot cost the quorum. The leader promotes the learner when it has caught up, and
+//! is [linked](crate::base::links) with the leader and with a majority of the new voters. A
 //! member that was explicitly added *as a learner* also waits for a client's request.
 //!
 //! Only the leader knows whether a learner has caught up. So a client's request is proposed as a
@@ -110,11 +111,16 @@ fn promotion_blocker(cx: &Context, learner: &Member) -> Option<PromotionBlocker>
     if !has_started {
         return Some(PromotionBlocker::NotStarted);
     }
+    let lacks_links = cx.mode().is_pure()
+        && !cx.links.linked_learners.contains(&learner.id)
+        && !planted!(PromoteUnreachable);
     let max_lag = cx.config.bounds.raft.learner_lag;
     match cx.raft.follower_status(learner.id).map(|status| status.lag_beyond(max_lag)) {
         Some(None) if cx.awaits_hash_match(learner) => {
             Some(PromotionBlocker::Lags(LagReason::Unmatched))
         }
+        // The released type has no variant for this, but the description of this one names the URLs.
+        Some(None) if lacks_links => Some(PromotionBlocker::NotStarted),
         Some(None) if cx.raft.change_is_pending() => Some(PromotionBlocker::AnotherChange),
         Some(lag) => lag.map(PromotionBlocker::Lags),
         None => Some(PromotionBlocker::Lags(LagReason::Silent)),

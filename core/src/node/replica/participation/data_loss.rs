@@ -10,6 +10,8 @@
 //! out of the quorum until it has applied an entry that it proposed afterwards. That state is
 //! durable. After recovery, a peer's record of an unknown earlier boot ID no longer indicates data
 //! loss. A recorded acknowledgement beyond the end of the log still does.
+//!
+//! If too many members have lost data for that, [the newest log wins](super::log_comparison).
 
 use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::format;
@@ -92,6 +94,10 @@ impl DataLossDetector {
     /// Whether this member still has all data that it has acknowledged.
     pub(crate) const fn integrity(&self) -> Integrity {
         self.integrity
+    }
+
+    pub(crate) fn has_lost_data(&self) -> bool {
+        self.integrity == Integrity::Behind
     }
 
     pub(crate) fn deadline(&self) -> Option<Instant> {
@@ -215,15 +221,17 @@ impl DataLossDetector {
         is_first_report
     }
 
-    /// Ends the wait after a restart, once all other voters have connected or the time is up.
-    pub(crate) fn finish_integrity_check(&mut self, cx: &Context) {
+    /// Ends the wait after a restart, once the time is up, or all other voters have connected. The
+    /// latter is not enough while this member `awaits_logs` of theirs.
+    pub(crate) fn finish_integrity_check(&mut self, cx: &Context, awaits_logs: bool) {
         if self.integrity != Integrity::Unsure {
             return;
         }
         let local = cx.owner.member;
         let mut others = cx.raft.conf().voters.iter().filter(|id| **id != local).peekable();
         let has_others = others.peek().is_some();
-        if cx.now >= self.wait_until || has_others && others.all(|id| self.contacted.contains(id)) {
+        let has_met_all = has_others && others.all(|id| self.contacted.contains(id));
+        if cx.now >= self.wait_until || has_met_all && !awaits_logs {
             self.integrity = Integrity::Sound;
         }
     }

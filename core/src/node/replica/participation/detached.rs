@@ -95,6 +95,9 @@ impl Replica {
                 let result = result.map_err(|error| error.message);
                 self.repair.restart.handle_response(call, &result, fx);
             }
+            Input::Stream { peer, direction, is_open } => {
+                self.cx.links.record(self.cx.now, peer, direction, is_open);
+            }
             Input::Stop => self.cx.exit = Some(self.lifecycle.stop.exit()),
             _ => {}
         }

@@ -14,7 +14,10 @@ impl Replica {
         let is_leader_silent = cx.raft.leader_silent_at().is_some_and(|at| cx.now >= at);
         Fitness::default()
             .with(Impairment::DirectoryLost, directory.is_lost())
-            .with(Impairment::DataLost, data_loss.integrity() == Integrity::Behind)
+            .with(
+                Impairment::DataLost,
+                data_loss.has_lost_data() && !self.log_comparison.overrides_loss(),
+            )
             .with(Impairment::DataUnverified, data_loss.integrity() == Integrity::Unsure)
             .with(Impairment::OutOfService, corruption.has_diverged(cx))
             .with(Impairment::CatchingUp, !cx.ready)
@@ -45,6 +48,7 @@ impl Replica {
             return;
         }
 
+        raft.set_vote_floor(self.log_comparison.vote_floor());
         let integrity = match fitness.cause_of(Restriction::NoVote) {
             None => Integrity::Sound,
             Some(Impairment::DataUnverified) => Integrity::Unsure,

@@ -6,7 +6,8 @@ mod usage;
 
 use quorate_core::api::capacity::Capacity;
 use quorate_core::api::diagnosis::{
-    ClusterReport, ClusterStatus, LeadershipPeriod, MemberReport, MemberRole, MigrationProgress,
+    ClusterReport, ClusterStatus, LeadershipPeriod, LogEnd, MemberReport, MemberRole,
+    MigrationProgress,
 };
 use quorate_core::api::migration::Software;
 use quorate_core::base::time::{WallTime, rfc3339};
@@ -31,7 +32,7 @@ pub(super) fn status(status: &ClusterStatus, now: WallTime) -> String {
     let mut paragraphs = vec![
         lines(&summary),
         usage::largest_prefixes(status),
-        members(report, now) + &lines(&leaders),
+        members(status, now) + &lines(&leaders),
     ];
     paragraphs.extend(usage::requests(status, now));
     paragraphs.extend(status.migration.iter().map(|progress| migration(progress, now)));
@@ -117,13 +118,15 @@ fn member_name<'a>(report: &'a ClusterReport, id: &'a str) -> &'a str {
     report.members.iter().find(|member| member.id == id).map_or(id, MemberReport::label)
 }
 
-fn members(report: &ClusterReport, now: WallTime) -> String {
+fn members(status: &ClusterStatus, now: WallTime) -> String {
+    // Without a quorum there is no lag, but it matters which member has the newest data.
+    let position = if status.logs.is_empty() { "BEHIND" } else { "LAST ENTRY" };
     let titles =
-        ["MEMBER", "ROLE", "RELEASE", "BEHIND", "DISK", "NETWORK", "FREE SPACE", "CERTIFICATE"];
-    table(titles, report.members.iter().map(|member| member_row(member, now)))
+        ["MEMBER", "ROLE", "RELEASE", position, "DISK", "NETWORK", "FREE SPACE", "CERTIFICATE"];
+    table(titles, status.report.members.iter().map(|member| member_row(status, member, now)))
 }
 
-fn member_row(member: &MemberReport, now: WallTime) -> [String; 8] {
+fn member_row(status: &ClusterStatus, member: &MemberReport, now: WallTime) -> [String; 8] {
     let ms = |time: Option<f64>| time.map_or_else(placeholder, |ms| format!("{ms:.1} ms"));
     let condition = member.condition.as_ref();
     let disks = condition.iter().flat_map(|condition| &condition.disks);
@@ -135,17 +138,26 @@ fn member_row(member: &MemberReport, now: WallTime) -> [String; 8] {
         MemberRole::Leader => placeholder(),
         _ => ms(member.network_ms),
     };
-    let lag = match member.behind {
-        Some(lag) => lag.to_string(),
-        None if member.role == MemberRole::Silent => "unknown".to_owned(),
-        None => placeholder(),
+    let log = status.logs.get(&member.id);
+    let position = match (log, member.behind) {
+        (Some(Some(LogEnd { term, index, is_newest, .. })), _) => {
+            format!("{index} of term {term}{}", if *is_newest { " (newest)" } else { "" })
+        }
+        (Some(None), _) => "no data".to_owned(),
+        (None, Some(lag)) if status.logs.is_empty() => lag.to_string(),
+        (None, _) if member.role == MemberRole::Silent => "unknown".to_owned(),
+        (None, _) => placeholder(),
     };
-    let role = if member.role == MemberRole::Silent { "unreachable" } else { member.role.as_str() };
+    let role = match member.role {
+        MemberRole::Silent => "unreachable",
+        _ if log == Some(&None) => "waiting",
+        role => role.as_str(),
+    };
     [
         member.label().to_owned(),
         role.to_owned(),
         if member.release.is_empty() { placeholder() } else { member.release.clone() },
-        lag,
+        position,
         ms(member.disk_ms),
         network,
         space,

@@ -68,8 +68,6 @@ spec:
         - {name: ETCDCTL_ENDPOINTS, value: "{{ $url }}:2379"}
         {{- if $tls }}
         - {name: ETCDCTL_CACERT, value: /tls/ca.crt}
-        # The status page verifies the other members' client ports with it.
-        - {name: SSL_CERT_FILE, value: /tls/ca.crt}
         {{- end }}
         ports:
         - {name: client, containerPort: 2379}

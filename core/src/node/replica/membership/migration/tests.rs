@@ -155,7 +155,7 @@ fn private_entries_stay_out_of_the_log_until_the_finish() {
         assert_eq!(cx.propose_entry(EntryKind::Normal, data.clone()), None, "{data:?}");
     }
     let mut versions = Versions::default();
-    versions.propose_nonce(&mut cx, &KnownPeers::default());
+    versions.propose_nonce(&mut cx, &KnownPeers::default(), Default::default());
     versions.propose_enable_v3(&mut cx);
     assert_eq!(commit(&mut cx), [] as [Bytes; 0]);
     cx.propose_no_op();

@@ -9,6 +9,7 @@
 use alloc::format;
 
 use super::Versions;
+use crate::base::time::WallTime;
 use crate::node::replica::context::Context;
 use crate::node::replica::membership::peers::KnownPeers;
 use crate::node::replica::membership::promote;
@@ -20,7 +21,7 @@ use crate::state::v2::store::{Command, Verb};
 
 impl Versions {
     /// Proposes a nonce once the leader knows that every member runs Quorate.
-    pub(crate) fn propose_nonce(&mut self, cx: &mut Context, peers: &KnownPeers) {
+    pub(crate) fn propose_nonce(&mut self, cx: &mut Context, peers: &KnownPeers, now: WallTime) {
         let term = cx.raft.term();
         let is_due = match cx.mode() {
             ClusterMode::Mixed | ClusterMode::Restored => true,
@@ -36,7 +37,7 @@ impl Versions {
         if !all_run_quorate || promote::mark_learner(cx) {
             return;
         }
-        let value = format!("{}", Nonce::new(&cx.config.entropy)).into();
+        let value = format!("{}", Nonce::created_at(&cx.config.entropy, now)).into();
         if cx.propose(Command { value, ..Command::new(Verb::Quorate, NONCE_PATH) }).is_some() {
             self.nonce_term = Some(term);
         }

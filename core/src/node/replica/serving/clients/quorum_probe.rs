@@ -3,6 +3,9 @@
 //! Each voter gets `GET /members?quorum=true`. Quorate confirms that only after it has applied a
 //! current entry, which takes a working disk and contact with the leader. etcd responds at once.
 //! Unlike the state of a connection, a response proves that the voter was alive after the request.
+//!
+//! The voters that respond must also be able to elect a leader among themselves. So one of them must
+//! be [linked](crate::base::links) with a majority.
 
 use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::format;
@@ -14,6 +17,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::base::http::{Call, CallResponse};
 use crate::base::id::{CallId, ClusterId, MemberId};
+use crate::base::links::{has_linked_majority, is_linked};
 use crate::base::owner::Owner;
 use crate::base::retry::Retry;
 use crate::base::time::{Duration, Instant};
@@ -21,9 +25,9 @@ use crate::base::tls::TlsRole;
 use crate::internal::Effects;
 use crate::node::replica::context::Context;
 use crate::peer::members::{
-    CONFIRM_QUERY, CONFIRMED_BY_QUORUM, CONFIRMED_HEADER, MEMBER_HEADER, UNCONFIRMED_AS_MIXED,
+    CONFIRM_QUERY, CONFIRMED_BY_QUORUM, CONFIRMED_HEADER, LINKS_HEADER, MEMBER_HEADER,
+    UNCONFIRMED_AS_MIXED, parse_links,
 };
-use crate::raft::quorum::majority;
 use crate::state::entry::conf_change::{ConfChange, ConfChangeKind};
 
 /// The voters have this long to respond, plus the time of an election. By default, the refusal then
@@ -34,10 +38,11 @@ const BASE_TIMEOUT: Duration = Duration::from_secs(2);
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub(super) struct QuorumProbe {
     voters: BTreeSet<MemberId>,
-    /// The voters that remain after the change, and have not responded.
-    silent: BTreeSet<MemberId>,
-    /// How many of them must still respond.
-    needed: usize,
+    /// The voters after the change.
+    new_voters: BTreeSet<MemberId>,
+    /// Those that have responded, each with the peers that it is linked with, if it reports that.
+    working: BTreeMap<MemberId, Option<BTreeSet<MemberId>>>,
+    has_passed: bool,
     calls: BTreeMap<CallId, MemberId>,
     retry: Retry,
     expires_at: Instant,
@@ -46,17 +51,25 @@ pub(super) struct QuorumProbe {
 impl QuorumProbe {
     pub(super) fn new(cx: &Context, change: &ConfChange) -> Self {
         let voters = cx.raft.conf().voters.clone();
-        let mut silent = voters.clone();
-        let needed = match change.kind {
-            ConfChangeKind::RemoveNode if silent.remove(&change.node) => majority(silent.len()),
+        let mut new_voters = voters.clone();
+        let is_needed = match change.kind {
+            ConfChangeKind::RemoveNode => new_voters.remove(&change.node),
             // A single member could not grow otherwise.
-            ConfChangeKind::AddNode if voters.len() > 1 => majority(voters.len() + 1),
-            _ => 0,
+            ConfChangeKind::AddNode => voters.len() > 1 && new_voters.insert(change.node),
+            _ => false,
         };
         let expires_at = cx.now + BASE_TIMEOUT + cx.config.election_timeout * 2;
         let mut retry = Retry::fixed(cx.config.election_timeout / 2);
         retry.schedule_at(cx.now);
-        Self { voters, silent, needed, calls: BTreeMap::new(), retry, expires_at }
+        Self {
+            voters,
+            new_voters,
+            working: BTreeMap::new(),
+            has_passed: !is_needed,
+            calls: BTreeMap::new(),
+            retry,
+            expires_at,
+        }
     }
 
     /// Whether the voters have changed since the probe began.
@@ -65,13 +78,13 @@ impl QuorumProbe {
     }
 
     pub(super) fn deadline(&self) -> Option<Instant> {
-        (self.needed > 0).then_some(self.retry.deadline()?.min(self.expires_at))
+        (!self.has_passed).then_some(self.retry.deadline()?.min(self.expires_at))
     }
 
     /// Sends the requests that are due. Returns whether enough voters have responded.
     ///
     /// # Errors
-    /// The time is up. The message names the silent voters.
+    /// The time is up. The message names the voters that are the cause.
     pub(super) fn poll(
         &mut self,
         cx: &Context,
@@ -79,23 +92,18 @@ impl QuorumProbe {
         fx: &mut Effects<'_>,
     ) -> Result<bool, String> {
         if has_working_disk {
-            self.count(cx.owner.member);
+            self.record(cx, cx.owner.member, cx.links.status.linked.clone());
         }
-        if self.needed == 0 {
+        if self.has_passed {
             return Ok(true);
         }
         if cx.now >= self.expires_at {
-            let silent: Vec<String> = self.silent.iter().map(|id| id.to_string()).collect();
-            return Err(format!(
-                "it would cost the quorum, because these voters are unreachable or cannot write: \
-                 {}; repair or remove them first",
-                silent.join(", ")
-            ));
+            return Err(self.describe_failure());
         }
         if self.retry.is_due(cx.now) {
             self.retry.schedule(cx.now);
             let timeout = self.expires_at.since(cx.now);
-            for member in cx.other_members().filter(|member| self.silent.contains(&member.id)) {
+            for member in cx.other_members().filter(|member| self.new_voters.contains(&member.id)) {
                 for url in &member.peer_urls {
                     let url = format!("{url}/members?{CONFIRM_QUERY}");
                     self.calls.insert(
@@ -120,12 +128,44 @@ impl QuorumProbe {
             None => !cx.mode().is_pure(),
         };
         if response.status == 200 && cluster == Some(cx.owner.cluster) && is_confirmed {
-            self.count(voter);
+            self.record(cx, voter, response.header(LINKS_HEADER).map(parse_links));
         }
     }
 
-    fn count(&mut self, voter: MemberId) {
-        self.needed = self.needed.saturating_sub(self.silent.remove(&voter).into());
+    fn record(&mut self, cx: &Context, voter: MemberId, linked: Option<BTreeSet<MemberId>>) {
+        if !self.new_voters.contains(&voter) {
+            return;
+        }
+        // A mixed cluster follows etcd's rule.
+        let checks_links = cx.mode().is_pure() && !planted!(RemoveDespiteLinks);
+        self.working.insert(voter, linked.filter(|_| checks_links));
+        let reports =
+            |one, other| self.working.get(&one).is_some_and(|it| is_linked(it.as_ref(), other));
+        self.has_passed |= self.working.keys().any(|&one| {
+            has_linked_majority(one, &self.new_voters, |other| {
+                reports(one, other) && reports(other, one)
+            })
+        });
+    }
+
+    fn describe_failure(&self) -> String {
+        let list = |is_working: bool| {
+            let remaining = self.new_voters.intersection(&self.voters);
+            let ids = remaining.filter(|id| self.working.contains_key(id) == is_working);
+            Vec::from_iter(ids.map(|id| id.to_string())).join(", ")
+        };
+        if self.working.len() * 2 > self.new_voters.len() {
+            return format!(
+                "it would cost the quorum, because these voters cannot reach each other in both \
+                 directions: {}; 'quorate status' names the peer URLs",
+                list(true)
+            );
+        }
+        format!(
+            "it would cost the quorum, because these voters are unreachable or cannot write: {}; \
+             repair or remove them first",
+            list(false)
+        )
     }
 }
 

@@ -40,7 +40,10 @@ pub(super) fn requests(status: &ClusterStatus, now: WallTime) -> Vec<String> {
         let titles = ["SLOW REQUESTS", "LATENCY", "MOSTLY", "RESULT", "CLIENT", "MEMBER", "AGE"];
         paragraphs.push(table(titles, usage.slow_requests.iter().take(ROWS).map(row)));
     }
-    if !status.usage_withheld.is_empty() {
+    if !status.usage_withheld.is_empty() && status.usage.is_some() {
+        paragraphs
+            .push("This omits the requests at members that are unreachable from here.\n".into());
+    } else if !status.usage_withheld.is_empty() {
         paragraphs.push(
             "Only root may see prefixes and clients: run quorate status --user root.\n".into(),
         );

@@ -1,0 +1,32 @@
+//! Reports the running members that cannot reach each other.
+
+use alloc::format;
+use alloc::vec::Vec;
+
+use super::FindingList;
+use crate::api::diagnosis::report::MemberReport;
+use crate::api::diagnosis::responses::Responses;
+
+pub(super) fn check(members: &[(&MemberReport, &Responses)], found: &mut FindingList) {
+    for (target, its) in members {
+        // Both sides must report the link. A target that has just started does not do so yet.
+        let callers = members.iter().filter(|(caller, own)| {
+            its.vars.health.links.contains_key(&caller.id)
+                && own.vars.health.links.get(&target.id).is_some_and(|link| !link.outgoing)
+        });
+        let callers = Vec::from_iter(callers.map(|(caller, _)| caller.label()));
+        if callers.is_empty() {
+            continue;
+        }
+        let (name, urls, callers) =
+            (target.label(), target.peer_urls.join(","), callers.join(" and "));
+        found.warn(
+            format!("{name} is running, but {callers} cannot reach it at its peer URL {urls}"),
+            format!(
+                "check DNS, firewalls and certificates; the log of {callers} has the cause. If the \
+                 URL is wrong, run quorate member update {} --peer-urls URL",
+                target.id
+            ),
+        );
+    }
+}

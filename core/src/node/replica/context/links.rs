@@ -1,0 +1,117 @@
+//! Tracks the streams between this member and its peers. [`crate::base::links`] says why.
+
+use alloc::collections::{BTreeMap, BTreeSet};
+use alloc::sync::Arc;
+
+use serde::{Deserialize, Serialize};
+
+use super::Context;
+use crate::base::id::MemberId;
+use crate::base::links::{LinkState, LinkStatus, StreamDirection};
+use crate::base::time::{Duration, Instant};
+
+/// A link settles after this time and an election timeout. That covers a dial that times out.
+const SETTLE_TIME: Duration = Duration::from_secs(2);
+
+/// How long a new process is not ready for lack of links. DNS caches usually expire within 30 s. A
+/// link that is still missing then needs an operator, and must not keep clients away meanwhile.
+const MAX_CONNECT_TIME: Duration = Duration::from_secs(60);
+
+/// How often the status is renewed if no stream changes.
+const UPDATE_INTERVAL: Duration = Duration::from_millis(500);
+
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub(crate) struct Links {
+    peers: BTreeMap<MemberId, Streams>,
+    /// False while the driver has reported no stream. A driver of the released interface never does.
+    is_reported: bool,
+    /// `None` once this process has been ready with all its links.
+    connecting_until: Option<Instant>,
+    update_at: Instant,
+    pub(crate) status: Arc<LinkStatus>,
+    /// At the leader: the learners whose links allow their promotion.
+    pub(crate) linked_learners: BTreeSet<MemberId>,
+}
+
+/// Streams are counted, because a new one may open before the one that it replaces has closed.
+#[derive(Clone, Copy, Debug, Serialize, Deserialize)]
+struct Streams {
+    outgoing: u32,
+    incoming: u32,
+    changed_at: Instant,
+}
+
+impl Streams {
+    const fn none(now: Instant) -> Self {
+        Self { outgoing: 0, incoming: 0, changed_at: now }
+    }
+
+    const fn state(self) -> LinkState {
+        LinkState { outgoing: self.outgoing > 0, incoming: self.incoming > 0 }
+    }
+}
+
+impl Links {
+    pub(super) fn new(now: Instant) -> Self {
+        Self {
+            peers: BTreeMap::new(),
+            is_reported: false,
+            connecting_until: Some(now + MAX_CONNECT_TIME),
+            update_at: now,
+            status: Arc::default(),
+            linked_learners: BTreeSet::new(),
+        }
+    }
+
+    pub(crate) fn record(
+        &mut self,
+        now: Instant,
+        peer: MemberId,
+        direction: StreamDirection,
+        is_open: bool,
+    ) {
+        let streams = self.peers.entry(peer).or_insert_with(|| Streams::none(now));
+        let count = match direction {
+            StreamDirection::Outgoing => &mut streams.outgoing,
+            StreamDirection::Incoming => &mut streams.incoming,
+        };
+        *count = if is_open { *count + 1 } else { count.saturating_sub(1) };
+        streams.changed_at = now;
+        self.is_reported = true;
+        self.update_at = now;
+    }
+}
+
+impl Context {
+    /// Renews the status of the links if that is due, and requests a view if it has changed.
+    pub(crate) fn update_links(&mut self) {
+        let now = self.now;
+        if now < self.links.update_at || !self.links.is_reported {
+            return;
+        }
+        let (cluster, links) = (self.members().clone(), &mut self.links);
+        links.update_at = now + UPDATE_INTERVAL;
+        links.peers.retain(|peer, _| !cluster.removed.contains(peer));
+        let mut status = LinkStatus::default();
+        let linked = status.linked.insert(BTreeSet::new());
+        let mut has_one_way_link = false;
+        for peer in cluster.iter().filter(|member| member.id != self.owner.member) {
+            let streams = links.peers.entry(peer.id).or_insert_with(|| Streams::none(now));
+            let state = streams.state();
+            if state.outgoing && state.incoming {
+                linked.insert(peer.id);
+            }
+            if now.since(streams.changed_at) >= SETTLE_TIME + self.config.election_timeout {
+                status.settled.insert(peer.id, state);
+            }
+            has_one_way_link |= !peer.learner && state.outgoing != state.incoming;
+        }
+        // Only a start waits. Otherwise one peer that cannot dial would make all others unready.
+        links.connecting_until.take_if(|until| now >= *until || self.ready && !has_one_way_link);
+        status.is_connecting = has_one_way_link && links.connecting_until.is_some();
+        if *links.status != status {
+            links.status = Arc::new(status);
+            self.view_dirty = true;
+        }
+    }
+}

@@ -1,0 +1,88 @@
+//! Asks the learners for their links, so that the leader promotes none that the voters cannot reach.
+
+use alloc::collections::BTreeSet;
+use alloc::format;
+use alloc::string::String;
+
+use serde::{Deserialize, Serialize};
+
+use crate::base::http::{Call, CallResponse};
+use crate::base::id::{CallId, MemberId};
+use crate::base::links::{has_linked_majority, is_linked};
+use crate::base::owner::Owner;
+use crate::base::tls::TlsRole;
+use crate::base::url::Url;
+use crate::internal::Effects;
+use crate::node::boot::members_response::ClusterInfo;
+use crate::node::boot::peer_poll::PeerPoll;
+use crate::node::replica::context::Context;
+use crate::peer::members::{LINKS_HEADER, parse_links};
+
+/// The poll needs no timer, because a leader wakes for each heartbeat.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub(crate) struct LearnerLinks {
+    /// Whether the last response at each URL of a learner has shown enough links.
+    poll: PeerPoll<(MemberId, Url), bool>,
+    /// The voters with which the responses were compared.
+    voters: BTreeSet<MemberId>,
+}
+
+impl LearnerLinks {
+    pub(crate) fn new(cx: &Context) -> Self {
+        Self { poll: PeerPoll::new(cx.config.heartbeat_interval, []), voters: BTreeSet::new() }
+    }
+
+    /// Asks the learners that are linked with this leader, and publishes the results in the context.
+    pub(crate) fn advance(&mut self, cx: &mut Context, fx: &mut Effects<'_>) {
+        let conf = cx.raft.conf();
+        let is_needed = cx.raft.leads() && !conf.learners.is_empty() && cx.mode().is_pure();
+        if !is_needed || self.voters != conf.voters {
+            *self = Self::new(cx);
+            cx.links.linked_learners.clear();
+            if !is_needed {
+                return;
+            }
+            self.voters.clone_from(&conf.voters);
+        }
+        let linked = cx.links.status.linked.as_ref();
+        let learners = || cx.other_members().filter(|it| it.learner && is_linked(linked, it.id));
+        self.poll
+            .retain(|(id, url), _| learners().any(|it| it.id == *id && it.peer_urls.contains(url)));
+        for learner in learners() {
+            for url in &learner.peer_urls {
+                self.poll.add_due((learner.id, url.clone()), false, cx.now);
+            }
+        }
+        self.poll.ask_due(cx.now, |(_, url), _| {
+            let call = Call::get(format!("{url}/members"), TlsRole::Peer, cx.request_timeout());
+            fx.http_for(Owner::LearnerLinks, call)
+        });
+        let confirmed = self.poll.peers().iter().filter(|(_, is_confirmed)| **is_confirmed);
+        cx.links.linked_learners = confirmed.map(|((id, _), _)| *id).collect();
+    }
+
+    pub(crate) fn handle_response(
+        &mut self,
+        cx: &Context,
+        call: CallId,
+        result: &Result<CallResponse, String>,
+    ) {
+        let Some((key @ (learner, _), ())) = self.poll.finish(call) else { return };
+        let info = ClusterInfo::of(cx.owner.cluster, result);
+        let has_responded = info.is_some_and(|it| it.responder.is_none_or(|id| id == learner));
+        let linked = result.as_ref().ok().and_then(|it| it.header(LINKS_HEADER)).map(parse_links);
+        let is_confirmed = has_responded
+            && has_linked_majority(learner, &self.voters, |voter| {
+                is_linked(linked.as_ref(), voter)
+            });
+        if let Some(state) = self.poll.peer_mut(&key) {
+            *state = is_confirmed;
+        }
+        if is_confirmed {
+            // A standby may stay a learner for good.
+            self.poll.retry_at(key, cx.now + cx.config.election_timeout * 2);
+        } else {
+            self.poll.retry(key, cx.now);
+        }
+    }
+}

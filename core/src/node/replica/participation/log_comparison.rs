@@ -1,0 +1,257 @@
+//! Lets the newest log win if members have started on older copies of their data.
+//!
+//! Raft trusts that a majority has each committed entry, and restored volume snapshots break that.
+//! So a restarted member that finds no leader asks its peers for their logs, and derives a *vote
+//! floor*: the entry that a candidate must have reached. [`rules`] has the decision.
+//!
+//! Nothing here is durable or latched. The result follows from the latest responses, so a peer that
+//! disappears cannot block an election. A member with lost data stays marked on its disk until a
+//! leader has restored it, so after a crash it compares again.
+
+mod rules;
+
+use alloc::collections::BTreeMap;
+use alloc::format;
+use alloc::string::String;
+
+use serde::{Deserialize, Serialize};
+
+use crate::base::fitness::Impairment;
+use crate::base::http::{Call, CallResponse};
+use crate::base::id::{CallId, LogId, MemberId};
+use crate::base::log_summary::LogSummary;
+use crate::base::member::Member;
+use crate::base::owner::Owner;
+use crate::base::time::Instant;
+use crate::base::tls::TlsRole;
+use crate::base::url::Url;
+use crate::internal::{Effects, Notice, Output};
+use crate::node::boot::members_response::ClusterInfo;
+use crate::node::boot::peer_poll::PeerPoll;
+use crate::node::replica::context::{Context, Start};
+use crate::node::replica::membership::peers::KnownPeers;
+use crate::peer::members::LOG_HEADER;
+use rules::{MemberLog, Outcome};
+
+/// How many terms a summary describes.
+const MAX_TERMS: usize = 16;
+
+/// For how many election timeouts the newest log is preferred, although no member is known to have
+/// lost data. That is time for two campaigns. Its member may be unable to lead, so the wait must end.
+const PREFERENCE_TIMEOUTS: u32 = 4;
+
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub(crate) struct LogComparison {
+    is_restart: bool,
+    /// `None` while there is nothing to compare.
+    poll: Option<PeerPoll<Url, LastCall>>,
+    /// When all voters had first responded to that poll.
+    complete_since: Option<Instant>,
+    vote_floor: LogId,
+    /// Whether this member votes, although it has lost data.
+    overrides_loss: bool,
+    /// The summary in the last view, while there is no leader.
+    published: Option<LogSummary>,
+}
+
+#[derive(Clone, Debug, Serialize, Deserialize)]
+enum LastCall {
+    /// No call has ended yet.
+    Pending,
+    Failed,
+    Succeeded(MemberId, MemberLog),
+}
+
+/// The summary of this member's log.
+pub(crate) fn summarize(cx: &Context, has_lost_data: bool) -> LogSummary {
+    let (log, index) = (cx.raft.log(), cx.raft.commit());
+    LogSummary {
+        term: cx.raft.term(),
+        is_leader: cx.raft.leads(),
+        last: log.last(),
+        committed: LogId { term: log.term_at(index).unwrap_or(0), index },
+        term_starts: log.term_starts().take(MAX_TERMS).collect(),
+        has_lost_data,
+        is_discarded: cx.is_restoring,
+    }
+}
+
+fn has_leader(cx: &Context) -> bool {
+    cx.raft.leader().is_some() && !cx.fitness.has(Impairment::LeaderSilent)
+}
+
+impl LogComparison {
+    pub(crate) fn new(start: Start) -> Self {
+        Self {
+            is_restart: start == Start::Restart,
+            poll: None,
+            complete_since: None,
+            vote_floor: LogId::default(),
+            overrides_loss: false,
+            published: None,
+        }
+    }
+
+    pub(crate) const fn vote_floor(&self) -> LogId {
+        self.vote_floor
+    }
+
+    pub(crate) const fn overrides_loss(&self) -> bool {
+        self.overrides_loss
+    }
+
+    /// Whether a voter has yet to report its log.
+    pub(crate) const fn is_waiting(&self) -> bool {
+        self.poll.is_some() && self.complete_since.is_none()
+    }
+
+    pub(crate) fn deadline(&self) -> Option<Instant> {
+        self.poll.as_ref()?.deadline()
+    }
+
+    /// Requests a view if the summary has changed without a leader, because peers then rely on it.
+    pub(crate) fn refresh_summary(&mut self, cx: &mut Context, has_lost_data: bool) {
+        let summary = (!has_leader(cx)).then(|| summarize(cx, has_lost_data));
+        cx.view_dirty |= summary != self.published;
+        self.published = summary;
+    }
+
+    /// Starts over, because this member has lost data. Earlier responses prove nothing about that.
+    pub(crate) fn restart(&mut self) {
+        *self = Self::new(Start::Restart);
+    }
+
+    /// Asks the peers that are due, and decides from their latest responses.
+    pub(crate) fn advance(
+        &mut self,
+        cx: &mut Context,
+        peers: &mut KnownPeers,
+        has_lost_data: bool,
+        fx: &mut Effects<'_>,
+    ) {
+        // A ready member has applied a current entry, so its log is no older copy.
+        if cx.ready
+            || !self.is_restart
+            || has_leader(cx)
+            || cx.is_only_voter()
+            || peers.is_mixed(cx)
+        {
+            (self.poll, self.complete_since) = (None, None);
+            // The new leader needs the acknowledgements of this member to restore it.
+            self.overrides_loss &= has_lost_data;
+            if !self.overrides_loss {
+                self.vote_floor = LogId::default();
+            }
+            return;
+        }
+        let poll =
+            self.poll.get_or_insert_with(|| PeerPoll::new(cx.config.election_timeout / 4, []));
+        add_peers(poll, cx, cx.members().iter());
+        poll.ask_due(cx.now, |url, _| {
+            let call = Call::get(format!("{url}/members"), TlsRole::Peer, cx.request_timeout());
+            fx.http_for(Owner::LogComparison, call)
+        });
+
+        let own = MemberLog::new(summarize(cx, has_lost_data), cx.members().iter());
+        let mut logs = BTreeMap::new();
+        let mut has_asked_all = true;
+        for call in poll.peers().values() {
+            match call {
+                LastCall::Pending => has_asked_all = false,
+                LastCall::Failed => {}
+                LastCall::Succeeded(member, log) => drop(logs.insert(*member, log)),
+            }
+        }
+        logs.insert(cx.owner.member, &own);
+
+        let did_override = core::mem::take(&mut self.overrides_loss);
+        self.vote_floor = rules::last_committed(&logs);
+        match rules::compare(&logs) {
+            Outcome::Incomplete => {}
+            Outcome::Conflict { newest, other } => {
+                let peer = if newest == cx.owner.member { other } else { newest };
+                let [newest, other] = [newest, other].map(|id| cx.members().display_name(id));
+                let cause = format!(
+                    "the newest log, of {newest}, may lack entries that {other} has committed, so \
+                     neither can continue; run 'quorate status'"
+                );
+                peers.refuse(cx, peer, cause, fx);
+            }
+            Outcome::Prefer(last) => {
+                let waited = cx.now.since(*self.complete_since.get_or_insert(cx.now));
+                if waited < cx.config.election_timeout * PREFERENCE_TIMEOUTS {
+                    self.vote_floor = last;
+                }
+            }
+            Outcome::Require { newest, last, term, is_final } => {
+                self.complete_since.get_or_insert(cx.now);
+                self.vote_floor = last;
+                // A learner that has not responded yet may have a newer log.
+                self.overrides_loss = has_lost_data
+                    && (did_override || is_final && has_asked_all)
+                    && !planted!(WaitDespiteAllLogs);
+                if self.overrides_loss && !did_override {
+                    cx.raft.skip_past_term(cx.now, term);
+                    cx.observe_leader();
+                    let warning = describe_loss(cx, newest, last);
+                    fx.out.push(Output::Notice(Notice::NewestLogWins { warning }));
+                }
+            }
+        }
+        if planted!(IgnoreNewerLog) {
+            self.vote_floor = LogId::default();
+        }
+    }
+
+    pub(crate) fn handle_response(
+        &mut self,
+        cx: &Context,
+        call: CallId,
+        result: &Result<CallResponse, String>,
+    ) {
+        let Some(poll) = &mut self.poll else { return };
+        let Some((url, ())) = poll.finish(call) else { return };
+        let outcome = parse(cx, result).map_or(LastCall::Failed, |(member, summary, info)| {
+            // An older copy does not know the members that were added since.
+            add_peers(poll, cx, &info.members);
+            LastCall::Succeeded(member, MemberLog::new(summary, &info.members))
+        });
+        poll.insert(url.clone(), outcome);
+        poll.retry(url, cx.now);
+    }
+}
+
+fn add_peers<'a>(
+    poll: &mut PeerPoll<Url, LastCall>,
+    cx: &Context,
+    members: impl IntoIterator<Item = &'a Member>,
+) {
+    let peers = members.into_iter().filter(|member| member.id != cx.owner.member);
+    for url in peers.flat_map(|peer| &peer.peer_urls) {
+        poll.add_due(url.clone(), LastCall::Pending, cx.now);
+    }
+}
+
+/// Parses the response of a member of this cluster. A copy may be older than the cluster's nonce.
+fn parse(
+    cx: &Context,
+    result: &Result<CallResponse, String>,
+) -> Option<(MemberId, LogSummary, ClusterInfo)> {
+    let info = ClusterInfo::of(cx.owner.cluster, result)?;
+    let cluster = &cx.state.cluster;
+    let is_foreign = info.nonce.zip(cluster.nonce).is_some_and(|(remote, local)| remote != local);
+    let member = info.responder.filter(|id| !is_foreign && !cluster.removed.contains(id))?;
+    let summary = serde_json::from_str(result.as_ref().ok()?.header(LOG_HEADER)?).ok()?;
+    Some((member, summary, info))
+}
+
+fn describe_loss(cx: &Context, newest: MemberId, LogId { term, index }: LogId) -> String {
+    format!(
+        "too many voters have lost data for a quorum, and all have responded, so the cluster \
+         continues with the newest log: that of {}, which ends with entry {index} of term {term}. \
+         Any acknowledged writes from entry {} on are lost. The log of this member ends with entry {}",
+        cx.members().display_name(newest),
+        index.saturating_add(1),
+        cx.raft.log().last().index
+    )
+}

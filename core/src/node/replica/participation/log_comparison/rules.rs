@@ -1,0 +1,154 @@
+//! Decides from the logs of the members which of them may continue the cluster.
+//!
+//! A member that has lost data does not vote, because it could elect a leader that lacks an entry
+//! which it had acknowledged. Once all voters have shown their logs, that danger is known: the entry
+//! is in the newest log, or it is gone. The member may then vote for that log. It must do so in a
+//! term that no member has reached, so that no forgotten vote or acknowledgement counts again.
+
+use alloc::collections::{BTreeMap, BTreeSet};
+
+use serde::{Deserialize, Serialize};
+
+use crate::base::id::{LogId, MemberId};
+use crate::base::log_summary::LogSummary;
+use crate::base::member::Member;
+use crate::raft::quorum::majority;
+
+/// A member's log, and the voters that it knows.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub(super) struct MemberLog {
+    summary: LogSummary,
+    voters: BTreeSet<MemberId>,
+}
+
+impl MemberLog {
+    pub(super) fn new<'a>(
+        summary: LogSummary,
+        members: impl IntoIterator<Item = &'a Member>,
+    ) -> Self {
+        let voters = members.into_iter().filter(|member| !member.learner).map(|it| it.id).collect();
+        Self { summary, voters }
+    }
+}
+
+/// The members that have responded, and this one.
+pub(super) type Logs<'a> = BTreeMap<MemberId, &'a MemberLog>;
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Outcome {
+    /// A newer log may exist than any that a voter has shown.
+    Incomplete,
+    /// Enough voters are believed to have their data. But an older copy can go unnoticed, and then
+    /// the end of the newest log has acknowledged writes.
+    Prefer(LogId),
+    /// Too few voters have their data, so the others vote too.
+    Require {
+        newest: MemberId,
+        last: LogId,
+        /// The highest term of any member.
+        term: u64,
+        /// False while a member leads. It could still commit with a forgotten acknowledgement.
+        is_final: bool,
+    },
+    /// Too few voters have their data, and any choice may undo a commit. The operator must make it.
+    Conflict { newest: MemberId, other: MemberId },
+}
+
+/// The newest entry that is known to be committed. Raft elects no log that ends before it, unless
+/// members have lost data. So this floor never delays a correct election.
+pub(super) fn last_committed(logs: &Logs<'_>) -> LogId {
+    logs.values().map(|log| log.summary.committed).max().unwrap_or_default()
+}
+
+pub(super) fn compare(logs: &Logs<'_>) -> Outcome {
+    let newest = logs
+        .iter()
+        .max_by_key(|(id, log)| (log.summary.last, log.voters.contains(id), log.summary.committed));
+    let Some((&newest, MemberLog { summary: best, voters })) = newest else {
+        return Outcome::Incomplete;
+    };
+    let summary = |id: &MemberId| logs.get(id).map(|log| &log.summary);
+    let has_log = |id| summary(id).is_some_and(|it| !it.is_discarded);
+    // A learner cannot be elected. If it has the newest log, the status names it for a forced start.
+    if !voters.contains(&newest) || !voters.iter().all(has_log) {
+        return Outcome::Incomplete;
+    }
+    let intact = voters.iter().filter_map(summary).filter(|it| !it.has_lost_data);
+    let intact_end = intact.clone().map(|it| it.last).max().unwrap_or_default();
+    if intact.count() >= majority(voters.len()) && intact_end >= last_committed(logs) {
+        return Outcome::Prefer(intact_end);
+    }
+    if let Some((&other, _)) = logs.iter().find(|(_, log)| !best.supersedes(&log.summary)) {
+        return Outcome::Conflict { newest, other };
+    }
+    Outcome::Require {
+        newest,
+        last: best.last,
+        term: logs.values().map(|log| log.summary.term).max().unwrap_or(0),
+        is_final: logs.values().all(|log| !log.summary.is_leader),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use alloc::vec::Vec;
+
+    use super::*;
+
+    const LAST: LogId = LogId { term: 2, index: 3 };
+
+    fn newest() -> LogSummary {
+        LogSummary::of_terms(&[1, 2, 2])
+    }
+
+    fn lost(terms: &[u64]) -> LogSummary {
+        LogSummary { has_lost_data: true, ..LogSummary::of_terms(terms) }
+    }
+
+    /// The first three members are the voters.
+    fn outcome<const N: usize>(summaries: [LogSummary; N]) -> Outcome {
+        let voters = || (1..=3).map(MemberId).collect();
+        let logs = Vec::from(summaries.map(|summary| MemberLog { summary, voters: voters() }));
+        compare(&(1..).map(MemberId).zip(&logs).collect())
+    }
+
+    #[test]
+    fn newest_log_wins_once_all_voters_have_shown_theirs() {
+        let required =
+            |term, is_final| Outcome::Require { newest: MemberId(1), last: LAST, term, is_final };
+        let later = LogSummary { term: 7, ..lost(&[1]) };
+        assert_eq!(outcome([newest(), lost(&[1, 2]), later]), required(7, true));
+        let leader = LogSummary { is_leader: true, ..newest() };
+        assert_eq!(outcome([leader, lost(&[1]), lost(&[1])]), required(2, false));
+    }
+
+    #[test]
+    fn members_wait_while_a_newer_log_may_exist() {
+        assert_eq!(outcome([newest(), lost(&[1])]), Outcome::Incomplete);
+        let discarded = LogSummary { is_discarded: true, ..lost(&[]) };
+        assert_eq!(outcome([newest(), lost(&[1]), discarded]), Outcome::Incomplete);
+        assert_eq!(outcome([lost(&[1]), lost(&[1]), lost(&[1]), newest()]), Outcome::Incomplete);
+    }
+
+    #[test]
+    fn member_with_lost_data_does_not_vote_beside_an_intact_majority() {
+        assert_eq!(outcome([newest(), newest(), lost(&[1, 2, 2])]), Outcome::Prefer(LAST));
+        let longer = LogSummary { committed: LAST, ..lost(&[1, 2, 2, 2]) };
+        assert_eq!(outcome([newest(), newest(), longer]), Outcome::Prefer(LAST));
+    }
+
+    #[test]
+    fn only_holder_of_a_commit_leads_although_it_has_lost_data() {
+        let old = || LogSummary::of_terms(&[1]);
+        assert!(matches!(
+            outcome([old(), old(), lost(&[1, 2, 2])]),
+            Outcome::Require { last: LAST, .. }
+        ));
+    }
+
+    #[test]
+    fn conflicting_commits_stop_the_cluster() {
+        let conflict = Outcome::Conflict { newest: MemberId(2), other: MemberId(1) };
+        assert_eq!(outcome([newest(), lost(&[1, 2, 3, 3]), lost(&[1, 2, 3])]), conflict);
+    }
+}
