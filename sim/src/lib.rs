@@ -50,6 +50,8 @@
 //! - **An orchestrator** for members with `-auto-join`: scaling, with and without `member add`; lost,
 //!   damaged and retained volumes; second pods, also with another name or token. A removed or
 //!   damaged node gets its successor, as in the daemon.
+//! - **Volume snapshots** of all members, from different moments, when the other faults end.
+//! - **Firewalls**, in `lockstep`: a joiner that can only dial out, or a voter that cannot dial another.
 //! - **Clients**: they lose responses, time out, and continue at another member.
 //! - **A continuous backup** (the options `backup_…`): the follower loses responses, falls out of small
 //!   feeds, and is killed or loses power in any file operation. Its operator restores it to random
@@ -99,12 +101,8 @@
 //!   not create, or has lost with the power. No start would miss that file, so no fault deletes it.
 //! - `known_late_changes`: a continuous backup gives a change the time at which the followed member
 //!   applied it. If that member was catching up, a restore to a time silently lacks older changes.
-//! - `known_missed_quorums`: the status asks only the client URLs that its endpoints list. At one member
-//!   with an outdated list, it misses a working quorum, and suggests a forced start.
 //! - `known_latched_misreads`: with `-auto-join`, a member that has misread an intact file waits to be
 //!   replaced, and never reads the file again. If the quorum needs it, only a restart helps.
-//! - `known_hasty_replacements`: a new leader misses all members until they respond, so it may
-//!   replace a running one at once, for a second pod that cannot reach the first.
 //!
 //! # Not modelled
 //! - In `lockstep`: HTTP, streams, TLS, the encoding of requests; merged syncs; the metrics and the

@@ -21,7 +21,7 @@ mod wide;
 
 use std::fmt;
 
-pub(crate) use outages::Outage;
+pub(crate) use outages::{Firewall, Outage};
 use serde::{Deserialize, Serialize};
 
 use crate::rng::{RngStream, SimRng};
@@ -193,6 +193,8 @@ options! {
     wipe_most,
     /// What hits a majority of the voters when the faults end: 1 stops them, 2 wipes them.
     outage,
+    /// In `lockstep`, a firewall drops dials until the faults end: 1 to a joiner, 2 between two voters.
+    firewall,
     /// Time between two readings of the status among faults; 0 for none.
     status_interval_ms,
     /// Whether a single founder gets two peers, and is then wiped.
@@ -484,6 +486,7 @@ impl Options {
         options.draw_auto_join(seed);
         options.draw_hosts(seed);
         options.draw_damage(seed);
+        options.prepare_rollback();
         // Such a cluster is unavailable most of the time, so its clients hurry when it is not.
         if options.slow_ppm >= 5000 || options.down_ms >= 5000 {
             options.think_mean_ms = options.think_mean_ms.min(50) / 2;

@@ -119,6 +119,8 @@ fn swarm_finds_no_violation_and_covers_all_counters() {
                 | "back_in_service"
                 | "unopposed_forces"
                 | "forced_recoveries"
+                | "cluster_rollbacks"
+                | "losses_overridden"
                 | "majorities_rebuilt"
                 | "promotions"
                 | "promotions_refused"

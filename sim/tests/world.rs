@@ -28,6 +28,7 @@ const RARE_COUNTERS: &[&str] = &[
     "rebuilds_too_large",
     "torn_tails",
     "unopposed_forces",
+    "losses_overridden",
     "cleared",
     "streamed_v3",
     "duplicated",

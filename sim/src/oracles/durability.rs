@@ -56,11 +56,18 @@ struct AckedEntry {
 #[derive(Debug)]
 pub struct Durability {
     members: Vec<Promises>,
+    /// Whether the cluster was rolled back, so that its entries differ from the committed log.
+    is_rolled_back: bool,
 }
 
 impl Durability {
     pub(super) fn new(members: usize) -> Self {
-        Self { members: (0..members).map(|_| Promises::default()).collect() }
+        Self { members: (0..members).map(|_| Promises::default()).collect(), is_rolled_back: false }
+    }
+
+    /// Voids the promises so far, which were about a history that all members have left.
+    pub(super) fn on_cluster_rollback(&mut self) {
+        *self = Self { is_rolled_back: true, ..Self::new(self.members.len()) };
     }
 
     /// Checks a new leader, which has implicitly voted for itself.
@@ -309,7 +316,8 @@ impl Durability {
         }
         let index = promises.committed_ack;
         let actual = machine.entry(index).map(|e| e.term);
-        if actual.is_some() && actual == committed_log.get(index).map(|e| e.term) {
+        let is_same = self.is_rolled_back || actual == committed_log.get(index).map(|e| e.term);
+        if actual.is_some() && is_same {
             return Ok(());
         }
         let detail = format!(

@@ -34,6 +34,12 @@ impl Oracles {
         }
     }
 
+    /// Records that all members are on older copies, of which the newest has the entries up to `kept`.
+    pub(crate) fn on_cluster_rollback(&mut self, kept: u64) {
+        self.durability.on_cluster_rollback();
+        self.history = History::Forked { kept };
+    }
+
     pub(super) fn on_forced_start<M: Machine>(&mut self, machine: &M) {
         if self.history != History::MayFork {
             return;

@@ -2,7 +2,8 @@
 //!
 //! Such a member's directory was replaced by an older copy. Once it reports the loss, or a peer has
 //! given it evidence, it grants no vote, acknowledges nothing and is not elected until it has
-//! recovered through the leader. No other member reports a data loss.
+//! recovered through the leader, or has announced that the newest log wins. No other
+//! member reports a data loss.
 //!
 //! A member cannot detect a loss without evidence: for example, if the copy is from the same boot,
 //! and the leader that remembers more is gone. [`super::undetected_loss`] excuses the consequences.
@@ -51,6 +52,8 @@ struct CopyState {
     persisted: bool,
     /// Whether this process has discarded its log, and has not finished its start yet.
     is_resetting: bool,
+    /// Whether this process votes for the newest log, because too few voters have their data.
+    follows_newest_log: bool,
 }
 
 impl OldCopies {
@@ -63,6 +66,10 @@ impl OldCopies {
 
     pub(super) fn on_replace(&mut self, node: usize) {
         self.members[node] = CopyState { replaced: true, ..CopyState::default() };
+    }
+
+    pub(super) fn on_newest_log_wins(&mut self, node: usize) {
+        self.members[node].follows_newest_log = true;
     }
 
     pub(super) fn on_swap(&mut self, a: usize, b: usize) {
@@ -230,7 +237,7 @@ impl CopyState {
         // A single voter has no peer to recover from.
         let alone = |voters: &BTreeSet<MemberId>| voters.len() == 1;
         match &self.loss {
-            Some(loss) if !machine.voters().is_some_and(alone) => {
+            Some(loss) if !machine.voters().is_some_and(alone) && !self.follows_newest_log => {
                 let detail = format!("{}, but {loss}", action());
                 Err(Violation::safety(NAME, node, detail))
             }

@@ -76,6 +76,13 @@ impl Oracles {
         self.durability.on_replace(node);
     }
 
+    /// Records that a member votes again despite its data loss, and so gives up its earlier promises.
+    /// Raft's oracles still demand that no committed entry is lost by that.
+    pub(crate) fn on_newest_log_wins(&mut self, node: usize) {
+        self.old_copies.on_newest_log_wins(node);
+        self.durability.on_host_reset(node);
+    }
+
     /// Forgets all about the member of a host. The host is empty, and can run a new member.
     pub fn on_host_reset(&mut self, node: usize) {
         self.committed_log.on_host_reset(node);

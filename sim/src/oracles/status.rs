@@ -46,8 +46,13 @@ pub(crate) struct ProcessTruth {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Contact {
     NotAsked,
+    /// It has not responded on its client port.
     NoResponse,
-    Responded { passes_health_check: bool },
+    /// A peer has not reached it either.
+    NoReport,
+    Responded {
+        passes_health_check: bool,
+    },
 }
 
 /// A leader, and the voters that follow it with their data. They are a quorum.
@@ -124,6 +129,8 @@ pub(crate) struct StatusCheck<'a> {
     pub(crate) truth: &'a ClusterTruth,
     /// By host.
     pub(crate) contacts: &'a [Contact],
+    /// Whether a request for the reports of a member's peers was lost.
+    pub(crate) has_failed_relay: bool,
 }
 
 impl StatusCheck<'_> {
@@ -133,14 +140,6 @@ impl StatusCheck<'_> {
         hosts.all(|host| self.truth.processes[host].as_ref().is_some_and(|it| it.is_certain))
     }
 
-    /// Whether the status suggests a forced start to a cluster that works, because the members that
-    /// it has asked know no client URL of the working ones.
-    pub(crate) fn has_missed_quorum(&self) -> bool {
-        let is_missed = |host: &usize| self.contacts[*host] == Contact::NotAsked;
-        self.suggests_forced_start()
-            && self.truth.working_quorum().is_some_and(|it| it.hosts.iter().all(is_missed))
-    }
-
     /// Compares the status with the truth.
     ///
     /// # Errors
@@ -148,6 +147,7 @@ impl StatusCheck<'_> {
     pub(crate) fn check(&self) -> Result<(), Violation> {
         let report = &self.status.report;
         self.check_leader()
+            .and_then(|()| self.check_reach())
             .and_then(|()| self.check_working_quorum())
             .and_then(|()| report.members.iter().try_for_each(|row| self.check_member(row)))
             .map_err(|detail| {
@@ -188,15 +188,35 @@ impl StatusCheck<'_> {
         Ok(())
     }
 
+    /// A member that a respondent lists has responded too, or was asked on its peer port in vain.
+    fn check_reach(&self) -> Result<(), String> {
+        let Some(quorum) = self.truth.working_quorum().filter(|_| !self.has_failed_relay) else {
+            return Ok(());
+        };
+        let is_listed =
+            |id| self.respondents().any(|it| it.term > 0 && it.config.voters.contains(&id));
+        let is_missed = |host: &&usize| {
+            matches!(self.contacts[**host], Contact::NotAsked | Contact::NoResponse)
+                && self.truth.processes[**host]
+                    .as_ref()
+                    .and_then(|it| it.member)
+                    .is_some_and(is_listed)
+        };
+        match quorum.hosts.iter().find(is_missed) {
+            Some(host) => Err(format!("n{host} works, but no peer was asked for its verdict")),
+            None => Ok(()),
+        }
+    }
+
     fn check_working_quorum(&self) -> Result<(), String> {
         let (Some(quorum), Some(config)) = (self.truth.working_quorum(), &self.truth.config) else {
             return Ok(());
         };
         let WorkingQuorum { leader, term, hosts } = &quorum;
+        let works = format!("{leader} leads the quorum {hosts:?} in term {term}");
         if !hosts.iter().any(|host| self.has_responded(*host)) {
             return Ok(());
         }
-        let works = format!("{leader} leads the quorum {hosts:?} in term {term}");
         if self.suggests_forced_start() {
             return Err(format!("{works}, but the status suggests a forced start"));
         }

@@ -237,8 +237,6 @@ counters! {
     admitted,
     /// Such processes that took the place of a member.
     members_replaced,
-    /// Running members whose replacement a leader began before it had had time to hear from them.
-    known_hasty_replacements,
     /// Requests for a place that were refused for a wrong token or certificate.
     joins_forbidden,
     /// Calls of a process to its own peer URL that another process responded to.
@@ -265,8 +263,12 @@ counters! {
     shrunk_to_one,
     /// Statuses that were compared with the state of the members.
     statuses_checked,
-    /// Statuses that suggested a forced start, because they did not ask the members that work.
-    known_missed_quorums,
+    /// Verdicts that the status has got only through a peer.
+    reports_relayed,
+    /// Clusters whose members all returned from volume snapshots.
+    cluster_rollbacks,
+    /// Members that voted for the newest log despite a data loss.
+    losses_overridden,
     /// Times at which the operator took over a cluster that might have no quorum.
     recoveries,
     /// Members that the operator started, because the status said so.
@@ -540,7 +542,6 @@ pub const CEILINGS: &[(&str, u64)] = &[
     ("undecided", 1),
     ("all_data_lost", 1),
     ("forks", 6),
-    ("known_missed_quorums", 3),
     ("untold", 2),
     // No member can tell unreachable peers from lost ones.
     ("foundings_interrupted", 4),
@@ -548,7 +549,6 @@ pub const CEILINGS: &[(&str, u64)] = &[
     ("known_unmarked_log_ends", 5),
     ("known_strict_verdicts", 10),
     ("known_latched_misreads", 3),
-    ("known_hasty_replacements", 1),
     ("operations_disturbed", 1),
     ("requests_overtaken", 1),
     ("divergences_copied", 6),

@@ -17,10 +17,12 @@ pub(crate) mod operator;
 pub(crate) mod orchestrator;
 mod quorum;
 pub(crate) mod repairs;
+mod rollback;
 pub(crate) mod splits;
 pub(crate) mod status;
 pub(crate) mod successors;
 mod triggers;
+mod volumes;
 
 use std::ops::{Index, IndexMut};
 
@@ -118,6 +120,7 @@ pub(crate) struct HostState {
     search: admissions::SearchWatch,
     /// An earlier copy of the data directory.
     backup: Option<FileSystem>,
+    volume_snapshot: Option<volumes::VolumeSnapshot>,
     /// Whether the member may have lost acknowledged data, and so does not count toward a quorum.
     data_lost: bool,
     /// Whether the member has ever discarded its log for a repair.
@@ -159,6 +162,7 @@ pub(crate) struct HostStates {
     shown_changes: u64,
     /// The operator's work, while the cluster has no quorum after the faults.
     recovery: Option<operator::Recovery>,
+    rollback: Option<rollback::Rollback>,
     was_forced: bool,
 }
 
@@ -305,6 +309,7 @@ impl HostStates {
             triggers: Triggers::default(),
             shown_changes: 0,
             recovery: None,
+            rollback: None,
             was_forced: false,
         }
     }
@@ -348,6 +353,11 @@ impl HostStates {
         self[host].had_correct_list |= !wrong_list;
         stats.wrong_lists += u64::from(wrong_list);
         (host, first_start)
+    }
+
+    /// Whether an operator has requested a membership change, or pods may do so.
+    pub(crate) const fn has_requested_changes(&self) -> bool {
+        !self.operations.is_empty() || self.orchestrator.is_some()
     }
 
     /// Whether any two hosts have each other's directory.

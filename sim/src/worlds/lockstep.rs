@@ -23,6 +23,7 @@ mod process;
 mod queue;
 mod script;
 mod status;
+mod streams;
 mod tasks;
 mod transport;
 mod v3;
@@ -128,6 +129,7 @@ pub(crate) struct World {
     /// The current simulated second, and the number of its events so far.
     event_rate: (u64, u64),
     last_request_id: u64,
+    blocked_dials: streams::BlockedDials,
     /// Empty between inputs; kept to reuse its memory.
     outputs: Vec<Output>,
     digest: Digest,
@@ -139,6 +141,7 @@ impl World {
         let mut world = Self::create(scenario, recorder);
         world.schedule_faults();
         world.schedule_status_sample();
+        world.schedule_stream_update();
         world.queue.push(world.options.safety_ms * MS, Event::BeginLiveness);
         world
     }
@@ -196,6 +199,7 @@ impl World {
             done: false,
             event_rate: (0, 0),
             last_request_id: 0,
+            blocked_dials: streams::BlockedDials::default(),
             outputs: Vec::new(),
             digest: Digest::default(),
             seed,
@@ -320,6 +324,7 @@ impl World {
             Event::StopDeadline(process) => self.on_stop_timeout(process),
             Event::Fault(event) => self.handle_fault_event(event),
             Event::SampleStatus => self.sample_status(),
+            Event::UpdateStreams => self.update_streams(),
             Event::Timer => {}
             Event::BeginLiveness => self.begin_liveness(),
             Event::CheckLiveness if self.divergence.is_some() => self.check_divergence(),
@@ -420,21 +425,49 @@ enum Event {
     /// A failed task runs again.
     RetryTask(Process, CallId),
     /// The state of a connection changes.
-    Link { process: Process, to: PeerAddr, event: LinkEvent },
+    Link {
+        process: Process,
+        to: PeerAddr,
+        event: LinkEvent,
+    },
     /// A process first tries to connect to a peer.
-    Connect { process: Process, to: PeerAddr },
+    Connect {
+        process: Process,
+        to: PeerAddr,
+    },
     /// A node's call reaches its server.
-    Call { from: Process, to: Option<usize>, call: CallId, request: Box<Call> },
+    Call {
+        from: Process,
+        to: Option<usize>,
+        call: CallId,
+        request: Box<Call>,
+    },
     /// A client sends its next request.
     ClientSend(usize),
     /// A client's request reaches a host.
-    Request { client: usize, seq: u64, host: usize, op: Box<V2Op> },
+    Request {
+        client: usize,
+        seq: u64,
+        host: usize,
+        op: Box<V2Op>,
+    },
     /// A client receives a response, or learns that none will come.
-    Response { client: usize, seq: u64, outcome: Box<Outcome> },
+    Response {
+        client: usize,
+        seq: u64,
+        outcome: Box<Outcome>,
+    },
     /// A client receives an event of its watch.
-    WatchItem { client: usize, seq: u64, event: Box<quorate_core::state::v2::store::StoreEvent> },
+    WatchItem {
+        client: usize,
+        seq: u64,
+        event: Box<quorate_core::state::v2::store::StoreEvent>,
+    },
     /// A client's request times out.
-    Timeout { client: usize, seq: u64 },
+    Timeout {
+        client: usize,
+        seq: u64,
+    },
     /// Clients send a burst of requests to a host.
     Burst(usize),
     /// An event of a v3 client.
@@ -453,6 +486,7 @@ enum Event {
     Fault(FaultEvent),
     /// Time to read the status among faults.
     SampleStatus,
+    UpdateStreams,
     /// The script, an operator or a client of a migration may have waited long enough.
     Timer,
     /// The faults end.
@@ -505,6 +539,7 @@ impl Event {
             Self::Resume(p) => add_event(digest, 17, p.host),
             Self::StopDeadline(p) => add_event(digest, 18, p.host),
             Self::SampleStatus => add_event(digest, 74, 0),
+            Self::UpdateStreams => add_event(digest, 90, 0),
             Self::Timer => add_event(digest, 31, 0),
             Self::BeginLiveness => add_event(digest, 20, 0),
             Self::CheckLiveness => add_event(digest, 21, 0),

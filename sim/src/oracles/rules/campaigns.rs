@@ -222,6 +222,7 @@ fn may_campaign(step: &Step<'_>) -> bool {
     before.role != Role::Leader
         && step.conf.is_voter(step.id())
         && before.integrity != Integrity::Behind
+        && before.last >= before.vote_floor
         && !before.is_installing
         && unapplied.all(|entry| entry.kind != EntryKind::ConfChange)
 }

@@ -53,6 +53,7 @@ pub(super) struct RaftState {
     pub(super) role: Role,
     pub(super) leader: Option<MemberId>,
     pub(super) integrity: Integrity,
+    pub(super) vote_floor: LogId,
     pub(super) is_installing: bool,
     pub(super) base: u64,
     pub(super) last: LogId,
@@ -75,6 +76,7 @@ impl RaftState {
             role,
             leader: raft.leader(),
             integrity: raft.integrity(),
+            vote_floor: raft.vote_floor(),
             is_installing: raft.is_installing(),
             base: raft.log().base().index,
             last: raft.log().last(),
@@ -113,6 +115,8 @@ pub(super) struct Received {
     pub(super) fits: bool,
     /// Whether the log has another entry in the place of one of an append.
     pub(super) conflicts: bool,
+    /// The first such index, that of the entry before the append included.
+    pub(super) first_difference: Option<u64>,
     /// Whether the message surely reaches Raft. It does not if its sender is refused or not on
     /// record yet, or if its entries find no room in the WAL.
     pub(super) is_certain: bool,
@@ -130,14 +134,19 @@ impl Received {
             Body::Snapshot(snapshot) => (message.body.clone(), Some(snapshot.last), &[][..]),
             body => (body.clone(), None, &[][..]),
         };
-        let differs = |entry: &Entry| log.get(entry.index).is_some_and(|it| it.term != entry.term);
+        let differs = |entry: &LogId| log.get(entry.index).is_some_and(|it| it.term != entry.term);
         Self {
             from: message.from,
             term: message.term,
             body,
             tail: entries.last().map(Entry::id).or(anchor).unwrap_or_default(),
             fits: anchor.is_some_and(|id| log.term_at(id.index) == Some(id.term)),
-            conflicts: entries.iter().any(differs),
+            conflicts: entries.iter().any(|entry| differs(&entry.id())),
+            first_difference: anchor
+                .into_iter()
+                .chain(entries.iter().map(Entry::id))
+                .find(differs)
+                .map(|it| it.index),
             is_certain: is_admitted && entries.is_empty(),
         }
     }

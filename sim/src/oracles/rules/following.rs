@@ -150,6 +150,9 @@ impl Following {
         let (before, after, tail) = (&step.before, &step.after, append.tail);
         // An entry of the current term is from this leader, so the log matches up to it.
         let matched = |index| if after.last.term == after.term { after.last.index } else { index };
+        if append.first_difference.is_some_and(|index| index <= before.commit) {
+            return;
+        }
         if prev.index < before.commit {
             expected.responses[0] = ack(step, matched(before.commit));
             return;

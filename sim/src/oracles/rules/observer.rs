@@ -10,7 +10,7 @@ use quorate_core::base::id::MemberId;
 use quorate_core::base::note::Note;
 use quorate_core::base::time::{Duration, Instant};
 use quorate_core::interface::{LinkEvent, View};
-use quorate_core::internal::{Input, Output};
+use quorate_core::internal::{Input, Notice, Output};
 use quorate_core::node::Inspection;
 use quorate_core::raft::{Conf, Message};
 use quorate_core::state::cluster::identity::Introduction;
@@ -180,7 +180,8 @@ impl Observer {
                     (self.is_full, self.may_be_full) = (true, true);
                 }
                 Output::Note(Note::DiskRecovered) => self.is_full = false,
-                Output::Note(Note::Behind { .. }) => self.is_opaque = true,
+                Output::Note(Note::Behind { .. })
+                | Output::Notice(Notice::NewestLogWins { .. }) => self.is_opaque = true,
                 Output::Note(Note::CorruptionCheck(CheckEvent::OutOfService { .. })) => {
                     self.may_be_ineligible = true;
                 }

@@ -5,7 +5,7 @@
 //! - A member that leads, or has heard its leader within the election timeout, ignores candidates of
 //!   later terms, except in a leadership transfer. So does a member that may have lost data.
 //! - Any other request gets a response. It is a grant if, and only if, the member has no other vote
-//!   or leader in that term, and the candidate's log is at least as recent.
+//!   or leader in that term, and the candidate's log is at least as recent, and reaches the vote floor.
 //! - After a restart, a member may have lost data until all other voters have connected, or an
 //!   election timeout has passed.
 //! - A vote lasts for exactly its term. A member that has lost data votes for its leader.
@@ -133,7 +133,8 @@ fn check_request(
         if is_later && !pre {
             (term, vote) = (request.term, None);
         }
-        let is_recent = (last.term, last.index) >= (local.term, local.index);
+        let is_recent =
+            (last.term, last.index) >= (local.term, local.index) && last >= step.before.vote_floor;
         (integrity == Integrity::Sound).then_some(is_free && is_recent)
     };
     if granted == Some(true) && !pre {

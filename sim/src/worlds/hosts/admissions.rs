@@ -326,15 +326,10 @@ fn admit(
 
 /// Checks a request to remove `old` that reaches the node on `host`, unless an operator has sent it.
 fn check_removal(world: &mut impl Hosts, host: usize, old: MemberId) -> Result<(), String> {
-    let hosts = 0..world.parts().host_states.count();
-    let is_running = hosts.into_iter().any(|it| {
-        let state = &world.parts().host_states[it];
-        state.member == Some(old) && state.permanent_loss.is_none() && world.is_running(it)
-    });
     let is_leader = world.is_leader(host);
     let parts = world.parts();
     let (now, max_gap) = (parts.oracles.time(), max_gap(&parts));
-    let WorldParts { host_states, oracles, stats, in_liveness, .. } = parts;
+    let WorldParts { host_states, oracles, in_liveness, .. } = parts;
     let configs = oracles.committed_log().configurations();
     if host_states.orchestrator.is_none()
         || host_states.was_removal_requested(old)
@@ -350,6 +345,8 @@ fn check_removal(world: &mut impl Hosts, host: usize, old: MemberId) -> Result<(
     if is_leader && search.has_heard(old, applied, now, max_gap) {
         return Err("that member has kept responding".to_owned());
     }
-    stats.known_hasty_replacements += u64::from(is_running && now < search.elected.1 + max_gap);
+    if is_leader && now < search.elected.1 + max_gap {
+        return Err("that member has had no time to respond since the election".to_owned());
+    }
     Ok(())
 }

@@ -59,7 +59,7 @@ pub(super) fn restore(world: &mut impl Hosts, host: usize, down_us: u64) {
 }
 
 /// Whether the member of a host has its data, and is reachable at the URL that its peers know.
-fn is_healthy(host_state: &HostState) -> bool {
+pub(super) fn is_healthy(host_state: &HostState) -> bool {
     host_state.assigned.is_some()
         && host_state.formed
         && host_state.permanent_loss.is_none()

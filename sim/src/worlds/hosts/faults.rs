@@ -5,7 +5,9 @@ use quorate_core::internal::{Input, Output};
 use super::interface::{FaultEvent, Hosts, PendingCrash, WorldParts};
 use super::membership::{self, ChangeResult};
 use super::triggers::{Firing, HostEvent};
-use super::{admissions, damage, data, lost_files, orchestrator, repairs, splits, successors};
+use super::{
+    admissions, damage, data, lost_files, orchestrator, repairs, splits, successors, volumes,
+};
 use crate::environment::disk::FdExhaustion;
 use crate::environment::disk::damage::Damage;
 use crate::report::record::Traced;
@@ -19,6 +21,7 @@ pub(crate) trait Injector: Hosts + Sized {
         for (number, at_us) in times.into_iter().enumerate() {
             self.schedule_fault(at_us, FaultEvent::Inject(number));
         }
+        volumes::schedule_snapshots(self);
     }
 
     fn handle_fault_event(&mut self, event: FaultEvent) {
@@ -36,6 +39,7 @@ pub(crate) trait Injector: Hosts + Sized {
             FaultEvent::RetryChange(number) => membership::send_change(self, number),
             FaultEvent::PutBack(host) => lost_files::put_back(self, host),
             FaultEvent::SwapBack => data::swap_back(self),
+            FaultEvent::SnapshotVolume(host) => volumes::take_snapshot(self, host),
             FaultEvent::CheckForce(host) => splits::check_force(self, host),
             FaultEvent::InterruptForming(host) => splits::interrupt_forming(self, host),
             FaultEvent::StopImpostor(host) => membership::stop_impostor(self, host),
@@ -167,6 +171,7 @@ pub(crate) trait Injector: Hosts + Sized {
     /// Passes an output of a host's node to the triggers.
     fn observe_output(&mut self, host: usize, output: &Output) {
         splits::on_output(self, host, output);
+        volumes::on_output(self, host, output);
         if let Output::Publish(view) = output {
             self.parts().host_states.on_publish(host, view);
         }

@@ -49,6 +49,8 @@ pub(crate) enum FaultEvent {
     PutBack(usize),
     /// Swapped directories are swapped back.
     SwapBack,
+    /// A backup job copies the volume of a host.
+    SnapshotVolume(usize),
     /// A forced start has nearly finished asking its peers.
     CheckForce(usize),
     /// The operator interrupts a wiped founder.
@@ -76,6 +78,7 @@ impl FaultEvent {
             Self::RetryChange(number) => (25, number),
             Self::PutBack(host) => (57, host),
             Self::SwapBack => (26, 0),
+            Self::SnapshotVolume(host) => (91, host),
             Self::CheckForce(host) => (61, host),
             Self::InterruptForming(host) => (62, host),
             Self::StopImpostor(host) => (27, host),

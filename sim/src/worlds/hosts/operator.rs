@@ -15,7 +15,7 @@ use quorate_core::internal::{NamedMember, QuorumRemedy, quorum_remedy};
 use super::interface::{FaultEvent, WorldParts};
 use super::liveness::{self, Liveness};
 use super::status::{self, StatusReading, StatusSource};
-use super::{DataLoss, HostStates, damage, data, splits};
+use super::{DataLoss, HostStates, damage, data, rollback, splits};
 use crate::environment::machine::Machine as _;
 use crate::options::Outage;
 use crate::oracles::forced_start::REMEDIES;
@@ -82,6 +82,11 @@ pub(crate) fn end_faults(world: &mut impl Liveness) {
     oracles.end_faults();
     match (unopposed, healthy, outage) {
         (None, Some(healthy), None) => liveness::begin(world, &healthy),
+        (None, Some(healthy), Some(Outage::Rollback)) => {
+            if !rollback::begin(world) {
+                liveness::begin(world, &healthy);
+            }
+        }
         (None, Some(_), Some(outage)) => {
             begin_recovery(world);
             cause_outage(world, outage);
@@ -145,6 +150,7 @@ fn cause_outage(world: &mut impl Liveness, outage: Outage) {
     match outage {
         // Wiped founders would form a second cluster while the members with data are down.
         Outage::Stop if has_wiped => {}
+        Outage::Rollback => unreachable!("a rollback needs no operator"),
         Outage::Stop => hosts.into_iter().for_each(|host| stop(world, host)),
         Outage::Wipe => {
             // The more survivors there are, the more the choice among them matters.
@@ -163,6 +169,10 @@ fn cause_outage(world: &mut impl Liveness, outage: Outage) {
 pub(crate) fn poll(world: &mut impl StatusSource) -> NextStep {
     let WorldParts { host_states, oracles, .. } = world.parts();
     let (now, has_forked) = (oracles.time(), oracles.has_forked());
+    if let Some(rollback) = host_states.rollback {
+        rollback::poll(world, rollback);
+        return NextStep::Wait;
+    }
     let Some(Recovery { next_reading, forced_start, .. }) = host_states.recovery else {
         // After a fork, there is no log to converge to. An acknowledged write ends the run.
         let is_done = has_forked && world.progress().0;
@@ -255,6 +265,11 @@ fn apply(world: &mut impl Liveness, remedy: &QuorumRemedy) {
             match survivor.and_then(|it| host_states.host_of_named(&it.member)) {
                 Some(host) if !may_return => force(world, host),
                 _ => start_named(world, missing),
+            }
+        }
+        QuorumRemedy::ChooseLog([first, _]) => {
+            if let Some(host) = world.parts().host_states.host_of_named(first) {
+                force(world, host);
             }
         }
         // The faults of the disks have ended, so the members must notice that by themselves.

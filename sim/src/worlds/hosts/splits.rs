@@ -190,11 +190,13 @@ fn check_forced(world: &mut impl Hosts, host: usize, output: &Output) -> Result<
         return Ok(());
     };
     match output {
-        Output::Note(Note::BootDecided { .. }) => watch.has_decided = true,
+        Output::Note(Note::BootDecided { .. }) => {
+            (watch.has_decided, watch.is_asking) = (true, false);
+        }
         Output::Note(Note::Forced { removed }) if !removed.is_empty() && !in_liveness => {
             return Err("-force-new-cluster removes members without waiting for their responses");
         }
-        Output::Http { .. } if watch.has_seen_quorum => {
+        Output::Http { .. } if watch.has_seen_quorum && watch.is_asking => {
             return Err("-force-new-cluster continues, although a peer has reported a quorum");
         }
         // A repair asks only for confirmed lists.

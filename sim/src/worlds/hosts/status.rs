@@ -10,7 +10,9 @@ use quorate_core::base::http::CallResponse;
 use quorate_core::base::id::MemberId;
 use quorate_core::base::url::Url;
 use quorate_core::interface::View;
-use quorate_core::internal::{CallError, record_survey_results};
+use quorate_core::internal::{
+    CallError, PeerReport, record_peer_report, record_survey_results, take_relay_urls,
+};
 use quorate_core::state::cluster::Cluster;
 
 use super::HostStates;
@@ -69,6 +71,8 @@ pub(crate) struct StatusReading {
     /// If set, a firewall hides the client ports of all other hosts.
     only_reachable: Option<usize>,
     contacts: Vec<Contact>,
+    relayed: u64,
+    has_failed_relay: bool,
     /// Whether the operator waits for this status.
     pub(super) is_for_operator: bool,
 }
@@ -80,6 +84,8 @@ impl StatusReading {
             survey: Survey::new(&Vec::from_iter(endpoints.iter().map(url))),
             only_reachable: None,
             contacts: vec![Contact::NotAsked; truth.processes.len()],
+            relayed: 0,
+            has_failed_relay: false,
             is_for_operator: false,
             truth,
         }
@@ -118,16 +124,30 @@ impl StatusReading {
     }
 
     pub(crate) fn record(&mut self, url: &str, results: SurveyResults) {
+        let contact = contact_of(&results);
+        let is_recorded = record_survey_results(&mut self.survey, url, results);
         if let Some(host) = self.host_of(url) {
-            let mut responses = SURVEY_PATHS.iter().zip(results.iter().flatten());
-            let passes_health_check =
-                responses.any(|(path, it)| (*path, it.status) == ("/health", 200));
-            self.contacts[host] = match results.first() {
-                Some(Ok(_)) => Contact::Responded { passes_health_check },
-                _ => Contact::NoResponse,
-            };
+            self.contacts[host] = if is_recorded { contact } else { Contact::NoResponse };
         }
-        record_survey_results(&mut self.survey, url, results);
+    }
+
+    /// Takes the hosts to ask for the reports of their peers, once no URL is left.
+    pub(crate) fn take_relays(&mut self) -> Vec<usize> {
+        take_relay_urls(&mut self.survey).iter().filter_map(|url| self.host_of(url)).collect()
+    }
+
+    /// Records the response of such a host.
+    pub(crate) fn record_relay(&mut self, response: Option<&CallResponse>) {
+        self.has_failed_relay |= response.is_none();
+        for report in response.into_iter().flat_map(PeerReport::parse_all) {
+            let is_recorded = record_peer_report(&mut self.survey, &report);
+            self.relayed += u64::from(is_recorded);
+            match self.host_of(&report.url).map(|host| &mut self.contacts[host]) {
+                None | Some(Contact::Responded { .. }) => {}
+                Some(contact) if is_recorded => *contact = contact_of(&report.results()),
+                Some(contact) => *contact = Contact::NoReport,
+            }
+        }
     }
 
     /// Builds the status, and compares it with the truth unless that has changed meanwhile.
@@ -138,15 +158,27 @@ impl StatusReading {
             let first = first.map(|it| format!(": {}: {}", it.what, it.remedy)).unwrap_or_default();
             Traced::Step(format!("status: {}{first}", status.headline))
         });
-        let check = StatusCheck { status: &status, truth: &self.truth, contacts: &self.contacts };
+        let check = StatusCheck {
+            status: &status,
+            truth: &self.truth,
+            contacts: &self.contacts,
+            has_failed_relay: self.has_failed_relay,
+        };
         if truth(world) == self.truth && check.is_decidable() {
             let stats = world.parts().stats;
             stats.statuses_checked += 1;
-            stats.known_missed_quorums += u64::from(check.has_missed_quorum());
+            stats.reports_relayed += self.relayed;
             world.check(check.check());
         }
         status
     }
+}
+
+fn contact_of(results: &SurveyResults) -> Contact {
+    let mut responses = SURVEY_PATHS.iter().zip(results);
+    let passes_health_check = responses
+        .any(|(path, it)| *path == "/health" && it.as_ref().is_ok_and(|it| it.status == 200));
+    Contact::Responded { passes_health_check }
 }
 
 fn shuffled_members(world: &mut impl Liveness) -> Vec<usize> {

@@ -13,7 +13,7 @@ use quorate_core::base::member::Member;
 use quorate_core::base::time::{Instant, Now};
 use quorate_core::interface::View;
 use quorate_core::interface::stats::MemberStats;
-use quorate_core::internal::{Exit, Input, NodeTask, Output};
+use quorate_core::internal::{Exit, Input, NodeTask, Output, StreamDirection};
 use quorate_core::peer::etcd_transfer::TransferRequest;
 use quorate_core::raft::Raft;
 use quorate_core::state::cluster::Cluster;
@@ -103,6 +103,7 @@ pub(super) struct LiveProcess {
     pub(super) member_stats: Option<MemberStats>,
     pub(super) listening: bool,
     pub(super) peers: Vec<Link>,
+    pub(super) streams: BTreeSet<(MemberId, StreamDirection)>,
     /// Inputs that wait while the process is paused.
     pub(super) paused: Option<VecDeque<Input>>,
     /// Whether the end of a batch is scheduled.
@@ -234,6 +235,7 @@ impl LiveProcess {
             member_stats: None,
             listening: false,
             peers: Vec::new(),
+            streams: BTreeSet::new(),
             paused: None,
             batch_open: false,
             deadline_at: None,

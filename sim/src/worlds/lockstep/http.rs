@@ -113,7 +113,9 @@ impl World {
         let timeout = u64::try_from(request.timeout.as_nanos()).unwrap_or(u64::MAX / 4);
         let lost = self.is_call_lost(rng);
         let cut = to.is_some_and(|to| self.network.is_cut(from.host, to))
-            || to.is_some_and(|to| self.network.is_cut(to, from.host));
+            || to.is_some_and(|to| {
+                self.network.is_cut(to, from.host) || self.is_dial_blocked(from.host, to)
+            });
         let resets = lost && is_discovery(request) && delay <= timeout;
         let (result, delay) = if resets && rng.coin() {
             self.stats.http_failed += 1;

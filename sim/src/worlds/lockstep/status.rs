@@ -8,15 +8,17 @@ use quorate_core::api::discovery_service::to_response;
 use quorate_core::api::health::HealthReport;
 use quorate_core::api::status::{self, MemberVariables, ProcessInfo};
 use quorate_core::api::{Route, progress, route};
-use quorate_core::base::http::{Method, Reply, RequestHead};
+use quorate_core::base::http::{CallResponse, Method, Reply, RequestHead};
 use quorate_core::base::time::Now;
+use quorate_core::base::url::Url;
 use quorate_core::interface::condition::HostInfo;
 use quorate_core::interface::stats::MemberStats;
 use quorate_core::interface::{LinkEvent, Response};
-use quorate_core::internal::{Input, Output};
+use quorate_core::internal::{Input, Output, PeerReport, PeerSurvey, report_reply};
 
 use super::http::not_found;
 use super::{Event, MS, World};
+use crate::environment::members::{has_host_name, host_number};
 use crate::worlds::hosts::operator;
 use crate::worlds::hosts::status::{StatusReading, StatusSource, SurveyResults};
 
@@ -25,6 +27,9 @@ impl StatusSource for World {
         loop {
             let urls = reading.take_urls();
             if urls.is_empty() {
+                for host in reading.take_relays() {
+                    reading.record_relay(self.relay(host).as_ref());
+                }
                 let has_ended = operator::on_status(self, reading);
                 self.done |= has_ended;
                 return;
@@ -50,6 +55,25 @@ impl World {
             let reading = StatusReading::sample(self);
             self.read_status(reading);
             self.schedule_status_sample();
+        }
+    }
+
+    /// The response of a host with the reports of its peers.
+    fn relay(&self, host: usize) -> Option<CallResponse> {
+        let mut survey = PeerSurvey::new(self.hosts[host].view()?);
+        loop {
+            let urls = survey.take_urls();
+            if urls.is_empty() {
+                return Some(to_response(PeerReport::reply(&survey.into_reports())));
+            }
+            for (url, _) in urls {
+                let peer = Url::parse(&url).ok().and_then(|url| {
+                    let peer = host_number(url.host(), self.hosts.len())?;
+                    self.can_dial(host, peer, has_host_name(&url)).then_some(peer)
+                });
+                let report = peer.and_then(|peer| self.survey_results(peer)).map(report_reply);
+                survey.record(url, report.map(to_response).as_ref());
+            }
         }
     }
 

@@ -6,6 +6,7 @@ use hyper::Request;
 use hyper::header::HOST;
 use quorate_core::api::diagnosis::SURVEY_PATHS;
 use quorate_core::base::http::CallResponse;
+use quorate_core::internal::RELAY_PATH;
 use quorate_shell::join::join_all;
 
 use super::http::{Connection, connect};
@@ -18,6 +19,9 @@ use crate::worlds::hosts::status::{StatusReading, StatusSource, SurveyResults};
 
 /// The time for all requests to one member, as on the status page.
 const TIMEOUT: u64 = 3000 * MS;
+
+/// A member first waits for its peers.
+const RELAY_TIMEOUT: u64 = 5000 * MS;
 
 /// The member list and the variables. A member that breaks off before is treated as unreachable,
 /// because the oracle could not say what the status must show for it.
@@ -63,6 +67,12 @@ impl World {
                     reading.record(url, results);
                 }
             }
+            let relays = Vec::from_iter(
+                reading.take_relays().into_iter().map(|host| relay(&platform, host)),
+            );
+            for response in join_all(relays.into_iter()).await {
+                reading.record_relay(response.as_ref());
+            }
             let state = &mut *platform.world.lock();
             let has_ended = operator::on_status(state, reading);
             state.done |= has_ended;
@@ -93,6 +103,19 @@ async fn query(platform: &SimPlatform, host: Option<usize>) -> SurveyResults {
         results.push(Err("no response".into()));
     }
     results
+}
+
+/// Requests the reports of a host's peers.
+async fn relay(platform: &SimPlatform, host: usize) -> Option<CallResponse> {
+    let request = async {
+        let name = host_name(host);
+        get(&mut connect(platform, name.clone()).await?, &name, RELAY_PATH).await
+    };
+    tokio::select! {
+        biased;
+        response = request => response.filter(|response| response.status == 200),
+        () = Sleep::new(platform.world.clone(), RELAY_TIMEOUT) => None,
+    }
 }
 
 async fn get(connection: &mut Connection, name: &str, path: &str) -> Option<CallResponse> {

@@ -1,0 +1,150 @@
+//! The streams between the members of the `lockstep` world, the firewalls that admit only one
+//! direction, and the `links` oracle.
+//!
+//! Messages do not depend on these streams, because either direction carries them. The world only
+//! reports to each member which streams it would have, as often as the driver redials.
+
+use std::collections::BTreeSet;
+
+use quorate_core::base::id::MemberId;
+use quorate_core::internal::{Input, StreamDirection};
+
+use super::{Event, MS, World};
+use crate::options::Firewall;
+use crate::report::Violation;
+use crate::scenario::plan::{AddUrl, Change, Fault};
+use crate::worlds::hosts::{FaultEvent, Hosts as _};
+
+const NAME: &str = "links";
+
+const UPDATE_INTERVAL: u64 = 100 * MS;
+
+/// The streams that a process knows to be open.
+pub(super) type OpenStreams = BTreeSet<(MemberId, StreamDirection)>;
+
+/// The dials that a firewall drops until the faults end.
+#[derive(Debug, Default)]
+pub(super) struct BlockedDials {
+    /// The host whose peer URL has led nowhere since before its member started.
+    joiner: Option<usize>,
+    /// Two voters, of which the first cannot dial the second.
+    pair: Option<[(usize, MemberId); 2]>,
+    is_installed: bool,
+}
+
+impl World {
+    pub(super) fn is_dial_blocked(&self, from: usize, to: usize) -> bool {
+        let BlockedDials { joiner, pair, .. } = &self.blocked_dials;
+        self.healthy.is_none()
+            && (*joiner == Some(to)
+                || pair.is_some_and(|[(one, _), (other, _)]| (one, other) == (from, to)))
+    }
+
+    /// Whether a host can connect to the peer port of another, by its name or by its address.
+    pub(super) fn can_dial(&self, from: usize, to: usize, by_name: bool) -> bool {
+        self.hosts[to].is_listening()
+            && self.host_states[to].is_addressable(by_name)
+            && !self.network.is_cut(from, to)
+            && !self.network.is_cut(to, from)
+            && !self.is_dial_blocked(from, to)
+    }
+
+    pub(super) fn schedule_stream_update(&mut self) {
+        self.queue.push(self.time + UPDATE_INTERVAL, Event::UpdateStreams);
+    }
+
+    pub(super) fn update_streams(&mut self) {
+        if self.healthy.is_none() {
+            self.install_firewall();
+            self.check(self.check_links());
+        }
+        for (host, open) in self.open_streams().into_iter().enumerate() {
+            let Some(process) = self.process_on(host) else { continue };
+            let Some(running) = self.hosts[host].process(process) else { continue };
+            if running.streams == open {
+                continue;
+            }
+            let before = std::mem::replace(&mut running.streams, open.clone());
+            for stream @ &(peer, direction) in before.symmetric_difference(&open) {
+                self.deliver_input(
+                    process,
+                    Input::Stream { peer, direction, is_open: open.contains(stream) },
+                );
+            }
+        }
+        self.schedule_stream_update();
+    }
+
+    /// The streams of each host. A member accepts a stream only from a peer that it knows.
+    fn open_streams(&self) -> Vec<OpenStreams> {
+        let links = |host: usize| self.hosts[host].running.iter().flat_map(|it| &it.peers);
+        let member =
+            |host: usize| self.hosts[host].view().filter(|it| it.said.boots.is_some())?.member;
+        let mut streams = vec![OpenStreams::new(); self.hosts.len()];
+        for from in 0..self.hosts.len() {
+            let Some(caller) = member(from) else { continue };
+            for link in links(from) {
+                if let Some(to) = link.host
+                    && member(to) == Some(link.peer)
+                    && links(to).any(|back| back.peer == caller)
+                    && self.can_dial(from, to, link.by_name)
+                {
+                    streams[from].insert((link.peer, StreamDirection::Outgoing));
+                    streams[to].insert((caller, StreamDirection::Incoming));
+                }
+            }
+        }
+        streams
+    }
+
+    /// Waits until all founders know that they run Quorate, because etcd's rules apply before that.
+    fn install_firewall(&mut self) {
+        let Some(firewall) = Firewall::of(&self.options) else { return };
+        let founders = 0..self.options.members as usize;
+        let is_ready = |host: usize| {
+            self.hosts[host].view().is_some_and(|it| it.ready && it.said.nonce.is_some())
+        };
+        if self.blocked_dials.is_installed || !founders.clone().all(is_ready) {
+            return;
+        }
+        self.blocked_dials.is_installed = true;
+        let spare = (founders.end..self.hosts.len()).find(|it| self.host_states[*it].is_unused());
+        let voter = |host: usize| Some((host, self.host_states[host].assigned?));
+        let change = match (firewall, spare) {
+            (Firewall::BeforeJoiner, Some(host)) => {
+                self.blocked_dials.joiner = Some(host);
+                Change::Add { host, at: AddUrl::Home, auto: false }
+            }
+            (Firewall::BetweenVoters, _)
+                if founders.end == 3 && !self.host_states.has_requested_changes() =>
+            {
+                self.blocked_dials.pair = voter(0).zip(voter(1)).map(Into::into);
+                Change::Remove { host: 2 }
+            }
+            _ => return,
+        };
+        let fault = Fault::Change { changes: vec![change] };
+        self.schedule_fault(UPDATE_INTERVAL / 1000, FaultEvent::Fire(Box::new(fault)));
+    }
+
+    /// No unreachable joiner becomes a voter, and no removal leaves only the two unlinked voters.
+    fn check_links(&self) -> Result<(), Violation> {
+        let Some(config) = self.oracles.committed_log().configurations().latest() else {
+            return Ok(());
+        };
+        let is_voter = |host: &&usize| {
+            self.host_states[**host].assigned.is_some_and(|id| config.voters.contains(&id))
+        };
+        if let Some(host) = self.blocked_dials.joiner.iter().find(is_voter) {
+            let detail = "is a voter, but no member has ever reached its peer URL".to_owned();
+            return Err(Violation::safety(NAME, *host, detail));
+        }
+        match self.blocked_dials.pair {
+            Some([(from, one), (to, other)]) if config.voters == [one, other].into() => {
+                let detail = format!("is left alone with the voter n{to}, which it cannot reach");
+                Err(Violation::safety(NAME, from, detail))
+            }
+            _ => Ok(()),
+        }
+    }
+}
