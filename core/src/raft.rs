@@ -144,6 +144,10 @@ pub struct Raft {
     integrity: Integrity,
     /// This member supports no candidate whose log ends before this entry, not even itself.
     vote_floor: LogId,
+    /// Whether an election skips a random number of terms.
+    skips_terms: bool,
+    /// The last term whose leader has contradicted the committed log.
+    contradicted_term: Option<u64>,
     /// The members that must not lead.
     ineligible: BTreeSet<MemberId>,
     pending_snapshot: Option<Snapshot>,
@@ -225,6 +229,8 @@ impl Raft {
             disk_full: false,
             integrity: Integrity::Sound,
             vote_floor: LogId::default(),
+            skips_terms: false,
+            contradicted_term: None,
             ineligible: BTreeSet::new(),
             pending_snapshot: None,
             read_states: Vec::new(),

@@ -60,13 +60,6 @@ fn conflicting_logs_are_named_and_a_forced_start_chooses_one() {
     let mut cluster = roll_back_a_majority();
     (1..3).for_each(|member| cluster.start(member));
     (1..3).for_each(|member| cluster.await_member(member));
-    // Each restart of the leader raises the term, beyond any in the newest copy.
-    for _ in 0..4 {
-        let leader = cluster.leader();
-        cluster.kill(leader);
-        cluster.start(leader);
-        cluster.await_member(leader);
-    }
     cluster.put(1, "/key", "forked");
     cluster.start(0);
     wait_until("the status names the conflict", || status(&cluster, 1).contains("conflict"));

@@ -100,6 +100,8 @@ pub(crate) struct LogReport {
     /// The v3 revision that the member has applied.
     pub(crate) revision: i64,
     pub(crate) summary: Option<LogSummary>,
+    #[serde(rename = "hasForceFlag")]
+    pub(crate) has_force_flag: bool,
 }
 
 impl LogReport {
@@ -113,6 +115,7 @@ impl LogReport {
             nonce: view.said.nonce.map(|nonce| nonce.to_string()).unwrap_or_default(),
             revision: view.keys.revision(),
             summary: view.log_summary().cloned(),
+            has_force_flag: view.status()?.has_force_flag,
         })
     }
 }

@@ -14,11 +14,13 @@ pub(crate) struct LogSummary {
     pub(crate) term: u64,
     /// Whether the member leads, so that its log may have grown since.
     pub(crate) is_leader: bool,
+    /// Whether the member has applied a current entry since its start, so that it is no older copy.
+    pub(crate) is_ready: bool,
     /// The last entry, durable or not.
     pub(crate) last: LogId,
     /// The last entry that the member knows to be committed.
     pub(crate) committed: LogId,
-    /// The first retained entry of each recent term, the newest first.
+    /// The first known entry of each recent term, the newest first.
     pub(crate) term_starts: Vec<LogId>,
     /// Whether the member has acknowledged or voted more than it remembers.
     pub(crate) has_lost_data: bool,

@@ -27,6 +27,8 @@ pub(crate) struct MemberStatus {
     pub(crate) links: Option<Arc<LinkStatus>>,
     /// Whether this member has led so briefly that a running follower may not have responded yet.
     pub(crate) is_new_leader: bool,
+    /// Whether the member runs with `-force-new-cluster`, which its next start would then ignore.
+    pub(crate) has_force_flag: bool,
     pub(crate) extended_quota: Option<u64>,
     pub(crate) nearer_limit: Option<u64>,
     pub(crate) transfers: Transfers,

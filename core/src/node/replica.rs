@@ -444,6 +444,7 @@ impl Replica {
             log: (!self.directory.is_lost()).then(|| log_comparison::summarize(cx, has_lost_data)),
             links: (!self.directory.is_lost()).then(|| cx.links.status.clone()),
             is_new_leader: cx.is_new_leader(),
+            has_force_flag: cx.config.force_new_cluster,
             nearer_limit: self.space.nearer_limit(cx),
             extended_quota: self.space.extended_quota,
             transfers: self.snapshots.transfers().unwrap_or_default(),

@@ -11,6 +11,9 @@ use crate::base::id::{LogId, MemberId};
 use crate::base::note::Note;
 use crate::base::time::Instant;
 
+/// More elections than lie between the volume snapshots of one job.
+const MIN_SKIPPED_TERMS: u64 = 100;
+
 /// The state of a candidate.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub(super) struct Candidate {
@@ -66,6 +69,8 @@ impl Raft {
         } else {
             if planted!(CampaignAgain) && self.vote == Some(self.settings.id) {
                 // The term is reused.
+            } else if self.skips_terms && !transfer {
+                self.term += MIN_SKIPPED_TERMS + self.rng.below(9 * MIN_SKIPPED_TERMS);
             } else {
                 self.term += 1;
             }

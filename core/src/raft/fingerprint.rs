@@ -38,12 +38,15 @@ impl Hash for Raft {
             disk_full,
             integrity,
             vote_floor,
+            skips_terms,
+            contradicted_term,
             ineligible,
             pending_snapshot,
             read_states,
             outbox,
             notes: _,
         } = self;
+        (skips_terms, contradicted_term).hash(state);
         (settings.id, release, term, vote, last_written, role, leader, log).hash(state);
         (reordered, conf, commit, conf_scan_index, pending_conf_index, applied).hash(state);
         (leader_closed, timeout_now_pending, installing, disk_full, integrity, vote_floor)

@@ -13,8 +13,12 @@ use crate::base::note::Note;
 use crate::base::time::Instant;
 
 impl Raft {
-    /// Accepts the sender as this term's leader. Returns false if this member is the leader.
+    /// Accepts the sender as this term's leader. Returns false if this member is the leader, or
+    /// cannot follow that one.
     fn accept_leader(&mut self, now: Instant, leader: MemberId) -> bool {
+        if self.contradicted_term == Some(self.term) {
+            return false;
+        }
         if self.leads() {
             let cause = format!("{leader} also claims to lead term {}", self.term);
             self.notes.push(Note::PeerRefused { peer: Some(leader), cause });
@@ -91,11 +95,17 @@ impl Raft {
     /// only if members on older copies have elected it. An acknowledgement would commit them.
     fn find_contradiction(&self, prev: LogId, entries: &[Entry]) -> Option<u64> {
         let offered = iter::once(prev).chain(entries.iter().map(Entry::id));
-        let differs = |id: &LogId| self.log.get(id.index).is_some_and(|own| own.term != id.term);
+        let differs = |id: &LogId| match self.log.get(id.index) {
+            Some(own) => own.term != id.term,
+            // Terms never decrease along a log.
+            None => id.index < self.log.base().index && id.term > self.log.base().term,
+        };
         offered.take_while(|id| id.index <= self.commit).find(differs).map(|id| id.index)
     }
 
+    /// A leader never changes its entries, so the refusal lasts for its term.
     fn refuse_contradiction(&mut self, leader: MemberId, index: u64) {
+        self.contradicted_term = Some(self.term);
         let cause = format!(
             "its entry {index} contradicts a committed entry here, so the two have different \
              writes; run 'quorate status'"
@@ -155,6 +165,9 @@ impl Raft {
     pub(super) fn handle_snapshot(&mut self, now: Instant, from: MemberId, snapshot: Snapshot) {
         if !self.accept_leader(now, from) || self.installing {
             return;
+        }
+        if let Some(index) = self.find_contradiction(snapshot.last, &[]) {
+            return self.refuse_contradiction(from, index);
         }
         let LogId { term, index } = snapshot.last;
         if self.log.term_at(index) == Some(term) {

@@ -61,6 +61,20 @@ impl Raft {
         self.vote_floor
     }
 
+    /// Sets whether an election skips a random number of terms.
+    ///
+    /// A majority on older copies would use the next term a second time. Its entries could then not
+    /// be told from those of a newer copy that returns later, and the two logs would be spliced.
+    pub(crate) const fn set_skips_terms(&mut self, skips_terms: bool) {
+        self.skips_terms = skips_terms;
+    }
+
+    /// Whether an election skips a random number of terms.
+    #[doc(hidden)]
+    pub const fn skips_terms(&self) -> bool {
+        self.skips_terms
+    }
+
     /// Leaves all terms up to `term`, because this member may have forgotten its votes in them.
     pub(crate) fn skip_past_term(&mut self, now: Instant, term: u64) {
         self.become_follower(now, self.term.max(term).saturating_add(1), None);

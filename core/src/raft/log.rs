@@ -15,6 +15,9 @@ use crate::base::id::LogId;
 pub struct Log {
     /// The last entry that was compacted, or that a snapshot covers.
     base: LogId,
+    /// The first known position of the terms up to that of `base`, the newest first. They show where
+    /// another log has parted from this one, long after the entries are gone.
+    compacted_terms: Vec<LogId>,
     entries: VecDeque<Entry>,
     /// Bytes of data of all entries.
     bytes: usize,
@@ -27,6 +30,9 @@ pub struct Log {
     /// Counts truncations. A truncated index is written again, and only the new write counts.
     epoch: u64,
 }
+
+/// For how many terms a log knows where they begin.
+const MAX_TERMS: usize = 32;
 
 /// The outcome of [`Log::offer`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -58,7 +64,16 @@ impl Log {
         }
         let last = base.index + entries.len() as u64;
         let bytes = data_len(entries.iter());
-        Self { base, entries, bytes, submitted: last, unwritten: 0, durable: last, epoch: 0 }
+        Self {
+            base,
+            compacted_terms: [base].into(),
+            entries,
+            bytes,
+            submitted: last,
+            unwritten: 0,
+            durable: last,
+            epoch: 0,
+        }
     }
 
     /// The last entry that is no longer in the log.
@@ -188,19 +203,15 @@ impl Log {
         LogId { term: 0, index: at }
     }
 
-    /// The first position of each term that the log retains, the newest first.
+    /// The first known position of each recent term, the newest first.
     pub(crate) fn term_starts(&self) -> impl Iterator<Item = LogId> {
         let start_of = |term| {
             let earlier = self.entries.partition_point(|entry| entry.term < term) as u64;
-            if term == self.base.term {
-                self.base
-            } else {
-                LogId { term, index: self.base.index + 1 + earlier }
-            }
+            (term > self.base.term).then_some(LogId { term, index: self.base.index + 1 + earlier })
         };
-        core::iter::successors(Some(start_of(self.last().term)), move |start| {
-            self.term_at(start.index.checked_sub(1)?).map(start_of)
-        })
+        let previous = move |start: &LogId| self.term_at(start.index - 1).and_then(start_of);
+        let retained = core::iter::successors(start_of(self.last().term), previous);
+        retained.chain(self.compacted_terms.iter().copied()).take(MAX_TERMS)
     }
 
     pub(super) fn entries_mut(&mut self) -> impl Iterator<Item = &mut Entry> {
@@ -244,7 +255,13 @@ impl Log {
         assert!(index <= self.durable, "only durable entries are compacted");
         if let Some(term) = self.term_at(index).filter(|_| index > self.base.index) {
             let count = usize::try_from(index - self.base.index).unwrap_or(usize::MAX);
-            self.bytes -= self.entries.drain(..count).map(|entry| entry.data.len()).sum::<usize>();
+            for entry in self.entries.drain(..count) {
+                self.bytes -= entry.data.len();
+                if self.compacted_terms.first().is_none_or(|start| start.term != entry.term) {
+                    self.compacted_terms.truncate(MAX_TERMS - 1);
+                    self.compacted_terms.insert(0, entry.id());
+                }
+            }
             self.base = LogId { term, index };
         }
     }
@@ -257,4 +274,24 @@ impl Log {
 
 fn data_len<'a>(entries: impl Iterator<Item = &'a Entry>) -> usize {
     entries.map(|entry| entry.data.len()).sum()
+}
+
+#[cfg(test)]
+mod tests {
+    use bytes::Bytes;
+
+    use super::*;
+    use crate::raft::EntryKind;
+
+    #[test]
+    fn term_starts_outlive_compaction() {
+        let entry =
+            |(index, term)| Entry { term, index, kind: EntryKind::Normal, data: Bytes::new() };
+        let mut log = Log::new(LogId { term: 1, index: 2 }, (3..).zip([1, 2, 2, 5, 5]).map(entry));
+        for index in 2..=7 {
+            log.compact(index);
+            let starts = Vec::from_iter(log.term_starts().map(|it| (it.term, it.index)));
+            assert_eq!(starts, [(5, 6), (2, 4), (1, 2)], "compacted up to {index}");
+        }
+    }
 }

@@ -1,5 +1,6 @@
 //! The remedy for a cluster that serves no writes, as a value from which its text is derived.
 
+use alloc::format;
 use alloc::string::String;
 use alloc::vec::Vec;
 use core::fmt;
@@ -26,6 +27,8 @@ impl NamedMember {
 pub struct Survivor {
     /// The member to force.
     pub member: NamedMember,
+    /// Whether it runs with `-force-new-cluster`, so that the flag would have no effect.
+    pub has_force_flag: bool,
     /// The members that have newer writes in memory, which their disks have not stored yet.
     pub unsynced: Vec<NamedMember>,
     /// The members that cannot be forced, but may have newer writes.
@@ -36,7 +39,12 @@ impl fmt::Display for Survivor {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         // A member that kept running would serve stale reads until it learns of its removal.
         let force = "stop all members, and start";
-        let label = &self.member.label;
+        let label = &match &self.member.label {
+            label if self.has_force_flag => {
+                format!("{label} once without the flag that it still has, and then again")
+            }
+            label => label.clone(),
+        };
         if !self.unsynced.is_empty() {
             return write!(
                 f,
@@ -127,7 +135,8 @@ impl fmt::Display for QuorumRemedy {
             Self::ChooseLog([one, other]) => write!(
                 f,
                 "stop all members, and copy their data directories. Then start either {} or {} with \
-                 -force-new-cluster, which discards the writes that only the other has",
+                 -force-new-cluster, which discards the writes that only the other has. Add the other \
+                 members again, with empty directories",
                 one.label, other.label
             ),
             Self::RepairDisks => {

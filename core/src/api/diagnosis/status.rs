@@ -55,15 +55,25 @@ pub struct LogEnd {
     pub term: u64,
     /// The index of the entry.
     pub index: u64,
-    /// Whether no member reports a later term, or a higher index in this one.
+    /// Whether no member reports a later term, or a higher index in this one. Never true if the
+    /// histories of two members have parted.
     pub is_newest: bool,
+}
+
+/// Whether these members belong to two clusters, whose logs cannot be ranked.
+pub(super) fn has_two_clusters(members: &[(&MemberReport, &Responses)]) -> bool {
+    let formed = || members.iter().map(|(_, own)| own).filter(|own| own.has_log());
+    formed().any(|one| formed().any(|other| one.is_in_other_cluster_than(other)))
 }
 
 pub(super) fn log_ends(
     members: &[(&MemberReport, &Responses)],
 ) -> BTreeMap<String, Option<LogEnd>> {
     let last = |own: &Responses| own.vars.log.as_ref().map(|log| log.last);
-    let newest = members.iter().filter_map(|(_, own)| last(own)).max();
+    let summaries = || members.iter().filter_map(|(_, own)| own.log_summary());
+    let has_fork = summaries().any(|one| summaries().any(|other| one.conflicts_with(other)))
+        || has_two_clusters(members);
+    let newest = members.iter().filter_map(|(_, own)| last(own)).max().filter(|_| !has_fork);
     let known = members
         .iter()
         .filter(|(_, own)| last(own).is_some() || own.cannot_vote() && !own.has_log());

@@ -133,7 +133,7 @@ impl EventHistory {
             Note::NoQuorum { missing, .. } => {
                 let describe = |member: &Member| {
                     format!(
-                        "{}: no response at its peer URLs",
+                        "{}: it is down, is unreachable at its peer URLs, or cannot vote",
                         display_name(&member.name, member.id)
                     )
                 };

@@ -87,7 +87,10 @@ impl Replica {
             Input::Unlisted { .. } => {}
             // The call has arrived before the first view.
             Input::ForeignCall { .. } => {}
-            Input::UnlistedAt { from, urls } => self.origin.handle_contact(cx, from, &urls, fx),
+            Input::UnlistedAt { from, urls } => {
+                self.log_comparison.add_caller(cx.now, &urls);
+                self.origin.handle_contact(cx, from, &urls, fx);
+            }
         }
     }
 
@@ -101,6 +104,11 @@ impl Replica {
             Admission::Deferred => return self.peers.hold(&mut self.cx, message, intro),
             Admission::StaleBoot => return self.check_for_data_loss(from, intro, fx),
             Admission::Refused(cause) => return self.peers.refuse(&self.cx, from, cause, fx),
+        }
+        if self.log_comparison.conflicts_with(from) {
+            let cause = "its log contradicts a committed entry here, so the two have different \
+                         writes; run 'quorate status'";
+            return self.peers.refuse(&self.cx, from, cause.into(), fx);
         }
         self.peers.record_peer_ack(&mut self.cx, &message);
         if self.log.durability.is_backlogged()

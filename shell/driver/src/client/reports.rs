@@ -16,7 +16,7 @@ use crate::platform::Platform;
 use crate::timer::with_timeout;
 
 /// Maximum number of concurrent surveys of the peers. Any client can cause one.
-pub(super) const MAX_PEER_SURVEYS: usize = 4;
+pub(super) const MAX_PEER_SURVEYS: usize = 32;
 
 /// Less than [`SURVEY_TIMEOUT`], so that a report arrives even if the member's health check hangs.
 const RESPONSE_TIMEOUT: Duration = Duration::from_secs(2);

@@ -97,6 +97,9 @@ impl Campaigns {
         }
         let may_take_over = || before.integrity == Integrity::Sound && may_campaign(step);
         if election {
+            // The pre-vote was for the next term, whatever the election has skipped.
+            let is_skipped = before.skips_terms && !self.timeout_now.contains(&(term - 1));
+            let term = if is_skipped { before.term + 1 } else { term };
             let granted = |id| id == step.id() || self.grants.contains(&(term, true, id));
             let has_won = (pre_vote || before.role == Role::Candidate)
                 && is_majority(&step.conf.voters, granted);

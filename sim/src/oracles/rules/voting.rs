@@ -1,7 +1,7 @@
 //! The `voting` oracle: how a member changes its term, and responds to vote requests.
 //!
 //! - The term never falls. It rises by one for the member's own election, or to that of a message.
-//!   A pre-vote changes no term.
+//!   A pre-vote changes no term. An election among restarted members alone may skip terms.
 //! - A member that leads, or has heard its leader within the election timeout, ignores candidates of
 //!   later terms, except in a leadership transfer. So does a member that may have lost data.
 //! - Any other request gets a response. It is a grant if, and only if, the member has no other vote
@@ -100,7 +100,8 @@ fn check_term_and_vote(step: &Step<'_>) -> Result<(), Violation> {
         }
     }
     if step.begins_election() {
-        expected = (expected.0 + 1, Some(step.id()));
+        let skipped_to = if before.skips_terms { after.term } else { 0 };
+        expected = (skipped_to.max(expected.0 + 1), Some(step.id()));
     }
     let actual = (after.term, after.vote);
     ensure!(

@@ -74,6 +74,34 @@ pub(super) fn check_logs(
     true
 }
 
+/// Reports the members that the leader does not list, although they have commits that it lacks. The
+/// leader then runs on a copy from before they were added, or has removed them by a forced start.
+pub(super) fn check_unlisted(
+    report: &ClusterReport,
+    leader: Option<&Responses>,
+    results: &[EndpointResult],
+    found: &mut FindingList,
+) {
+    let Some((leader, leading)) = leader.and_then(|it| Some((it, it.log_summary()?))) else {
+        return;
+    };
+    for EndpointResult { url, outcome, .. } in results {
+        if let Ok(own) = outcome
+            && let Some((id, log)) = own.member_id().zip(own.log_summary())
+            && report.members.iter().all(|member| member.id != id)
+            && !own.is_in_other_cluster_than(leader)
+            && own.vars.raft.lead != report.leader
+            && leading.contains(log.committed) == Some(false)
+        {
+            found.warn(
+                format!("member {id} at {url} has committed entries that the leader lacks, and is not in its member list"),
+                "keep its data directory. If the leader runs on an older copy of its data, stop the \
+                 members in the table, and run quorate status again",
+            );
+        }
+    }
+}
+
 /// Reports two clusters that were formed from the same list, and so have the same ID.
 pub(super) fn check_clusters(
     results: &[EndpointResult],

@@ -8,6 +8,7 @@ use super::FindingList;
 use crate::api::diagnosis::remedy::{NamedMember, QuorumRemedy, Survivor, labels};
 use crate::api::diagnosis::report::{ClusterReport, MemberReport, MemberRole};
 use crate::api::diagnosis::responses::{EndpointResult, Responses};
+use crate::api::diagnosis::status::has_two_clusters;
 use crate::api::health::HealthProblem;
 use crate::base::http::call_error::CallErrorKind;
 
@@ -149,12 +150,7 @@ fn may_have_leader(report: &ClusterReport, members: &[Respondent<'_>]) -> bool {
 ///
 /// Any member that may have newer writes, in damaged files or only in memory, is named too.
 fn survivor(members: &[Respondent<'_>]) -> Option<Survivor> {
-    // The logs of two clusters cannot be ranked.
-    if members.iter().any(|(_, one)| {
-        members
-            .iter()
-            .any(|(_, it)| one.has_log() && it.has_log() && it.is_in_other_cluster_than(one))
-    }) {
+    if has_two_clusters(members) {
         return None;
     }
     let can_be_forced = |own: &Responses| {
@@ -185,5 +181,6 @@ fn survivor(members: &[Respondent<'_>]) -> Option<Survivor> {
             list.push(NamedMember::of(other));
         }
     }
-    Some(Survivor { member: NamedMember::of(member), unsynced, may_be_newer })
+    let has_force_flag = best.vars.log.as_ref().is_some_and(|log| log.has_force_flag);
+    Some(Survivor { member: NamedMember::of(member), has_force_flag, unsynced, may_be_newer })
 }

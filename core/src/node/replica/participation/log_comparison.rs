@@ -1,16 +1,17 @@
 //! Lets the newest log win if members have started on older copies of their data.
 //!
 //! Raft trusts that a majority has each committed entry, and restored volume snapshots break that.
-//! So a restarted member that finds no leader asks its peers for their logs, and derives a *vote
-//! floor*: the entry that a candidate must have reached. [`rules`] has the decision.
+//! So a restarted member asks its peers for their logs until it is ready. It refuses a peer whose
+//! commits conflict with its own. Without a leader, it derives a *vote floor*: the entry that a
+//! candidate must have reached. [`rules`] has that decision.
 //!
-//! Nothing here is durable or latched. The result follows from the latest responses, so a peer that
+//! Nothing here is durable. The floor follows from the latest responses, so a peer that
 //! disappears cannot block an election. A member with lost data stays marked on its disk until a
 //! leader has restored it, so after a crash it compares again.
 
 mod rules;
 
-use alloc::collections::BTreeMap;
+use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::format;
 use alloc::string::String;
 
@@ -33,8 +34,8 @@ use crate::node::replica::membership::peers::KnownPeers;
 use crate::peer::members::LOG_HEADER;
 use rules::{MemberLog, Outcome};
 
-/// How many terms a summary describes.
-const MAX_TERMS: usize = 16;
+/// Limits the calls that unknown senders can cause.
+const MAX_URLS: usize = 64;
 
 /// For how many election timeouts the newest log is preferred, although no member is known to have
 /// lost data. That is time for two campaigns. Its member may be unable to lead, so the wait must end.
@@ -47,6 +48,12 @@ pub(crate) struct LogComparison {
     poll: Option<PeerPoll<Url, LastCall>>,
     /// When all voters had first responded to that poll.
     complete_since: Option<Instant>,
+    /// The peers whose last response has conflicted with this member's log.
+    conflicting: BTreeSet<MemberId>,
+    /// Whether there is no leader, and a voter has not responded.
+    is_waiting: bool,
+    /// Whether all members that have responded may be older copies, too.
+    may_fork: bool,
     vote_floor: LogId,
     /// Whether this member votes, although it has lost data.
     overrides_loss: bool,
@@ -68,9 +75,10 @@ pub(crate) fn summarize(cx: &Context, has_lost_data: bool) -> LogSummary {
     LogSummary {
         term: cx.raft.term(),
         is_leader: cx.raft.leads(),
+        is_ready: cx.ready,
         last: log.last(),
         committed: LogId { term: log.term_at(index).unwrap_or(0), index },
-        term_starts: log.term_starts().take(MAX_TERMS).collect(),
+        term_starts: log.term_starts().collect(),
         has_lost_data,
         is_discarded: cx.is_restoring,
     }
@@ -86,6 +94,9 @@ impl LogComparison {
             is_restart: start == Start::Restart,
             poll: None,
             complete_since: None,
+            conflicting: BTreeSet::new(),
+            is_waiting: false,
+            may_fork: false,
             vote_floor: LogId::default(),
             overrides_loss: false,
             published: None,
@@ -102,7 +113,26 @@ impl LogComparison {
 
     /// Whether a voter has yet to report its log.
     pub(crate) const fn is_waiting(&self) -> bool {
-        self.poll.is_some() && self.complete_since.is_none()
+        self.is_waiting
+    }
+
+    /// Whether an election could part from the history of a voter that has not responded.
+    pub(crate) const fn may_fork(&self) -> bool {
+        self.may_fork
+    }
+
+    /// Whether a peer has committed other entries than this member. As a leader, it would replace
+    /// what may be their last copy by its snapshot.
+    pub(crate) fn conflicts_with(&self, peer: MemberId) -> bool {
+        self.conflicting.contains(&peer)
+    }
+
+    /// Asks an unknown caller too. It may have been added after this copy was made.
+    pub(crate) fn add_caller(&mut self, now: Instant, urls: &[Url]) {
+        let Some(poll) = &mut self.poll else { return };
+        for url in urls.iter().take(MAX_URLS.saturating_sub(poll.peers().len())) {
+            poll.add_due(url.clone(), LastCall::Pending, now);
+        }
     }
 
     pub(crate) fn deadline(&self) -> Option<Instant> {
@@ -118,7 +148,8 @@ impl LogComparison {
 
     /// Starts over, because this member has lost data. Earlier responses prove nothing about that.
     pub(crate) fn restart(&mut self) {
-        *self = Self::new(Start::Restart);
+        let conflicting = core::mem::take(&mut self.conflicting);
+        *self = Self { conflicting, ..Self::new(Start::Restart) };
     }
 
     /// Asks the peers that are due, and decides from their latest responses.
@@ -130,19 +161,10 @@ impl LogComparison {
         fx: &mut Effects<'_>,
     ) {
         // A ready member has applied a current entry, so its log is no older copy.
-        if cx.ready
-            || !self.is_restart
-            || has_leader(cx)
-            || cx.is_only_voter()
-            || peers.is_mixed(cx)
-        {
-            (self.poll, self.complete_since) = (None, None);
-            // The new leader needs the acknowledgements of this member to restore it.
-            self.overrides_loss &= has_lost_data;
-            if !self.overrides_loss {
-                self.vote_floor = LogId::default();
-            }
-            return;
+        if cx.ready || !self.is_restart || cx.is_only_voter() || peers.is_mixed(cx) {
+            self.poll = None;
+            self.conflicting.clear();
+            return self.end_election(has_lost_data);
         }
         let poll =
             self.poll.get_or_insert_with(|| PeerPoll::new(cx.config.election_timeout / 4, []));
@@ -151,6 +173,10 @@ impl LogComparison {
             let call = Call::get(format!("{url}/members"), TlsRole::Peer, cx.request_timeout());
             fx.http_for(Owner::LogComparison, call)
         });
+
+        if has_leader(cx) {
+            return self.end_election(has_lost_data);
+        }
 
         let own = MemberLog::new(summarize(cx, has_lost_data), cx.members().iter());
         let mut logs = BTreeMap::new();
@@ -165,8 +191,11 @@ impl LogComparison {
         logs.insert(cx.owner.member, &own);
 
         let did_override = core::mem::take(&mut self.overrides_loss);
-        self.vote_floor = rules::last_committed(&logs);
-        match rules::compare(&logs) {
+        let outcome = rules::compare(&logs);
+        self.is_waiting = outcome == Outcome::Incomplete;
+        self.may_fork = self.is_waiting && !rules::has_ready_member(&logs);
+        self.vote_floor = rules::least_floor(&logs, cx.owner.member);
+        match outcome {
             Outcome::Incomplete => {}
             Outcome::Conflict { newest, other } => {
                 let peer = if newest == cx.owner.member { other } else { newest };
@@ -184,7 +213,6 @@ impl LogComparison {
                 }
             }
             Outcome::Require { newest, last, term, is_final } => {
-                self.complete_since.get_or_insert(cx.now);
                 self.vote_floor = last;
                 // A learner that has not responded yet may have a newer log.
                 self.overrides_loss = has_lost_data
@@ -203,6 +231,15 @@ impl LogComparison {
         }
     }
 
+    fn end_election(&mut self, has_lost_data: bool) {
+        (self.complete_since, self.is_waiting, self.may_fork) = (None, false, false);
+        // The new leader needs the acknowledgements of this member to restore it.
+        self.overrides_loss &= has_lost_data;
+        if !self.overrides_loss {
+            self.vote_floor = LogId::default();
+        }
+    }
+
     pub(crate) fn handle_response(
         &mut self,
         cx: &Context,
@@ -212,12 +249,21 @@ impl LogComparison {
         let Some(poll) = &mut self.poll else { return };
         let Some((url, ())) = poll.finish(call) else { return };
         let outcome = parse(cx, result).map_or(LastCall::Failed, |(member, summary, info)| {
+            if summary.conflicts_with(&summarize(cx, false)) {
+                self.conflicting.insert(member);
+            } else {
+                self.conflicting.remove(&member);
+            }
             // An older copy does not know the members that were added since.
             add_peers(poll, cx, &info.members);
             LastCall::Succeeded(member, MemberLog::new(summary, &info.members))
         });
         poll.insert(url.clone(), outcome);
-        poll.retry(url, cx.now);
+        if has_leader(cx) {
+            poll.retry_at(url, cx.now + cx.config.election_timeout);
+        } else {
+            poll.retry(url, cx.now);
+        }
     }
 }
 

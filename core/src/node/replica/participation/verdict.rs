@@ -49,6 +49,7 @@ impl Replica {
         }
 
         raft.set_vote_floor(self.log_comparison.vote_floor());
+        raft.set_skips_terms(self.log_comparison.may_fork());
         let integrity = match fitness.cause_of(Restriction::NoVote) {
             None => Integrity::Sound,
             Some(Impairment::DataUnverified) => Integrity::Unsure,

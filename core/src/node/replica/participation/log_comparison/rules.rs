@@ -54,10 +54,20 @@ pub(super) enum Outcome {
     Conflict { newest: MemberId, other: MemberId },
 }
 
-/// The newest entry that is known to be committed. Raft elects no log that ends before it, unless
-/// members have lost data. So this floor never delays a correct election.
-pub(super) fn last_committed(logs: &Logs<'_>) -> LogId {
-    logs.values().map(|log| log.summary.committed).max().unwrap_or_default()
+/// The floor of the member `local` in any case: the newest entry that it knows to be committed. Raft
+/// elects no log that ends before it, unless members have lost data. So this delays no correct election.
+///
+/// A peer with another history, or without this voter, must not keep this one from electing a leader.
+pub(super) fn least_floor(logs: &Logs<'_>, local: MemberId) -> LogId {
+    let Some(own) = logs.get(&local) else { return LogId::default() };
+    let related = logs
+        .values()
+        .filter(|log| log.voters.contains(&local) && !log.summary.conflicts_with(&own.summary));
+    related.map(|log| log.summary.committed).max().unwrap_or_default()
+}
+
+pub(super) fn has_ready_member(logs: &Logs<'_>) -> bool {
+    logs.values().any(|log| log.summary.is_ready)
 }
 
 pub(super) fn compare(logs: &Logs<'_>) -> Outcome {
@@ -75,7 +85,8 @@ pub(super) fn compare(logs: &Logs<'_>) -> Outcome {
     }
     let intact = voters.iter().filter_map(summary).filter(|it| !it.has_lost_data);
     let intact_end = intact.clone().map(|it| it.last).max().unwrap_or_default();
-    if intact.count() >= majority(voters.len()) && intact_end >= last_committed(logs) {
+    let has_all_commits = logs.values().all(|log| log.summary.committed <= intact_end);
+    if intact.count() >= majority(voters.len()) && has_all_commits {
         return Outcome::Prefer(intact_end);
     }
     if let Some((&other, _)) = logs.iter().find(|(_, log)| !best.supersedes(&log.summary)) {
@@ -144,6 +155,21 @@ mod tests {
             outcome([old(), old(), lost(&[1, 2, 2])]),
             Outcome::Require { last: LAST, .. }
         ));
+    }
+
+    #[test]
+    fn floor_ignores_a_peer_with_another_history() {
+        let floor = |terms: &[u64], voter| {
+            let own = MemberLog { summary: newest(), voters: [MemberId(1)].into() };
+            let peer = MemberLog {
+                summary: LogSummary::of_terms(terms),
+                voters: [MemberId(voter)].into(),
+            };
+            least_floor(&[(MemberId(1), &own), (MemberId(2), &peer)].into(), MemberId(1))
+        };
+        assert_eq!(floor(&[1, 2, 2, 3], 1), LogId { term: 3, index: 4 });
+        assert_eq!(floor(&[1, 3, 3, 3], 1), LAST);
+        assert_eq!(floor(&[1, 2, 2, 3], 2), LAST);
     }
 
     #[test]

@@ -163,7 +163,7 @@ impl QuorumProbe {
         }
         format!(
             "it would cost the quorum, because these voters are unreachable or cannot write: {}; \
-             repair or remove them first",
+             repair or remove them first. If they are running, 'quorate status' names the broken link",
             list(false)
         )
     }
