@@ -101,8 +101,6 @@
 //!   applied it. If that member was catching up, a restore to a time silently lacks older changes.
 //! - `known_missed_quorums`: the status asks only the client URLs that its endpoints list. At one member
 //!   with an outdated list, it misses a working quorum, and suggests a forced start.
-//! - `known_latched_misreads`: with `-auto-join`, a member that has misread an intact file waits to be
-//!   replaced, and never reads the file again. If the quorum needs it, only a restart helps.
 //! - `known_hasty_replacements`: a new leader misses all members until they respond, so it may
 //!   replace a running one at once, for a second pod that cannot reach the first.
 //!

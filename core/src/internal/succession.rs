@@ -31,7 +31,7 @@ impl Succession {
         Self { config, cause: None }
     }
 
-    /// The exit that has caused the latest node. `None` for the first node.
+    /// The exit that has caused the latest node. `None` for an ordinary start.
     pub const fn cause(&self) -> Option<&Exit> {
         self.cause.as_ref()
     }
@@ -41,6 +41,11 @@ impl Succession {
     pub fn after_exit(&mut self, exit: Exit, is_stopping: bool, entropy: [u8; 32]) -> AfterExit {
         match (self.cause.take(), &exit) {
             _ if is_stopping => return AfterExit::End(exit),
+            // The damage may have been a misread, and the quorum may need this member. So the process
+            // starts over, and alternates between its files and the search until one succeeds.
+            (Some(Exit::Refused(..)), Exit::Stopped(StopCause::NotReadmitted)) => {
+                return AfterExit::Successor(Box::new(Config { entropy, ..self.config.clone() }));
+            }
             // The successor has changed nothing, so the reason for it still holds.
             (Some(cause), Exit::Stopped(StopCause::NotReadmitted)) => return AfterExit::End(cause),
             // A disk that damages the new files too needs an operator.
@@ -104,7 +109,8 @@ mod tests {
         let rejected = Exit::Stopped(StopCause::NotReadmitted);
         assert_eq!(last_exit(&[damaged(), REMOVED, REMOVED], false), None);
         assert_eq!(last_exit(&[REMOVED, damaged()], false), Some(damaged()));
-        assert_eq!(last_exit(&[damaged(), rejected], false), Some(damaged()));
+        assert_eq!(last_exit(&[damaged(), rejected.clone(), damaged()], false), None);
+        assert_eq!(last_exit(&[REMOVED, rejected], false), Some(REMOVED));
         assert_eq!(last_exit(&[REMOVED], true), Some(REMOVED));
     }
 }

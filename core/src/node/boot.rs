@@ -147,6 +147,7 @@ impl Boot {
     /// Does the work that is due at `now`.
     pub(crate) fn wake(&mut self, now: Instant, fx: &mut Effects<'_>) -> Result<(), Failure> {
         let has_found_cluster = self.has_found_cluster();
+        let may_be_duplicate = self.may_be_duplicate();
         if self.stage.allows_search()
             && let Some(search) = &mut self.search
         {
@@ -159,7 +160,9 @@ impl Boot {
             BootStage::Idle => self.begin(now, fx)?,
             // A list of one gets no response that could trigger the decision.
             BootStage::Forming(cluster, forming)
-                if cluster.list.len() == 1 && forming.decision(now) == FormDecision::Form =>
+                if cluster.list.len() == 1
+                    && !may_be_duplicate
+                    && forming.decision(now) == FormDecision::Form =>
             {
                 if let Some(identity) = self.identity {
                     let initial_wal = InitialWal::begin(&self.config, cluster, identity, fx.ops);
@@ -210,7 +213,16 @@ impl Boot {
             Some(search) if self.stage.allows_search() => search.deadline(),
             _ => None,
         };
-        self.stage.deadline().into_iter().chain(srv_refresh).chain(search).min()
+        let stage = match &self.stage {
+            // The time of its decision may have passed. The search wakes it often enough.
+            BootStage::Forming(new, _) if new.list.len() == 1 && self.may_be_duplicate() => None,
+            stage => stage.deadline(),
+        };
+        stage.into_iter().chain(srv_refresh).chain(search).min()
+    }
+
+    fn may_be_duplicate(&self) -> bool {
+        self.search.as_ref().is_some_and(|search| search.may_be_duplicate())
     }
 
     fn has_found_cluster(&self) -> bool {

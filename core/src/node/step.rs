@@ -179,7 +179,7 @@ fn handle_booting(
     }
 }
 
-/// Halts the [successor](Node::successor) of a removed member.
+/// Halts the [successor](Node::successor) of a removed or damaged member.
 fn stay_out(early: &mut EarlyRequests, fx: &mut Effects<'_>) -> Transition {
     early.reject_all(fx);
     Transition::Exit(Exit::Stopped(StopCause::NotReadmitted))

@@ -433,6 +433,12 @@ bugs! {
     @regressions
     /// After each quorum check, a leader regards all followers as silent until they respond again.
     ForgetFollowersAtCheck,
+    /// A damaged member with `-auto-join` waits for a place forever, and never reads its files again.
+    LatchDamage,
+    /// A process with `-auto-join` forms a cluster, although a member with data responds at its URL.
+    FormBesideOriginal,
+    /// A founder that gets a place after a long wait trusts the identity file that it wrote before.
+    JoinWithOldIdentityFile,
     /// Entries that do not fit into the log's segment do not make the log prepare the next one.
     NeverMakeRoom,
     /// A first start waits forever if the disk has no space for the first log segment.

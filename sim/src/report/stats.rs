@@ -227,12 +227,10 @@ counters! {
     joins_refused,
     /// Nodes that followed a removed or damaged one in the same process.
     successors,
-    /// Such nodes that found no place, and exited.
+    /// Such nodes that found no place.
     stayed_out,
     /// Such nodes that set the old files aside.
     set_aside,
-    /// Such nodes that waited because of a misread of intact files, until the operator restarted them.
-    known_latched_misreads,
     /// Processes with `-auto-join` that the leader admitted.
     admitted,
     /// Such processes that took the place of a member.
@@ -547,7 +545,6 @@ pub const CEILINGS: &[(&str, u64)] = &[
     ("outdated_rosters", 3),
     ("known_unmarked_log_ends", 5),
     ("known_strict_verdicts", 10),
-    ("known_latched_misreads", 3),
     ("known_hasty_replacements", 1),
     ("operations_disturbed", 1),
     ("requests_overtaken", 1),

@@ -116,6 +116,10 @@ pub(crate) enum HostAction {
     DropOrigin,
     /// The next read of the newest snapshot returns a flipped bit.
     Misread,
+    /// The same for the identity file.
+    MisreadIdentity,
+    /// A bit of the identity file flips.
+    DamageIdentity,
     /// The next sync fails, of a file whose path contains this text.
     FailSync(String),
     /// The wall clock jumps by this many milliseconds.

@@ -5,6 +5,7 @@
 //! member's own URLs, at which its old process may still run. It ignores a cluster that the
 //! flags may name only by mistake. The leader decides the rest.
 
+use alloc::collections::BTreeMap;
 use alloc::format;
 use alloc::string::{String, ToString as _};
 use alloc::vec::Vec;
@@ -38,9 +39,9 @@ const ADMISSION_TIMEOUT: Duration = Duration::from_secs(15);
 /// How long a founder that has never started tries to do so under its first ID.
 const LATE_START_TIMEOUT: Duration = Duration::from_secs(3);
 
-/// How long a removed member asks, unless a peer lists a new place for it. Its removal may have been
-/// reported falsely, and the quorum may then need its files, which only a new start reads.
-const REMOVED_TIMEOUT: Duration = Duration::from_secs(10);
+/// How long a removed or damaged member asks in vain. Its removal may have been reported falsely, or
+/// an intact file misread. The quorum may then need its files, which only a new start reads.
+const REJOIN_TIMEOUT: Duration = Duration::from_secs(10);
 
 const FIRST_REPORT_DELAY: Duration = Duration::from_secs(1);
 const REPORT_INTERVAL: Duration = Duration::from_secs(5);
@@ -57,6 +58,9 @@ pub(super) struct PlaceSearch {
     founders: Vec<Vec<Url>>,
     started: Instant,
     poll: PeerPoll<Url, PolledPeer>,
+    /// For each own URL at which a call has ended: whether the last response came from a member with
+    /// data. A failed call changes nothing, because that member may only be out of reach.
+    has_data_at: BTreeMap<Url, bool>,
     /// The latest request for admission.
     admission: Option<CallId>,
     late_start_until: Option<Instant>,
@@ -105,6 +109,7 @@ impl PlaceSearch {
             founders: Vec::new(),
             started: now,
             poll: PeerPoll::new(POLL_INTERVAL, []),
+            has_data_at: BTreeMap::new(),
             admission: None,
             late_start_until: None,
             report_due: now + FIRST_REPORT_DELAY,
@@ -147,7 +152,15 @@ impl PlaceSearch {
 
     /// Whether another member is known to have data, so that no new cluster may form.
     pub(super) fn has_found_cluster(&self) -> bool {
-        self.poll.peers().iter().any(|(url, peer)| peer.is_running && !self.request.has_url(url))
+        let mut peers = self.poll.peers().iter();
+        peers.any(|(url, peer)| peer.is_running && !self.request.has_url(url))
+            || self.has_data_at.values().any(|has_data| *has_data)
+    }
+
+    /// Whether a member with data may run at an own URL. It may be the only one on the list that has
+    /// data, and the other founders cannot object for it.
+    pub(super) fn may_be_duplicate(&self) -> bool {
+        self.request.urls.iter().any(|url| self.has_data_at.get(url) != Some(&false))
     }
 
     /// Whether the leader may be removing this member's old ID.
@@ -206,10 +219,12 @@ impl PlaceSearch {
             let is_other = |it: &CallResponse| ![STATUS_OWN_REQUEST, 502, 504].contains(&it.status);
             peer.is_running = result.as_ref().is_ok_and(is_other);
             peer.cause = peer.is_running.then(|| "another process responds at this URL".into());
+            let known = self.has_data_at.entry(url).or_default();
+            *known = result.as_ref().map_or(*known, has_data) && !planted!(FormBesideOriginal);
             return None;
         }
         if let Ok(response) = result {
-            peer.is_running = [200, 403].contains(&response.status);
+            peer.is_running = has_data(response);
         }
         let info = match result.as_ref().map_err(String::clone).and_then(MembersResponse::parse) {
             Ok(MembersResponse::Running(info)) => self.check_cluster(&info).map(|()| info),
@@ -282,10 +297,11 @@ impl PlaceSearch {
         }
     }
 
-    /// Ends the search of a removed member for which no peer has a place, once its time is over.
+    /// Ends the search of a member with files once its time is over, unless it was added again.
     fn give_up(&self, now: Instant) -> Option<SearchResult> {
-        if self.rejoin != Some(RejoinCause::Removed) || now < self.started + REMOVED_TIMEOUT {
-            return None;
+        let cause = self.rejoin.filter(|_| now >= self.started + REJOIN_TIMEOUT)?;
+        if cause == RejoinCause::Damaged {
+            return (!planted!(LatchDamage)).then_some(SearchResult::StayOut);
         }
         let listings: Vec<_> = self.poll.peers().values().filter_map(|it| it.listing).collect();
         match listings.first() {
@@ -348,6 +364,11 @@ impl PlaceSearch {
         self.admission = Some(admission);
         None
     }
+}
+
+/// Whether the response to an [`inquiry`] comes from a member with data. Any other responds with 503.
+fn has_data(response: &CallResponse) -> bool {
+    [200, 403].contains(&response.status)
 }
 
 /// The exit of a member that has stopped as a removed one, although its peers list it.
@@ -436,7 +457,7 @@ mod tests {
 
     #[test]
     fn removed_member_gives_up_unless_a_peer_has_a_place() {
-        let (old, end) = (Some(Listing::OldId(MemberId(7))), Instant::default() + REMOVED_TIMEOUT);
+        let (old, end) = (Some(Listing::OldId(MemberId(7))), Instant::default() + REJOIN_TIMEOUT);
         for (listings, expected) in [
             ([None, None], "Some(StayOut)"),
             ([None, old], "Some(StillMember"),
@@ -450,6 +471,6 @@ mod tests {
             assert!(search.give_up(Instant::default()).is_none());
             assert!(format!("{:?}", search.give_up(end)).starts_with(expected), "{listings:?}");
         }
-        assert!(search("own", Some(RejoinCause::Damaged)).give_up(end).is_none());
+        assert!(search("own", None).give_up(end).is_none());
     }
 }

@@ -73,6 +73,6 @@ pub(crate) enum BootResult {
     Member(Box<BootOutcome>),
     /// A proxy of these members or, if the list is empty, of the cluster in the flags.
     Proxy(InitialCluster),
-    /// The member was removed, and has not been added again.
+    /// The member was removed or is damaged, and has found no new place.
     StayOut,
 }

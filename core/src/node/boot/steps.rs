@@ -187,7 +187,15 @@ impl Boot {
     ) -> Result<(), Failure> {
         self.search = None;
         match found {
-            SearchResult::Join(joined) => self.advance(now, BootPath::Join(joined), fx),
+            SearchResult::Join(joined) => {
+                let path = BootPath::Join(joined);
+                let written = self.identity.filter(|_| !planted!(JoinWithOldIdentityFile));
+                let Some(identity) = written else { return self.advance(now, path, fx) };
+                // A founder wrote the file before a wait of any length. No peer can repair it, and the
+                // scrubber's first pass is late, because it relies on the start.
+                self.stage = BootStage::WritingIdentity(identity.write(fx.ops), identity, path);
+                Ok(())
+            }
             SearchResult::SetAside => self.advance(now, BootPath::SetAside, fx),
             SearchResult::StillMember(id) => {
                 // A removed member reports its removal in place of any failure.
@@ -399,7 +407,7 @@ impl Boot {
                 let earlier = NewCluster::new(list, new_cluster.params, &new_cluster.local.name)?;
                 self.form(now, earlier, identity, fx)
             }
-            (FormDecision::Form, _) if self.has_found_cluster() => {
+            (FormDecision::Form, _) if self.has_found_cluster() || self.may_be_duplicate() => {
                 BootStage::Forming(new_cluster, forming)
             }
             (FormDecision::Late, _) if self.search.as_ref().is_some_and(|it| it.has_applied()) => {

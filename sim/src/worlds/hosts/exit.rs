@@ -4,7 +4,7 @@
 use quorate_core::base::disk::{DiskErrorKind, OpResult};
 use quorate_core::base::error::Refusal;
 use quorate_core::base::note::Note;
-use quorate_core::internal::{Exit, Input, PanicCause};
+use quorate_core::internal::{Exit, Input, PanicCause, StopCause};
 
 use super::{DataLoss, HostState, HostStates};
 use crate::environment::disk::{FileSystem, IO_ERROR, NO_FILES, NO_SPACE, NOT_A_DIRECTORY};
@@ -224,6 +224,7 @@ impl HostStates {
             && std::mem::take(&mut host_state.has_force_flag);
         let explained = match exit {
             _ if removed || is_force_refused => true,
+            Exit::Stopped(StopCause::NotReadmitted) => host_state.nodes.is_waiting(),
             Exit::Stopped(_) => stop_requested,
             Exit::Refused(refusal, _) | Exit::Fault(refusal) if reasons.explains(refusal) => {
                 let lacks_fds = reasons.booting && refusal.message.contains(NO_FILES);

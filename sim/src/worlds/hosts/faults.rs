@@ -40,7 +40,6 @@ pub(crate) trait Injector: Hosts + Sized {
             FaultEvent::InterruptForming(host) => splits::interrupt_forming(self, host),
             FaultEvent::StopImpostor(host) => membership::stop_impostor(self, host),
             FaultEvent::ScaleDown => orchestrator::scale_down(self),
-            FaultEvent::RestartSuccessor(host) => successors::restart_after_misread(self, host),
             FaultEvent::FixDiscovery => self.set_discovery_fault(None),
         }
     }

@@ -57,8 +57,6 @@ pub(crate) enum FaultEvent {
     StopImpostor(usize),
     /// The orchestrator takes the next step of a scale-down.
     ScaleDown,
-    /// The operator restarts a successor that still waits because of a misread.
-    RestartSuccessor(usize),
     /// The discovery service works again.
     FixDiscovery,
 }
@@ -80,7 +78,6 @@ impl FaultEvent {
             Self::InterruptForming(host) => (62, host),
             Self::StopImpostor(host) => (27, host),
             Self::ScaleDown => (71, 0),
-            Self::RestartSuccessor(host) => (72, host),
             Self::FixDiscovery => (28, 0),
             Self::FixCertificate(host) => (29, host),
             Self::FreeFds(host) => (30, host),

@@ -69,9 +69,6 @@ pub(crate) enum NextStep {
 /// Ends the safety phase. Either a quorum is left, which must converge, or the operator takes over.
 pub(crate) fn end_faults(world: &mut impl Liveness) {
     world.handle_fault_event(FaultEvent::SwapBack);
-    for host in 0..world.parts().host_states.count() {
-        world.handle_fault_event(FaultEvent::RestartSuccessor(host));
-    }
     damage::end_faults(world);
     let unopposed = splits::end_forced_starts(world);
     let WorldParts { options, host_states, oracles, plan, network, .. } = world.parts();

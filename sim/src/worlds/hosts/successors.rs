@@ -9,14 +9,10 @@ use quorate_core::internal::{AfterExit, Exit, Output, StopCause, Succession};
 
 use super::admissions::fail;
 use super::exit::ExitAction;
-use super::interface::{FaultEvent, Hosts, WorldParts};
+use super::interface::{Hosts, WorldParts};
 use super::membership::listed_at;
-use super::{DataLoss, HostState, data};
-use crate::environment::disk::FileSystem;
+use super::{DataLoss, HostState};
 use crate::environment::disk::set_aside::FileList;
-
-/// How long the operator lets a successor wait whose predecessor has misread intact files.
-const MISREAD_PATIENCE_US: u64 = 5_000_000;
 
 /// The nodes of the current process of a host.
 #[derive(Debug, Default)]
@@ -24,10 +20,6 @@ pub(super) struct ProcessNodes {
     succession: Option<Succession>,
     /// The configuration of the successor that is about to start.
     next: Option<Box<Config>>,
-    /// How many reads had returned wrong data when the first node started.
-    misreads: u64,
-    /// Whether a misread may be the only reason for the successor.
-    has_misread: bool,
     stage: SetAsideStage,
 }
 
@@ -58,13 +50,15 @@ impl ProcessNodes {
 impl HostState {
     /// The configuration of the node that starts now: a successor, or else the first node of a new
     /// process, which has `config`.
-    pub(crate) fn begin_node(&mut self, config: Config, files: &FileSystem) -> Config {
+    pub(crate) fn begin_node(&mut self, config: Config) -> Config {
         if let Some(next) = self.nodes.next.take() {
-            self.nodes.stage = SetAsideStage::Waiting;
+            if self.nodes.succession.as_ref().and_then(Succession::cause).is_some() {
+                self.nodes.stage = SetAsideStage::Waiting;
+            }
             return Config { entropy: config.entropy, ..*next };
         }
         let succession = Some(Succession::new(config.clone()));
-        self.nodes = ProcessNodes { succession, misreads: files.misreads(), ..Default::default() };
+        self.nodes = ProcessNodes { succession, ..Default::default() };
         config
     }
 }
@@ -112,27 +106,11 @@ pub(crate) fn on_exit(
 
 /// Checks that a member that gives its files up has a reason.
 fn on_damage(world: &mut impl Hosts, host: usize, message: &str) {
-    let (is_damaged, misreads) =
-        (world.files(host).may_refuse_start(), world.files(host).misreads());
-    let state = &mut world.parts().host_states[host];
-    state.nodes.has_misread = misreads > state.nodes.misreads;
+    let is_damaged = world.files(host).may_refuse_start();
+    let state = &world.parts().host_states[host];
     // An interrupted reset, or an interrupted move of the files, leaves no log.
     if !is_damaged && !state.data_lost && state.permanent_loss.is_none() {
         fail(world, host, format!("asks to be replaced, but its files are intact: {message}"));
-    } else if state.nodes.has_misread {
-        world.schedule_fault(MISREAD_PATIENCE_US, FaultEvent::RestartSuccessor(host));
-    }
-}
-
-/// Restarts a process that still waits for its replacement because of a misread. It never reads its
-/// files again, although the quorum may need them.
-pub(super) fn restart_after_misread(world: &mut impl Hosts, host: usize) {
-    let is_running = world.is_running(host);
-    let WorldParts { host_states, stats, .. } = world.parts();
-    let nodes = &host_states[host].nodes;
-    if is_running && nodes.is_waiting() && nodes.has_misread {
-        stats.known_latched_misreads += 1;
-        data::restart(world, host, 0);
     }
 }
 

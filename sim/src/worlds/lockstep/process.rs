@@ -36,7 +36,7 @@ impl World {
             None => {
                 let config = self.config(process.host, &identity, entropy);
                 let host = &mut self.hosts[process.host];
-                let config = self.host_states[process.host].begin_node(config, host.disk.files());
+                let config = self.host_states[process.host].begin_node(config);
                 host.join_policy = JoinPolicy::of(&config);
                 self.stats.count_start(&config, self.hosts[process.host].disk.files());
                 self.oracles.v3().admission.on_config(process.host, &config);

@@ -128,6 +128,8 @@ fn parse_host_action(verb: &str, arguments: &[&str]) -> Result<Option<HostAction
         ("drop-origin", []) => HostAction::DropOrigin,
         ("wipe", []) => HostAction::Wipe,
         ("misread", []) => HostAction::Misread,
+        ("misread-identity", []) => HostAction::MisreadIdentity,
+        ("damage-identity", []) => HostAction::DamageIdentity,
         ("elect", []) => HostAction::Elect,
         ("fail-sync", [path]) => HostAction::FailSync(path.to_string()),
         ("jump", [time]) => HostAction::Jump(match time.strip_prefix('-') {

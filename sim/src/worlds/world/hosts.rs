@@ -43,7 +43,7 @@ impl World {
         let flags = members::flags(options, process.host, identity_host, &first_start)
             .flag("force-new-cluster", state.host_states[process.host].has_force_flag.to_string());
         let config = members::config(flags, options, process.host, &mut host.files, entropy);
-        let config = state.host_states[process.host].begin_node(config, &host.files);
+        let config = state.host_states[process.host].begin_node(config);
         state.stats.count_start(&config, &host.files);
         state.oracles.v3().admission.on_config(process.host, &config);
         state.oracles.on_config(process.host, &state.scenario.options, &config);

@@ -85,6 +85,7 @@ impl World {
 
     fn act_on(&mut self, run: &mut ScriptRun, host: usize, action: &HostAction) -> bool {
         let crash = |by, down_us| Fault::Crash { host, by, moment: Moment::Now, down_us };
+        let flip = |file| Rot { file, age: 0, place_ppm: 500_000, damage: Corruption::Flip };
         let losses = self.stats.restored + self.stats.wiped;
         let fault = match (action, self.process_on(host)) {
             (HostAction::Kill | HostAction::PowerOff, Some(_)) => {
@@ -100,11 +101,11 @@ impl World {
             (HostAction::Restore, _) => Fault::Restore { host, down_us: 0 },
             (HostAction::Wipe, _) => Fault::Wipe { host, down_us: 0 },
             (HostAction::Jump(by_ms), _) => Fault::Jump { host, by_ms: *by_ms },
-            (HostAction::Misread, _) => {
-                let damage = Corruption::Flip;
-                let rot = Rot { file: FileKind::Snapshot, age: 0, place_ppm: 500_000, damage };
-                Fault::Misread { host, rot }
+            (HostAction::Misread, _) => Fault::Misread { host, rot: flip(FileKind::Snapshot) },
+            (HostAction::MisreadIdentity, _) => {
+                Fault::Misread { host, rot: flip(FileKind::Identity) }
             }
+            (HostAction::DamageIdentity, _) => Fault::Rot { host, rot: flip(FileKind::Identity) },
             (HostAction::Start, None) => {
                 self.schedule_start(host, 0);
                 return run.down.remove(&host);
