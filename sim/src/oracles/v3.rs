@@ -13,6 +13,7 @@ mod watches;
 
 pub(super) use changes::all_keys;
 use quorate_core::proto::kv::{RangeRequest, RangeResponse};
+use quorate_core::state::v2::store::StoreImage;
 use quorate_core::state::v3::keyspace::KeyspaceImage;
 pub use watches::{Changes, StreamOracle};
 
@@ -83,14 +84,9 @@ impl V3Oracles {
             self.leases.on_apply(index, now, keys)?;
         }
         let last = machine.last();
-        // A migrating cluster follows etcd's rules, by which each election restarts all leases.
-        let has_checkpoints = machine.image().is_none_or(|store| !store.is_migrating());
-        if has_checkpoints
-            && machine
-                .raft_status()
-                .is_some_and(|raft| raft.is_leader && raft.applied == last.index)
-        {
-            self.expiry.on_leader_idle(last.term, now, keys)?;
+        if machine.raft_status().is_some_and(|raft| raft.is_leader && raft.applied == last.index) {
+            let is_migrating = machine.image().is_some_and(StoreImage::is_migrating);
+            self.expiry.on_leader_idle(last.term, now, keys, is_migrating)?;
         }
         Ok(())
     }

@@ -5,6 +5,9 @@
 //! checks the TTL that the next leader would find. So a run need not outlast a long lease.
 //!
 //! An idle log has such gaps too. They count once the same leader has worked again for a while.
+//!
+//! A migrating cluster writes no checkpoints, so each election restarts all leases, as in etcd. A lease
+//! must then expire once a single leader has worked for its TTL.
 
 use std::collections::BTreeMap;
 
@@ -41,6 +44,7 @@ pub(super) struct LeaseExpiry {
     periods: Vec<(u64, u64)>,
     leases: BTreeMap<i64, LeaseTimes>,
     next_check: u64,
+    was_migrating: bool,
     /// The start and end of each time in which the log of a leader was stuck or idle.
     gaps: Vec<(u64, u64)>,
     /// How often only these gaps have explained an overdue lease.
@@ -96,9 +100,15 @@ impl LeaseExpiry {
         term: u64,
         now: u64,
         keys: &KeyspaceImage,
+        is_migrating: bool,
     ) -> Result<(), Violation> {
         if term < self.term {
             return Ok(());
+        }
+        let was_migrating = std::mem::replace(&mut self.was_migrating, is_migrating);
+        if was_migrating != is_migrating || is_migrating && term != self.term {
+            self.periods.clear();
+            self.gaps.clear();
         }
         match self.periods.last_mut() {
             Some((_, until)) if term == self.term && now <= *until + MAX_GAP => *until = now,
@@ -129,7 +139,8 @@ impl LeaseExpiry {
                 + periods.count() as u64 * (SLACK_PER_PERIOD + 2 * self.election_timeout);
             let ttl = stored.granted_ttl();
             let left = Some(keys.remaining_ttl(stored)).filter(|left| *left > 0).unwrap_or(ttl);
-            let used = (ttl - left.min(ttl)).unsigned_abs() * SECOND;
+            let used = if is_migrating { ttl } else { ttl - left.min(ttl) };
+            let used = used.unsigned_abs() * SECOND;
             // Only a lease without a checkpoint at a leader change, or now, loses this time.
             let delay = if lease.renewed > 0 { ttl.unsigned_abs() * SECOND / 3 * 2 } else { 0 };
             let is_exposed = keys.remaining_ttl(stored) <= 0 || lease.term != term;
