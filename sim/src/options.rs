@@ -11,6 +11,7 @@ mod damage;
 mod features;
 mod hosts;
 mod migration;
+mod neighbours;
 mod outages;
 mod themes;
 mod thresholds;
@@ -213,6 +214,10 @@ options! {
     state_existing,
     /// How often pods are scaled, duplicated or removed, or get an empty or damaged volume.
     pod_events,
+    /// Whether the cluster has the default `-initial-cluster-token`.
+    default_token,
+    /// Whether the converged cluster meets processes that are not its members; only in `lockstep`.
+    neighbours,
     /// Mean time between two swaps of the directories of two members.
     swap_mean_ms,
     /// Mean time between two starts of an impostor ("twin"): a process that runs as the member of
@@ -484,6 +489,7 @@ impl Options {
         options.draw_auto_join(seed);
         options.draw_hosts(seed);
         options.draw_damage(seed);
+        options.draw_neighbours(seed);
         // Such a cluster is unavailable most of the time, so its clients hurry when it is not.
         if options.slow_ppm >= 5000 || options.down_ms >= 5000 {
             options.think_mean_ms = options.think_mean_ms.min(50) / 2;

@@ -59,6 +59,8 @@ pub enum RngStream {
     AutoJoin = 171,
     /// The events of its orchestrator.
     Orchestrator = 172,
+    /// The options for other clusters in the network.
+    NeighbourOptions = 173,
     /// The options of v3 discovery.
     Discovery = 12,
     /// The options of corruption checks.

@@ -54,6 +54,12 @@ const RARE_COUNTERS: &[&str] = &[
     "disputes",
     "operations",
     "majorities_rebuilt",
+    "clones",
+    "stale_lists",
+    "client_joins",
+    "foreign_founders",
+    "restored_clusters",
+    "late_mounts",
     "promotions",
     "promotions_refused",
 ];

@@ -417,6 +417,16 @@ bugs! {
     JoinAfterRefusal,
     /// The subdirectories of the files that were set aside before are not emptied.
     KeepNestedSetAside,
+    /// With auth on, any certificate of a CA that also signs clients is enough for `-auto-join`.
+    AdmitClientCertificate,
+    /// With the default token, `-auto-join` enters the first cluster whose leader responds.
+    JoinAnyCluster,
+    /// A sole founder forms its cluster while members with another cluster ID dial it.
+    IgnoreForeignCall,
+    /// A restarted founder takes any other cluster with its ID for the earlier one.
+    YieldAfterRestart,
+    /// A copy of a directory takes part under a new name and new URLs.
+    StartClone,
     /// An entry that is left to a task is passed to continuous backups before it is applied.
     JournalDeferredEntry,
     /// A file of changes expires if it begins before the oldest base, although it ends after it.

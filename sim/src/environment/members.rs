@@ -111,6 +111,7 @@ fn initial_cluster(options: &Options, wrong: Option<WrongList>) -> (String, Stri
         _ if options.has_v3_discovery() => V3_TOKEN.to_owned(),
         _ if options.discovery > 0 => token_url(options),
         Some(WrongList::Token) => "other".to_owned(),
+        _ if options.default_token > 0 => "etcd-cluster".to_owned(),
         _ => "simulated".to_owned(),
     };
     let hosts = (0..options.members as usize).filter(|n| wrong != Some(WrongList::Lacks(*n)));

@@ -8,7 +8,7 @@ mod catalog;
 pub(crate) mod follower;
 mod format;
 pub(crate) mod responses;
-mod restored_member;
+pub(crate) mod restored_member;
 pub(crate) mod restores;
 
 use std::collections::BTreeMap;

@@ -231,6 +231,18 @@ counters! {
     stayed_out,
     /// Such nodes that set the old files aside.
     set_aside,
+    /// Copies of a member's directory that started under a new name and new URLs.
+    clones,
+    /// Other clusters whose founders had the address of a member in their list.
+    stale_lists,
+    /// Holders of a client certificate that started with `-auto-join` while auth was on.
+    client_joins,
+    /// Sole founders that started empty at an address that a cluster with another ID dials.
+    foreign_founders,
+    /// Clusters that were restored from a backup, and grew.
+    restored_clusters,
+    /// Empty clusters that formed because all volumes were mounted late.
+    late_mounts,
     /// Processes with `-auto-join` that the leader admitted.
     admitted,
     /// Such processes that took the place of a member.

@@ -239,7 +239,7 @@ impl HostState {
     }
 
     /// Whether the member may depend on a quorum of the others.
-    const fn needs_peers(&self) -> bool {
+    pub(crate) const fn needs_peers(&self) -> bool {
         self.data_lost || self.unrepaired.is_some()
     }
 

@@ -6,6 +6,7 @@
 //! The `migration` world runs on the same event loop; `mixed` has what it adds.
 
 mod backup;
+mod border;
 mod bursts;
 mod call_steps;
 mod clients;
@@ -90,6 +91,7 @@ pub(crate) struct World {
     pub(super) hosts: Vec<Host>,
     pub(super) host_states: HostStates,
     network: Network,
+    border: border::Border,
     dns: Dns,
     certificates: Certificates,
     discovery: Discovery,
@@ -155,6 +157,11 @@ impl World {
 
     fn create(scenario: Scenario, recorder: Recorder) -> Self {
         mapped::begin_run();
+        Self::create_in_run(scenario, recorder)
+    }
+
+    /// Creates a world, and keeps what the thread knows about the current run.
+    fn create_in_run(scenario: Scenario, recorder: Recorder) -> Self {
         let Scenario { seed, options, plan } = scenario;
         let host_count = options.hosts();
         let mut rngs = Rngs::new(seed);
@@ -170,6 +177,7 @@ impl World {
             hosts,
             host_states: HostStates::new(&options),
             network: Network::new(host_count, &options),
+            border: border::Border::default(),
             dns: Dns::new(options.members as usize, host_count, options.tls > 0),
             certificates: Certificates::default(),
             discovery: Discovery::for_run(&options),

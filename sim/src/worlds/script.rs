@@ -174,7 +174,7 @@ impl Script {
 
 /// The options that a script does not set: a quiet cluster without random faults. Its only client
 /// waits for the liveness phase.
-fn default_options() -> Options {
+pub(super) fn default_options() -> Options {
     Options {
         liveness_ms: 40_000,
         heartbeat_ms: 100,

@@ -119,7 +119,7 @@ impl JoinPolicy {
             Some(Some(request)) => request,
         };
         // Only its host then tells a member from a client, so no flag turns that check off.
-        let may_be_client = access.may_admit_clients(view);
+        let may_be_client = access.may_admit_clients(view) && !planted!(AdmitClientCertificate);
         match certificate {
             None if self.requires_certificate || view.auth.enabled || view.users.enabled() => {
                 return Err(error(

@@ -42,7 +42,8 @@ impl MoveCheck {
         let new_urls = Url::parse_list(config.given_peer_urls()?).ok()?;
         // With a name that is, or may be, a peer's, the directory was swapped. That start is refused.
         let may_have_name = |member: &Member| member.name == *name || member.client_urls.is_empty();
-        if members.iter().any(may_have_name) || has_any(recorded, &new_urls) {
+        if members.iter().any(may_have_name) || has_any(recorded, &new_urls) || planted!(StartClone)
+        {
             return None;
         }
         let mut poll = PeerPoll::new(RETRY_INTERVAL, peer_urls(&members, id).map(|it| (it.0, ())));

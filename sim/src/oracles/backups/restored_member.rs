@@ -83,7 +83,7 @@ pub(crate) fn start_restored_member(
     Err("the restored member does not become ready".to_owned())
 }
 
-fn write_directory(
+pub(crate) fn write_directory(
     content: DataDirContent,
     state: StateSnapshot,
     rng: &mut SimRng,

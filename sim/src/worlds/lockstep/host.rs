@@ -11,6 +11,7 @@ use quorate_core::base::http::RequestHead;
 use quorate_core::base::id::{CallId, ClientId, ClusterId, MemberId};
 use quorate_core::base::member::Member;
 use quorate_core::base::time::{Instant, Now};
+use quorate_core::config::Settings;
 use quorate_core::interface::View;
 use quorate_core::interface::stats::MemberStats;
 use quorate_core::internal::{Exit, Input, NodeTask, Output};
@@ -38,6 +39,8 @@ pub(crate) struct Host {
     pub(super) slow_sync: Option<u64>,
     /// The host whose `-name` a script has given to this one.
     pub(super) named_after: Option<usize>,
+    /// The flags of a process that is none of the run's members.
+    pub(super) flags: Option<Settings>,
     /// Whether the next process starts with `-force-new-cluster`.
     pub(super) forces_new_cluster: bool,
     /// Which processes the last node admits with `-auto-join`.
@@ -267,6 +270,7 @@ impl Host {
             full: false,
             slow_sync: None,
             named_after: None,
+            flags: None,
             forces_new_cluster: false,
             join_policy: JoinPolicy::default(),
             installation: None,

@@ -55,7 +55,7 @@ pub(super) fn not_found() -> Reply {
 }
 
 /// Converts a reply to the form in which the caller receives it.
-fn to_response(reply: Reply) -> CallResponse {
+pub(super) fn to_response(reply: Reply) -> CallResponse {
     let headers = reply.headers.into_iter();
     let headers = headers.map(|(name, value)| (name.to_ascii_lowercase(), value));
     CallResponse { status: reply.status, headers: headers.collect(), body: reply.body }
@@ -72,6 +72,7 @@ pub(super) fn request_head(call: &Call) -> RequestHead {
 impl World {
     /// Sends a node's call.
     pub(super) fn send_call(&mut self, process: Process, call: CallId, request: Call) {
+        let Some(request) = self.border.divert(process, call, request) else { return };
         let host_count = self.hosts.len();
         let base = request.url.splitn(4, '/').take(3).collect::<Vec<_>>().join("/");
         let to = Url::parse(&base).ok().and_then(|url| {

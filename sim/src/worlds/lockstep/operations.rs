@@ -6,9 +6,12 @@
 //! exactly one correct response. The operator sends one request at a time, and runs the world's
 //! events until the response arrives.
 
+mod bridge;
 mod http;
 mod lost_majority;
 mod members;
+mod moved_addresses;
+mod neighbours;
 mod observer;
 mod recovery;
 mod rpc;
@@ -78,25 +81,14 @@ impl World {
             })
         };
         let has_tenants = self.options.v3_tenants > 0;
-        if self.options.operations + self.options.lasting_faults == 0
+        if !self.options.has_operations() && self.options.neighbours == 0
             || has_tenants
             || !healthy.iter().all(is_open)
         {
             return;
         }
         self.clients_paused = true;
-        let mut rng = SimRng::new(self.seed, RngStream::Operations);
-        let passwords = PasswordCache::new(rng.seed());
-        let epochs = self.epochs(healthy);
-        let mut operator = Operator {
-            world: self,
-            hosts: healthy.to_vec(),
-            rng,
-            passwords,
-            epochs,
-            expects_elections: false,
-            expects_restarts: false,
-        };
+        let mut operator = Operator::new(self, healthy.to_vec());
         match operator.run() {
             Err(Failure::Wrong(_)) if !operator.expects_restarts && operator.was_disturbed() => {
                 self.stats.operations_disturbed = 1;
@@ -112,9 +104,29 @@ impl World {
     }
 }
 
-impl Operator<'_> {
+impl<'a> Operator<'a> {
+    fn new(world: &'a mut World, hosts: Vec<usize>) -> Self {
+        let mut rng = SimRng::new(world.seed, RngStream::Operations);
+        let (passwords, epochs) = (PasswordCache::new(rng.seed()), world.epochs(&hosts));
+        Self {
+            world,
+            hosts,
+            rng,
+            passwords,
+            epochs,
+            expects_elections: false,
+            expects_restarts: false,
+        }
+    }
+
     fn run(&mut self) -> Result<(), Failure> {
         self.await_stalled_links()?;
+        if self.world.options.neighbours > 0 {
+            self.meet_neighbours()?;
+        }
+        if !self.world.options.has_operations() {
+            return self.move_addresses();
+        }
         if self.world.options.operations == 0 {
             return self.survive_sick_disks();
         }

@@ -16,7 +16,7 @@ impl World {
     /// Starts a process on a host.
     pub(super) fn start(&mut self, process: Process) {
         let host = &self.hosts[process.host];
-        let vacant = self.host_states[process.host].is_unused();
+        let vacant = self.host_states[process.host].is_unused() && host.flags.is_none();
         if host.boot != process.boot || host.running.is_some() || vacant {
             return;
         }
@@ -77,6 +77,7 @@ impl World {
         if let Some(other) = host.named_after {
             flags = flags.flag("name", format!("m{other}"));
         }
+        let flags = host.flags.clone().unwrap_or(flags);
         members::config(flags, &self.options, number, host.disk.files(), entropy)
     }
 
@@ -92,7 +93,7 @@ impl World {
         self.kill_process(host, reasons.crash_kind(&self.options));
         self.check(verdict);
         self.hosts[host].last_exit = Some(exit.clone());
-        if self.restart_etcd_after_refusal(host, exit) {
+        if self.border.is_neighbour || self.restart_etcd_after_refusal(host, exit) {
             return;
         }
         let files = self.hosts[host].disk.files();

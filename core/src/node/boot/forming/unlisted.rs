@@ -72,7 +72,7 @@ impl ClusterFormation {
         from: MemberId,
         urls: &[Url],
     ) -> bool {
-        if self.poll.peers().values().any(|peer| !peer.added) {
+        if self.poll.peers().values().any(|peer| !peer.added) || planted!(IgnoreForeignCall) {
             return false;
         }
         self.listen_until = now + CALLER_TIMEOUT;

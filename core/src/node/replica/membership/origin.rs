@@ -117,7 +117,7 @@ impl OriginCheck {
         }
         let other_members = describe_members(&remote.members);
         let local_members = describe_members(&local.iter().cloned().collect::<Vec<_>>());
-        if self.is_first_process {
+        if self.is_first_process || planted!(YieldAfterRestart) {
             let id = cx.owner.cluster.to_string();
             let clusters = DuplicateCluster { id, earlier_members: other_members, local_members };
             self.set_kind(cx, OriginKind::Duplicate(clusters));

@@ -1,0 +1,87 @@
+//! Processes at new addresses that reach the cluster, and must not take part in it.
+
+use quorate_core::base::http::Method;
+use quorate_core::config::Settings;
+use serde_json::json;
+
+use super::http::HttpRequest;
+use super::{Failure, Operator};
+use crate::environment::members::{self, FirstStart, peer_url};
+use crate::worlds::hosts::Hosts as _;
+use crate::worlds::lockstep::{MS, World};
+
+/// Long enough for a start and an admission.
+const VISIT_TIME: u64 = 2500 * MS;
+
+/// The flags of a process with `-auto-join` on a host, whose list has the hosts `listed`.
+pub(super) fn pod_flags(world: &World, host: usize, listed: &[usize]) -> Settings {
+    let list = listed.iter().map(|host| format!("m{host}={}", peer_url(&world.options, *host)));
+    members::flags(&world.options, host, host, &FirstStart::Bootstrap)
+        .flag("initial-cluster", Vec::from_iter(list).join(","))
+        .flag("auto-join", "true")
+}
+
+/// Whether a process of a world has formed or joined a cluster.
+pub(super) fn has_member(world: &World) -> bool {
+    world.hosts.iter().any(|host| host.view().is_some_and(|view| view.formed))
+}
+
+impl Operator<'_> {
+    /// Leaves the cluster as it was, so that another last phase can follow.
+    pub(super) fn meet_neighbours(&mut self) -> Result<(), Failure> {
+        self.start_clone()?;
+        if self.world.options.auto_joins() { self.refuse_strangers() } else { Ok(()) }
+    }
+
+    /// Starts a copy of a running member's directory under a new name and new URLs.
+    fn start_clone(&mut self) -> Result<(), Failure> {
+        let (original, host) = (self.any_voter(), self.world.hosts.len());
+        if self.world.files(original).has_damage() {
+            return Ok(());
+        }
+        let mut other = self.neighbour(0);
+        other.files(host).replace(self.world.files(original).durable_copy());
+        other.hosts[host].flags = Some(pod_flags(&other, host, &self.hosts));
+        self.world.stats.clones += 1;
+        self.operate(&mut other, |this, other| {
+            this.run_beside(other, VISIT_TIME, |_| false).map(drop)
+        })
+    }
+
+    /// Lets processes ask a cluster with `-auto-join` for places that they must not get.
+    pub(super) fn refuse_strangers(&mut self) -> Result<(), Failure> {
+        let (voter, new) = (self.any_voter(), self.world.hosts.len());
+        if self.world.options.default_token > 0 {
+            self.world.stats.stale_lists += 1;
+            self.refuse(
+                "a founder with one stale address",
+                &[new, new + 1],
+                &[voter, new, new + 1],
+            )?;
+        }
+        let root = json!({ "user": "root", "password": "secret" });
+        self.call(&HttpRequest::new(Method::Put, "/v2/auth/users/root").with_json(&root), 201)?;
+        self.call(&HttpRequest::new(Method::Put, "/v2/auth/enable"), 200)?;
+        self.world.stats.client_joins += self.world.options.tls;
+        self.refuse("a client without any permission", &[new], &self.hosts.clone())?;
+        for resource in ["enable", "users/root", "roles/guest"] {
+            let mut request = HttpRequest::new(Method::Delete, format!("/v2/auth/{resource}"));
+            request.credentials = Some(("root", "secret"));
+            self.call(&request, 200)?;
+        }
+        Ok(())
+    }
+
+    fn refuse(&mut self, subject: &str, hosts: &[usize], listed: &[usize]) -> Result<(), Failure> {
+        let mut other = self.neighbour(0);
+        for &host in hosts {
+            other.hosts[host].flags = Some(pod_flags(&other, host, listed));
+        }
+        self.operate(&mut other, |this, other| {
+            match this.run_beside(other, VISIT_TIME, has_member)? {
+                true => Err(this.violation(format!("{subject} has become a member"))),
+                false => Ok(()),
+            }
+        })
+    }
+}
