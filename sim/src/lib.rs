@@ -66,6 +66,17 @@
 //! as programs see it: retransmission timeouts, resets, half-closed connections, partial reads and
 //! writes. Its v3 clients use gRPC with small flow-control windows, and the JSON gateway.
 //!
+//! # After the faults, in `lockstep`
+//! The converged cluster meets *neighbours*: processes in its network that are not its members. They
+//! run in a second world, so that the cluster stays under all oracles.
+//! - **Clones**: a copy of a member's directory starts under a new name and new URLs.
+//! - **Addresses that change hands**: the founders of another cluster list a member's address, or a
+//!   sole founder starts at it.
+//! - **A client** with a certificate of the peers' CA starts with `-auto-join` while auth is on.
+//! - **Late mounts**: the founders form an empty cluster, and the real volumes return one by one.
+//! - **A restore** on one member, which grows to three and then loses its founder's disk. The oracles
+//!   that need a log from its first entry do not check that cluster.
+//!
 //! # In `migration`
 //! - **etcd 3.5 to 3.7**: their entries, apply rules, leases, tokens, peer routes, corruption
 //!   checks, snapshots and data directories. `environment/etcd.rs` lists where the model differs from etcd.
@@ -109,22 +120,23 @@
 //!   linearizable read that the status asks for.
 //! - In `world`: several threads; TLS for clients; v3 discovery; WebSockets, gzip and `Snapshot`
 //!   streams; members of older releases.
-//! - Client certificates, v2 writes to a full store; wide clients together with tenants. v2 users,
+//! - Certificates at the client port, v2 writes to a full store; wide clients together with tenants. v2 users,
 //!   JWTs and `Observe` run only without faults, in the operations phase of `lockstep`. A forced
 //!   start removes members only after the faults have ended.
 //! - In `migration`: disk faults of etcd's members, and damage to the files that a takeover reads;
 //!   wiped, swapped or restored directories; TLS, JWTs and v2 clients; etcd's own Raft, its
 //!   lease checkpoints, upgrades and downgrades; etcd 3.4 and earlier.
-//! - Two clusters in one network, clones, late mounts, and several forced starts at once. Tests of real
-//!   processes cover those.
+//! - Neighbours among other faults, or in `world`; several forced starts at once.
+//! - A second pod that starts while its original is out of reach, and the only listed pod with data.
 //! - Members that lose their data before the cluster has formed;
-//!   two processes with copies of one directory; older copies of so many directories that no quorum
+//!   two processes with the same flags on copies of one directory;
+//!   older copies of so many directories that no quorum
 //!   is left without them.
 //! - The operator looks for no newer data with `salvage` or `backup -local` before a forced start, and
 //!   reads no exit message: if no member responds, it starts them all.
 //! - Damage to the files of a single member; the signal at a read beyond the end of a truncated file.
 //! - Backups with a login, with `-local` or with `-keep`; errors of the backup's own disk; a restore
-//!   while the follower writes; a restored cluster of several members.
+//!   while the follower writes; a restore on several members.
 //! - Media errors; `quorate join`, a `-wal-dir` that is lost alone, and
 //!   `-initial-cluster-form majority`. Tests of the core and of real processes cover those.
 //! - A client memory budget that refuses requests. Some thresholds are constants that no run reaches:

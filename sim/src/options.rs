@@ -185,6 +185,9 @@ options! {
     file_losses,
     /// Episodes of damage to the files or the mapped values of one member or all.
     damaged_files,
+    /// Whether the mapped values of all members become unreadable at once, in place of most other
+    /// faults; only in `lockstep`.
+    unreadable_values,
     /// Whether `verify` and `salvage` read the directories of stopped members.
     verifies,
     /// Mean time between two copies of a member's data, and from a copy until the member is started
@@ -489,10 +492,15 @@ impl Options {
         options.draw_auto_join(seed);
         options.draw_hosts(seed);
         options.draw_damage(seed);
+        options.draw_unreadable_values(seed);
         options.draw_neighbours(seed);
         // Such a cluster is unavailable most of the time, so its clients hurry when it is not.
         if options.slow_ppm >= 5000 || options.down_ms >= 5000 {
             options.think_mean_ms = options.think_mean_ms.min(50) / 2;
+        }
+        // Stalls that are both frequent and long would leave no time for writes.
+        if options.stall_ppm >= 10_000 {
+            options.stall_ms /= 4;
         }
         options.normalized()
     }
@@ -667,6 +675,7 @@ impl Options {
         self.damaged_files = self.damaged_files * 3 / 4;
         self.pod_events /= 2;
         self.aimed_triggers = 0;
+        self.unreadable_values = 0;
         if self.unchecked_changes > 0 {
             (self.unchecked_changes, self.election_ms) = (0, self.heartbeat_ms * 10);
         }

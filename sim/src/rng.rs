@@ -49,6 +49,8 @@ pub enum RngStream {
     DamageOptions = 143,
     /// That damage itself.
     Damage = 144,
+    /// Whether the values of all members become unreadable.
+    UnreadableValues = 145,
     /// The options for mistakes with directories and flags.
     Careless = 61,
     /// Those mistakes themselves.

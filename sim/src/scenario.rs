@@ -38,6 +38,8 @@ impl Scenario {
         plan.add_careless(&options, seed);
         plan.add_triggered(&options, seed);
         plan.add_orchestrator(&options, seed);
+        plan.add_late_name(&options, seed);
+        plan.add_unreadable_values(&options, seed);
         Self { seed, options, plan }
     }
 

@@ -88,11 +88,7 @@ fn swarm_finds_no_violation_and_covers_all_counters() {
         // These need not happen. A torn record counts only if it is read again. Members that form a
         // cluster know each other before they send messages, so hardly any message is held.
         // A start rarely meets both a small memory and damage to each of its snapshots.
-        // The event loop leaves mapped values to tasks, so its restart is only a last resort.
-        let optional = matches!(
-            name,
-            "torn_tails" | "unknown_dropped" | "rebuilds_too_large" | "loop_restarts"
-        );
+        let optional = matches!(name, "torn_tails" | "unknown_dropped" | "rebuilds_too_large");
         // Few clusters begin with one member, or shrink to one. Few leaders stay long enough to
         // give up on a lost snapshot. Few runs have values in segments, where they can be damaged.
         // Few runs fill their store, and each process of those has another limit.
@@ -109,6 +105,7 @@ fn swarm_finds_no_violation_and_covers_all_counters() {
                 | "values_damaged"
                 | "task_retries"
                 | "task_restarts"
+                | "loop_restarts"
                 | "damaged_reads"
                 | "restarts_for_peers"
                 | "fragments"

@@ -1,7 +1,7 @@
 //! Themes: sets of options that steer a run into a corner case that independent draws rarely reach.
 
 use super::{Options, zero_or_one_of};
-use crate::rng::SimRng;
+use crate::rng::{RngStream, SimRng};
 
 /// The options that a theme replaces, each with the values to choose from.
 type Theme = &'static [(&'static str, &'static [u64])];
@@ -97,7 +97,46 @@ const CHECKPOINT_FAULTS: &[Theme] = &[
 /// Members join all the time.
 const JOINS: Theme = &[("spares", &[2]), ("change_mean_ms", &[2000]), ("twin_mean_ms", &[3000])];
 
+/// Writes and corruption checks wait for mapped values that no member can read.
+const UNREADABLE_VALUES: Theme = &[
+    ("unreadable_values", &[1]),
+    ("damaged_files", &[1]),
+    ("members", &[3]),
+    ("extra", &[0]),
+    ("safety_ms", &[30_000]),
+    ("corrupt_check_ms", &[2000]),
+    ("sync_error_ppm", &[0]),
+    ("dir_sync_error_ppm", &[0]),
+    // Many current values are old and long enough to be in segments.
+    ("value_bytes", &[200]),
+    ("keys", &[30]),
+    ("log_bytes", &[4000]),
+    ("small_snapshot", &[1]),
+    ("compute_ms", &[0]),
+    ("registers", &[0]),
+    ("inserters", &[0]),
+    ("counters", &[0]),
+    ("ttl_writers", &[0]),
+    ("v3_candidates", &[0]),
+    ("v2_wide", &[0]),
+    ("burst_size", &[0]),
+    ("v3_registers", &[4]),
+    ("think_mean_ms", &[50]),
+    ("client_timeout_ms", &[1000]),
+];
+
 impl Options {
+    /// Gives [`UNREADABLE_VALUES`] to some of the runs that have no other special subject.
+    pub(super) fn draw_unreadable_values(&mut self, seed: u64) {
+        let rng = &mut SimRng::new(seed, RngStream::UnreadableValues);
+        let data = self.log_bytes + self.v3_tenants + self.divergence;
+        let is_free = data + self.imported + self.manual_learners == 0 && !self.auto_joins();
+        if rng.below(4) == 0 && is_free && self.members >= 3 {
+            self.remove_wide_v3();
+            self.apply_theme(UNREADABLE_VALUES, rng);
+        }
+    }
+
     /// Gives a quarter of the runs checkpoints with tiny segments, unless they already have small
     /// ones. Those runs have few bootstrap faults, so some of the other runs get more.
     pub(super) fn draw_checkpoints(&mut self, rng: &mut SimRng) {

@@ -13,6 +13,7 @@ mod display;
 mod draw;
 mod lost_files;
 mod orchestrator;
+mod themes;
 mod triggered;
 
 #[cfg(test)]

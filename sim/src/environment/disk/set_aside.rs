@@ -18,6 +18,20 @@ impl FileSystem {
         FileList(self.names.clone())
     }
 
+    /// Leaves the copy of a replacement long ago, unless there is one. Few runs last for two.
+    pub(crate) fn leave_earlier_copy(&mut self) {
+        if self.dirs.contains(SET_ASIDE) || self.durable_dirs.contains(SET_ASIDE) {
+            return;
+        }
+        let nested = format!("{SET_ASIDE}/snap");
+        for dir in [SET_ASIDE, &nested] {
+            self.dirs.insert(dir.into());
+            self.durable_dirs.insert(dir.into());
+        }
+        self.link_new_file(&format!("{nested}/earlier"));
+        self.sync_real_dir(&nested);
+    }
+
     /// Whether the directory has the log of a member.
     pub(crate) fn has_log(&self) -> bool {
         !FileKind::Log.inodes(&self.names).is_empty()

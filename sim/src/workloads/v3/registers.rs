@@ -22,6 +22,9 @@ use crate::workloads::register_set::{OpMix, RegisterSet};
 
 const MIX: OpMix = [25, 35, 43, 63, 70];
 
+/// Mostly comparisons of values, for which every member must read the stored value.
+const COMPARING_MIX: OpMix = [20, 25, 80, 85, 87];
+
 #[derive(Debug)]
 pub(super) struct Registers {
     set: RegisterSet,
@@ -30,7 +33,8 @@ pub(super) struct Registers {
 
 impl Registers {
     pub(super) fn new(options: &Options) -> Self {
-        let set = RegisterSet::new("register", MIX, options.v3_registers, options.keys);
+        let mix = if options.unreadable_values > 0 { COMPARING_MIX } else { MIX };
+        let set = RegisterSet::new("register", mix, options.v3_registers, options.keys);
         Self { set, value_bytes: options.value_bytes }
     }
 

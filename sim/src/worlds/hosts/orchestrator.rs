@@ -160,15 +160,29 @@ fn start_impostor(
     wrong: Option<WrongFlag>,
     length_us: u64,
 ) {
+    let is_pod = of < world.parts().host_states.count() && world.parts().host_states.is_pod(of);
+    if !is_pod || hides_last_data(world, host, of) {
+        return;
+    }
     let WorldParts { options, host_states, oracles, .. } = world.parts();
     let is_free = host_states[host].is_unused() && !host_states[host].pod.is_deleted;
     // The impostor of the last member with data could form a cluster with the wiped ones.
-    if is_free && of < host_states.count() && host_states.is_pod(of) && options.wipe_most == 0 {
+    if is_free && options.wipe_most == 0 {
         (host_states[host].impersonates, host_states[host].pod.wrong) = (Some(of), wrong);
         oracles.on_impostor(host);
         world.schedule_start(host, 0);
         world.schedule_fault(length_us, FaultEvent::StopImpostor(host));
     }
+}
+
+/// Whether `holder` is the only listed pod with data, and does not respond to `host`. All that a process
+/// there can see is then a list of empty founders.
+fn hides_last_data(world: &mut impl Hosts, host: usize, holder: usize) -> bool {
+    let is_down = !world.is_running(holder) || world.is_paused(holder);
+    let WorldParts { host_states, oracles, network, .. } = world.parts();
+    host_states[holder].formed
+        && !host_states.keeps_a_listed_voter(holder, oracles.committed_log().configurations())
+        && (is_down || network.is_cut(host, holder) || network.is_cut(holder, host))
 }
 
 /// Scales as the chart does, except that a pod may have to add itself.

@@ -100,6 +100,9 @@ pub(crate) fn on_exit(
     if let Exit::Refused(refusal, _) = exit {
         on_damage(world, host, &refusal.message);
     }
+    if host.is_multiple_of(2) {
+        world.files(host).leave_earlier_copy();
+    }
     world.schedule_start(host, 0);
     ExitAction { restart: false, ..action }
 }

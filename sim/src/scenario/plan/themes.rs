@@ -1,0 +1,49 @@
+//! Faults whose effect needs an exact moment, or an otherwise quiet cluster.
+
+use super::{Fault, Plan, TimedFault};
+use crate::environment::disk::damage::{Damage, ValueDamage, ValuePart};
+use crate::environment::dns::DnsFault;
+use crate::options::Options;
+
+/// The time within which all founders start.
+const START_WINDOW_US: u64 = 1_100_000;
+
+impl Plan {
+    /// Lets a founder start before DNS has its name. It needs that to find its address in the list.
+    pub(crate) fn add_late_name(&mut self, options: &Options, seed: u64) {
+        if options.dns_mean_ms > 0 && options.addresses > 0 && options.srv + options.discovery == 0
+        {
+            let host = (seed % options.members) as usize;
+            let fault =
+                Fault::Names { host, trouble: DnsFault::Absent, length_us: START_WINDOW_US };
+            self.faults.insert(0, TimedFault { at_us: 0, fault });
+        }
+    }
+
+    /// Damages the mapped values of all members, so that their tasks wait until they restart. Any
+    /// other restart would end the damage, so only early faults outside the hosts remain.
+    ///
+    /// The event loop reads such values only when it has lost its directory, and applies the waiting
+    /// entries itself. So that happens to one member in most of these runs.
+    pub(crate) fn add_unreadable_values(&mut self, options: &Options, seed: u64) {
+        use Fault::{Certificate, Isolate, Names, OneWay, Partition, Service};
+        if options.unreadable_values == 0 {
+            return;
+        }
+        let tenth_us = options.safety_ms * 100;
+        self.faults.retain(|TimedFault { at_us, fault }| {
+            let is_cut = matches!(fault, Partition { .. } | OneWay { .. } | Isolate { .. });
+            let is_service = matches!(fault, Names { .. } | Service { .. } | Certificate { .. });
+            *at_us < 2 * tenth_us && (is_cut || is_service)
+        });
+        let damage = Damage::Values(ValueDamage { every: 1, offset: 0, part: ValuePart::Mapping });
+        for host in 0..options.members as usize {
+            self.faults
+                .push(TimedFault { at_us: 6 * tenth_us, fault: Fault::Damage { host, damage } });
+        }
+        if !seed.is_multiple_of(4) {
+            let fault = Fault::LoseDirectory { host: 0, length_us: tenth_us * 2 / 3 };
+            self.faults.push(TimedFault { at_us: 9 * tenth_us, fault });
+        }
+    }
+}
