@@ -498,10 +498,7 @@ impl Options {
         if options.slow_ppm >= 5000 || options.down_ms >= 5000 {
             options.think_mean_ms = options.think_mean_ms.min(50) / 2;
         }
-        // Stalls that are both frequent and long would leave no time for writes.
-        if options.stall_ppm >= 10_000 {
-            options.stall_ms /= 4;
-        }
+        options.shorten_delays();
         options.normalized()
     }
 
@@ -655,7 +652,8 @@ impl Options {
     fn draw_corruption_checks(&mut self, seed: u64) {
         let mut rng = SimRng::new(seed, RngStream::Corruption);
         if rng.below(4) == 0 || rng.below(9) == 0 {
-            self.corrupt_check_ms = [200, 500, 1000, 5000][rng.index(4)];
+            // With longer intervals, most divergences would end without a verdict.
+            self.corrupt_check_ms = [200, 500, 800, 1200][rng.index(4)];
             self.divergence = rng.between(1, 4);
             self.leader_diverges = rng.below(2);
         }

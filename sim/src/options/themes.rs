@@ -167,6 +167,16 @@ impl Options {
         }
     }
 
+    /// Eases stalls and slow messages that are both frequent and long. They leave no time for writes.
+    pub(super) const fn shorten_delays(&mut self) {
+        if self.stall_ppm >= 10_000 {
+            self.stall_ms /= 4;
+        }
+        if self.slow_ppm >= 5000 && self.delay_mean_us >= 5000 {
+            self.slow_ppm /= 8;
+        }
+    }
+
     fn apply_theme(&mut self, theme: Theme, rng: &mut SimRng) {
         for (name, values) in theme {
             let value = values[rng.index(values.len())];

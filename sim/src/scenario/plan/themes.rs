@@ -1,6 +1,6 @@
 //! Faults whose effect needs an exact moment, or an otherwise quiet cluster.
 
-use super::{Fault, Plan, TimedFault};
+use super::{Fault, Plan, TimedFault, WrongList};
 use crate::environment::disk::damage::{Damage, ValueDamage, ValuePart};
 use crate::environment::dns::DnsFault;
 use crate::options::Options;
@@ -17,6 +17,24 @@ impl Plan {
             let fault =
                 Fault::Names { host, trouble: DnsFault::Absent, length_us: START_WINDOW_US };
             self.faults.insert(0, TimedFault { at_us: 0, fault });
+        }
+    }
+
+    /// Gives a few runs a founder that is missing from its own list, or a forced start without peers.
+    pub(crate) fn add_rare_mistakes(&mut self, options: &Options, seed: u64) {
+        let (host, down_us) = (0, 0);
+        if options.wrong_list_mean_ms > 0 && seed % 11 == 1 {
+            let (list, length_us) = (WrongList::Lacks(host), START_WINDOW_US);
+            let fault = Fault::WrongList { host, list, down_us, length_us };
+            self.faults.insert(0, TimedFault { at_us: 0, fault });
+        }
+        let has_force = self.faults.iter().any(|it| matches!(it.fault, Fault::Force { .. }));
+        if has_force && seed % 7 == 1 {
+            // That start ends the faults, so it comes late.
+            let (at_us, length_us) = (options.safety_ms * 900, options.safety_ms * 100);
+            let faults = [Fault::Force { host, down_us }, Fault::Isolate { host, length_us }];
+            self.faults.extend(faults.map(|fault| TimedFault { at_us, fault }));
+            self.faults.sort_by_key(|timed| timed.at_us);
         }
     }
 
