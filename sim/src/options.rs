@@ -11,6 +11,7 @@ mod damage;
 mod features;
 mod hosts;
 mod migration;
+mod neighbours;
 mod outages;
 mod themes;
 mod thresholds;
@@ -184,6 +185,9 @@ options! {
     file_losses,
     /// Episodes of damage to the files or the mapped values of one member or all.
     damaged_files,
+    /// Whether the mapped values of all members become unreadable at once, in place of most other
+    /// faults; only in `lockstep`.
+    unreadable_values,
     /// Whether `verify` and `salvage` read the directories of stopped members.
     verifies,
     /// Mean time between two copies of a member's data, and from a copy until the member is started
@@ -215,6 +219,10 @@ options! {
     state_existing,
     /// How often pods are scaled, duplicated or removed, or get an empty or damaged volume.
     pod_events,
+    /// Whether the cluster has the default `-initial-cluster-token`.
+    default_token,
+    /// Whether the converged cluster meets processes that are not its members; only in `lockstep`.
+    neighbours,
     /// Mean time between two swaps of the directories of two members.
     swap_mean_ms,
     /// Mean time between two starts of an impostor ("twin"): a process that runs as the member of
@@ -486,11 +494,14 @@ impl Options {
         options.draw_auto_join(seed);
         options.draw_hosts(seed);
         options.draw_damage(seed);
+        options.draw_unreadable_values(seed);
         options.prepare_rollback();
+        options.draw_neighbours(seed);
         // Such a cluster is unavailable most of the time, so its clients hurry when it is not.
         if options.slow_ppm >= 5000 || options.down_ms >= 5000 {
             options.think_mean_ms = options.think_mean_ms.min(50) / 2;
         }
+        options.shorten_delays();
         options.normalized()
     }
 
@@ -644,7 +655,8 @@ impl Options {
     fn draw_corruption_checks(&mut self, seed: u64) {
         let mut rng = SimRng::new(seed, RngStream::Corruption);
         if rng.below(4) == 0 || rng.below(9) == 0 {
-            self.corrupt_check_ms = [200, 500, 1000, 5000][rng.index(4)];
+            // With longer intervals, most divergences would end without a verdict.
+            self.corrupt_check_ms = [200, 500, 800, 1200][rng.index(4)];
             self.divergence = rng.between(1, 4);
             self.leader_diverges = rng.below(2);
         }
@@ -664,6 +676,7 @@ impl Options {
         self.damaged_files = self.damaged_files * 3 / 4;
         self.pod_events /= 2;
         self.aimed_triggers = 0;
+        self.unreadable_values = 0;
         if self.unchecked_changes > 0 {
             (self.unchecked_changes, self.election_ms) = (0, self.heartbeat_ms * 10);
         }

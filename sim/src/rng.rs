@@ -49,6 +49,8 @@ pub enum RngStream {
     DamageOptions = 143,
     /// That damage itself.
     Damage = 144,
+    /// Whether the values of all members become unreadable.
+    UnreadableValues = 145,
     /// The options for mistakes with directories and flags.
     Careless = 61,
     /// Those mistakes themselves.
@@ -59,6 +61,8 @@ pub enum RngStream {
     AutoJoin = 171,
     /// The events of its orchestrator.
     Orchestrator = 172,
+    /// The options for other clusters in the network.
+    NeighbourOptions = 173,
     /// The options of v3 discovery.
     Discovery = 12,
     /// The options of corruption checks.

@@ -417,6 +417,16 @@ bugs! {
     JoinAfterRefusal,
     /// The subdirectories of the files that were set aside before are not emptied.
     KeepNestedSetAside,
+    /// With auth on, any certificate of a CA that also signs clients is enough for `-auto-join`.
+    AdmitClientCertificate,
+    /// With the default token, `-auto-join` enters the first cluster whose leader responds.
+    JoinAnyCluster,
+    /// A sole founder forms its cluster while members with another cluster ID dial it.
+    IgnoreForeignCall,
+    /// A restarted founder takes any other cluster with its ID for the earlier one.
+    YieldAfterRestart,
+    /// A copy of a directory takes part under a new name and new URLs.
+    StartClone,
     /// An entry that is left to a task is passed to continuous backups before it is applied.
     JournalDeferredEntry,
     /// A file of changes expires if it begins before the oldest base, although it ends after it.
@@ -443,6 +453,12 @@ bugs! {
     @regressions
     /// After each quorum check, a leader regards all followers as silent until they respond again.
     ForgetFollowersAtCheck,
+    /// A damaged member with `-auto-join` waits for a place forever, and never reads its files again.
+    LatchDamage,
+    /// A process with `-auto-join` forms a cluster, although a member with data responds at its URL.
+    FormBesideOriginal,
+    /// A founder that gets a place after a long wait trusts the identity file that it wrote before.
+    JoinWithOldIdentityFile,
     /// Entries that do not fit into the log's segment do not make the log prepare the next one.
     NeverMakeRoom,
     /// A first start waits forever if the disk has no space for the first log segment.

@@ -227,12 +227,22 @@ counters! {
     joins_refused,
     /// Nodes that followed a removed or damaged one in the same process.
     successors,
-    /// Such nodes that found no place, and exited.
+    /// Such nodes that found no place.
     stayed_out,
     /// Such nodes that set the old files aside.
     set_aside,
-    /// Such nodes that waited because of a misread of intact files, until the operator restarted them.
-    known_latched_misreads,
+    /// Copies of a member's directory that started under a new name and new URLs.
+    clones,
+    /// Other clusters whose founders had the address of a member in their list.
+    stale_lists,
+    /// Holders of a client certificate that started with `-auto-join` while auth was on.
+    client_joins,
+    /// Sole founders that started empty at an address that a cluster with another ID dials.
+    foreign_founders,
+    /// Clusters that were restored from a backup, and grew.
+    restored_clusters,
+    /// Empty clusters that formed because all volumes were mounted late.
+    late_mounts,
     /// Processes with `-auto-join` that the leader admitted.
     admitted,
     /// Such processes that took the place of a member.
@@ -548,7 +558,6 @@ pub const CEILINGS: &[(&str, u64)] = &[
     ("outdated_rosters", 3),
     ("known_unmarked_log_ends", 5),
     ("known_strict_verdicts", 10),
-    ("known_latched_misreads", 3),
     ("operations_disturbed", 1),
     ("requests_overtaken", 1),
     ("divergences_copied", 6),

@@ -116,6 +116,10 @@ pub(crate) enum HostAction {
     DropOrigin,
     /// The next read of the newest snapshot returns a flipped bit.
     Misread,
+    /// The same for the identity file.
+    MisreadIdentity,
+    /// A bit of the identity file flips.
+    DamageIdentity,
     /// The next sync fails, of a file whose path contains this text.
     FailSync(String),
     /// The wall clock jumps by this many milliseconds.
@@ -170,7 +174,7 @@ impl Script {
 
 /// The options that a script does not set: a quiet cluster without random faults. Its only client
 /// waits for the liveness phase.
-fn default_options() -> Options {
+pub(super) fn default_options() -> Options {
     Options {
         liveness_ms: 40_000,
         heartbeat_ms: 100,
