@@ -29,7 +29,7 @@ impl Plan {
             self.faults.insert(0, TimedFault { at_us: 0, fault });
         }
         let has_force = self.faults.iter().any(|it| matches!(it.fault, Fault::Force { .. }));
-        if has_force && seed % 7 == 1 {
+        if has_force && seed % 7 <= 2 {
             // That start ends the faults, so it comes late.
             let (at_us, length_us) = (options.safety_ms * 900, options.safety_ms * 100);
             let faults = [Fault::Force { host, down_us }, Fault::Isolate { host, length_us }];
