@@ -301,7 +301,10 @@ impl Oracles {
                 self.durability.on_replace(node);
             }
             Note::DiskRecovered => self.repetition.on_disk_recovered(node),
-            Note::Forced { .. } => self.on_forced_start(machine),
+            Note::Forced { .. } => {
+                self.durability.on_forced(node);
+                self.on_forced_start(machine);
+            }
             Note::Formed => self.bootstrap.on_formed(node, machine)?,
             Note::Joined => self.bootstrap.on_joined(node)?,
             _ => {}

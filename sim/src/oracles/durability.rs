@@ -279,6 +279,13 @@ impl Durability {
         Err(Violation::safety(NAME, node, detail).about(Subject::file(".wal")))
     }
 
+    /// Records a forced start, by which the operator accepts the loss of data that was replaced before.
+    pub(super) fn on_forced(&mut self, node: usize) {
+        if self.members[node].replaced {
+            self.members[node].last_ack = None;
+        }
+    }
+
     /// Checks that a member whose data was replaced still has the last entry that it acknowledged.
     fn check_last_ack<M: Machine>(&self, node: usize, machine: &M) -> Result<(), Violation> {
         let Promises { replaced: true, last_ack: Some((_, index, term)), .. } = self.members[node]
