@@ -1,6 +1,8 @@
 //! Tests what members conclude from each other's reports: links, older copies, and the status.
 
-use std::fs;
+use std::io::{Read as _, Write as _};
+use std::net::TcpListener;
+use std::{fs, thread};
 
 use crate::support::QUORATE;
 use crate::support::cluster::{Cluster, clean_command, copy_dir, name};
@@ -117,4 +119,20 @@ fn joiner_with_a_wrong_peer_url_stays_a_learner_until_that_is_corrected() {
     let updated = cluster.client.put_json(&cluster.url(0, &path), &body(&cluster.peer_url(1)));
     assert_eq!(updated.expect("the server responds").status, 204);
     wait_until("the member is a ready voter", || cluster.get(1, "/readyz").status == 200);
+}
+
+#[test]
+fn proxy_at_the_client_url_of_a_stopped_member_is_no_member() {
+    let mut cluster = Cluster::started(3);
+    cluster.terminate(2);
+    let address = cluster.url(2, "").replace("http://", "");
+    let proxy = TcpListener::bind(address).expect("the port is free");
+    thread::spawn(move || {
+        for mut stream in proxy.incoming().flatten() {
+            // The client may have given up.
+            let _ = stream.read(&mut [0; 4096]);
+            let _ = stream.write_all(b"HTTP/1.1 403 Forbidden\r\nConnection: close\r\n\r\n");
+        }
+    });
+    wait_until("the member is missed", || status(&cluster, 0).contains("needs attention: 2 of 3"));
 }

@@ -171,7 +171,7 @@ impl ProbeCheck {
             // A rolling restart would stop the next member, which may be the only link of this one.
             Self::PeerLinks => (
                 view.links().is_some_and(|links| links.is_connecting),
-                "a voter is connected in only one direction",
+                "too few voters are connected in both directions",
             ),
             Self::Disk => return verdict.disk_fault().map(HealthProblem::name),
         };

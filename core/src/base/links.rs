@@ -33,7 +33,7 @@ pub(crate) struct LinkStatus {
     pub(crate) linked: Option<BTreeSet<MemberId>>,
     /// The links that have not changed for so long that a missing stream is not just being dialled.
     pub(crate) settled: BTreeMap<MemberId, LinkState>,
-    /// Whether the member has started recently, and a running voter is not linked with it yet.
+    /// Whether the member has started recently, and its quorum relies on a link in one direction.
     pub(crate) is_connecting: bool,
 }
 

@@ -181,7 +181,7 @@ impl Boot {
                 }
                 match forming.report(now) {
                     // The search reports why this member waits for that cluster.
-                    _ if has_found_cluster => {}
+                    _ if has_found_cluster && !forming.has_foreign_callers() => {}
                     Some(Note::WaitingToForm { missing }) if forming.is_blocked_by_unlisted() => {
                         fx.out.push(Output::Notice(Notice::FormingBlocked { missing }));
                     }
@@ -279,7 +279,7 @@ impl Boot {
             && forming.record_foreign_call(now, from, urls)
             && let Some(search) = &mut self.search
         {
-            search.add_peers(now, urls);
+            search.add_caller(now, urls);
         }
     }
 

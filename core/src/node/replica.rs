@@ -530,7 +530,10 @@ impl Replica {
             (only_if(!planted!(NoIdentityTimer), self.directory.deadline()), Timer::DirectoryCheck),
             (self.peers.deadline(), Timer::Peers),
             (self.origin.deadline(), Timer::Origin),
-            (self.log_comparison.deadline(), Timer::LogComparison),
+            (
+                only_if(!planted!(NoIdentityTimer), self.log_comparison.deadline()),
+                Timer::LogComparison,
+            ),
             (self.repair.scrubber.deadline(), Timer::Scrubber),
             (only_if(!is_leader_silent, cx.raft.leader_silent_at()), Timer::LeaderSilence),
             (self.lifecycle.stop.deadline(), Timer::Stop),

@@ -28,6 +28,9 @@ pub(super) struct FindingList {
     pub(super) findings: Vec<Finding>,
     /// The remedy of the finding that the cluster has no quorum, if there is one.
     pub(super) quorum_remedy: Option<QuorumRemedy>,
+    /// Whether the members are split over two clusters. Either may have the real data, so no log is
+    /// then called the newest, and no remedy discards data.
+    pub(super) has_two_clusters: bool,
 }
 
 impl FindingList {
@@ -66,9 +69,9 @@ pub(super) fn findings(
         return found;
     }
     health::check_leaders(report, results, &mut found);
+    histories::check_clusters(members, results, strangers, &mut found);
     let has_quorum = histories::check_logs(report, members, &mut found)
         && quorum::check(report, members, results, &mut found);
-    histories::check_clusters(results, strangers, &mut found);
     histories::check_unlisted(report, leader, results, &mut found);
     links::check(members, &mut found);
     health::check(report, members, has_quorum, &mut found);

@@ -77,7 +77,7 @@ pub enum QuorumRemedy {
     StartAll,
     /// The processes that respond have no cluster yet: start what they wait for.
     StartAwaited,
-    /// The cluster has not formed: start these founders.
+    /// No process that responds has a cluster: start these founders, and any later members.
     StartFounders(Vec<NamedMember>),
     /// Too few voters can vote.
     RestoreVoters {
@@ -107,7 +107,12 @@ impl fmt::Display for QuorumRemedy {
                 f.write_str("start the missing members or services, or correct its flags")
             }
             Self::StartFounders(missing) => {
-                write!(f, "start {}. All members need the same -initial-cluster", labels(missing))
+                write!(
+                    f,
+                    "start {}. All members need the same -initial-cluster. If the cluster has run \
+                 before, start all its members",
+                    labels(missing)
+                )
             }
             Self::RestoreVoters { missing, unable, survivor } => {
                 match (missing.is_empty(), unable.is_empty()) {

@@ -177,7 +177,7 @@ impl FollowerStatus {
 }
 
 impl Responses {
-    /// Parses the results for [`SURVEY_PATHS`] or [`STATUS_PATHS`]. One response is enough.
+    /// Parses the results for [`SURVEY_PATHS`] or [`STATUS_PATHS`]. One response of a member is enough.
     pub(super) fn parse(replies: Vec<Result<CallResponse, CallError>>) -> Result<Self, CallError> {
         let mut responses: Option<Self> = None;
         let mut first_error = None;
@@ -191,7 +191,19 @@ impl Responses {
                 Err(_) => {}
             }
         }
-        responses.ok_or_else(|| first_error.unwrap_or_else(|| "no response".into()))
+        match (responses, first_error) {
+            (Some(responses), _) if responses.is_from_member() => Ok(responses),
+            (_, Some(error)) => Err(error),
+            (Some(_), None) => Err("something other than a member responds there".into()),
+            (None, None) => Err("no response".into()),
+        }
+    }
+
+    /// Whether a response identifies etcd or Quorate. A proxy responds in a stopped member's place.
+    fn is_from_member(&self) -> bool {
+        let Self { cluster_id, version, vars, .. } = self;
+        vars.quorate.is_some()
+            || [cluster_id, &version.etcdserver, &vars.raft.id].iter().any(|it| !it.is_empty())
     }
 
     pub(super) fn member_id(&self) -> Option<&str> {

@@ -60,19 +60,14 @@ pub struct LogEnd {
     pub is_newest: bool,
 }
 
-/// Whether these members belong to two clusters, whose logs cannot be ranked.
-pub(super) fn has_two_clusters(members: &[(&MemberReport, &Responses)]) -> bool {
-    let formed = || members.iter().map(|(_, own)| own).filter(|own| own.has_log());
-    formed().any(|one| formed().any(|other| one.is_in_other_cluster_than(other)))
-}
-
 pub(super) fn log_ends(
     members: &[(&MemberReport, &Responses)],
+    has_two_clusters: bool,
 ) -> BTreeMap<String, Option<LogEnd>> {
     let last = |own: &Responses| own.vars.log.as_ref().map(|log| log.last);
     let summaries = || members.iter().filter_map(|(_, own)| own.log_summary());
     let has_fork = summaries().any(|one| summaries().any(|other| one.conflicts_with(other)))
-        || has_two_clusters(members);
+        || has_two_clusters;
     let newest = members.iter().filter_map(|(_, own)| last(own)).max().filter(|_| !has_fork);
     let known = members
         .iter()

@@ -188,7 +188,9 @@ impl Survey {
         let listing = responded().filter(|state| !state.members.is_empty());
         let best = listing.max_by_key(|state| {
             let term = if state.has_leader() { state.vars.raft.term } else { 0 };
-            (state.has_leader(), term, state.vars.raft.applied, state.vars.raft.term)
+            // A member whose log is being restored lists the members from before its repair.
+            let is_restoring = state.log_summary().is_some_and(|log| log.is_discarded);
+            (state.has_leader(), term, !is_restoring, state.vars.raft.applied, state.vars.raft.term)
         });
         let newest = responded().filter(|state| state.has_leader()).map(|state| &state.vars.raft);
         let newest = newest.max_by_key(|raft| raft.term);
@@ -231,7 +233,7 @@ impl Survey {
         });
         let members: Vec<_> = members.collect();
         let store = fullest_store(&members);
-        let FindingList { mut findings, quorum_remedy } = checks::findings(
+        let FindingList { mut findings, quorum_remedy, has_two_clusters } = checks::findings(
             &report,
             &members,
             leader,
@@ -241,7 +243,7 @@ impl Survey {
             now,
         );
         let has_lost_quorum = quorum_remedy.is_some() && report.formed;
-        let logs = log_ends(if has_lost_quorum { &members } else { &[] });
+        let logs = log_ends(if has_lost_quorum { &members } else { &[] }, has_two_clusters);
         let migration = MigrationProgress::of(&report, &members);
         findings.extend(migration.iter().flat_map(|migration| migration.findings(&report, now)));
         findings.sort_by_key(|finding| finding.severity);

@@ -293,7 +293,11 @@ fn forming_cluster_is_not_advised_to_force_a_new_one() {
     });
     let first = &report.findings[0];
     assert!(first.what.starts_with("the cluster has not formed yet: 1 of 3"), "{first:?}");
-    assert_eq!(first.remedy, "start infra2 and infra3. All members need the same -initial-cluster");
+    assert_eq!(
+        first.remedy,
+        "start infra2 and infra3. All members need the same -initial-cluster. If the cluster has run \
+         before, start all its members"
+    );
 }
 
 /// A cluster with a fourth member, a learner that has not published its name yet.

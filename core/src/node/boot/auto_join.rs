@@ -290,9 +290,11 @@ impl PlaceSearch {
         let is_member = |urls: &[Url]| urls.iter().any(|url| known.contains(&url.canonical()));
         let shared = self.founders.iter().filter(|urls| is_member(urls)).count();
         let listed = self.founders.len();
-        // The cluster cannot have this member yet.
+        // A list may have grown by this member. The cluster then has no member outside it.
+        let has_only_listed = shared == info.members.len();
         let others = self.founders.iter().filter(|urls| !self.request.has_exactly(urls)).count();
-        if info.cluster == own || shared * 2 > others || is_member(&self.request.urls) {
+        let has_most = shared * 2 > if has_only_listed { others } else { listed };
+        if info.cluster == own || has_most || is_member(&self.request.urls) {
             return Ok(());
         }
         Err(format!(
@@ -315,7 +317,8 @@ impl PlaceSearch {
         {
             return Ok(());
         }
-        Err("it dials this address, but its cluster has none of the listed members".into())
+        Err("it dials this address, but its cluster has no other listed member, and the token is the \
+             default. If that cluster is the right one, add one of its members to the list".into())
     }
 
     fn listing(&self, info: &ClusterInfo) -> Listing {
@@ -474,6 +477,21 @@ mod tests {
             let checked = search(token, None).check_cluster(&cluster(founders, members));
             assert_eq!(checked.is_ok(), is_accepted, "{token} {founders} {members}");
         }
+    }
+
+    #[test]
+    fn default_token_needs_more_than_one_address_or_a_call() {
+        let (mut search, now) = (search(DEFAULT_CLUSTER_TOKEN, None), Instant::default());
+        let two = list("a=http://a:1,c=http://c:1");
+        search.set_founders(now, two.iter().map(|(_, urls)| urls));
+        let founded = |members| cluster(members, members);
+        assert!(search.check_cluster(&founded("a=http://a:1")).is_ok());
+        assert!(search.check_cluster(&founded("a=http://a:1,x=http://x:1")).is_err());
+
+        let caller = Url::parse_list("http://x:1").unwrap();
+        search.add_caller(now, &caller);
+        assert!(search.check_caller(&caller[0], &founded("c=http://c:1,x=http://x:1")).is_err());
+        assert!(search.check_caller(&caller[0], &founded("a=http://a:1,x=http://x:1")).is_ok());
     }
 
     #[test]

@@ -99,14 +99,12 @@ impl MoveCheck {
     }
 }
 
-/// Whether the flags give both the name and a peer URL that the `roster` has for this member.
-pub(super) fn is_in_place(config: &Config, roster: &Roster) -> bool {
+/// Whether the flags have the name that the `roster` has for this member, and move it nowhere else.
+pub(super) fn is_in_place(config: &Config, roster: &Roster, has_new_urls: bool) -> bool {
     let urls =
-        config.given_peer_urls().and_then(|urls| Url::parse_list(urls).ok()).unwrap_or_default();
-    let members = roster.members();
-    members
-        .iter()
-        .any(|it| it.id == roster.owner.member && it.name == config.name && has_any(it, &urls))
+        config.given_peer_urls().filter(|_| has_new_urls).and_then(|it| Url::parse_list(it).ok());
+    let own = roster.members().into_iter().find(|member| member.id == roster.owner.member);
+    own.is_some_and(|own| own.name == config.name && urls.is_none_or(|urls| has_any(&own, &urls)))
 }
 
 fn has_any(member: &Member, urls: &[Url]) -> bool {

@@ -200,7 +200,8 @@ impl Recovery {
                     && let Some(check) = OriginalCheck::begin(&self.config, &stored, fx)
                 {
                     let needs_peers = stored.is_reset && self.identity.behind || self.has_diverged;
-                    self.may_drop_force = !needs_peers && is_in_place(&self.config, &stored);
+                    self.may_drop_force =
+                        !needs_peers && is_in_place(&self.config, &stored, has_new_urls);
                     self.step =
                         RecoveryStep::CheckingOriginal { check: Box::new(check), is_forced };
                 } else {

@@ -241,6 +241,11 @@ impl Context {
         self.raft.leads() && self.raft.term() == self.state.term
     }
 
+    /// Whether this member leads, or follows a leader that is not silent.
+    pub(super) fn has_leader(&self) -> bool {
+        self.raft.leader().is_some() && self.raft.leader_silent_at().is_none_or(|at| self.now < at)
+    }
+
     /// Whether this member has led so briefly that a running follower may not have responded yet.
     pub(super) fn is_new_leader(&self) -> bool {
         self.raft.leads() && self.now.since(self.leadership.since()) < self.config.election_timeout

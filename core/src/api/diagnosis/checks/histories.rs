@@ -104,16 +104,22 @@ pub(super) fn check_unlisted(
 
 /// Reports two clusters that were formed from the same list, and so have the same ID.
 pub(super) fn check_clusters(
+    members: &[Respondent<'_>],
     results: &[EndpointResult],
     strangers: &[(String, Responses)],
     found: &mut FindingList,
 ) {
+    // A restore keeps the member IDs, and changes the cluster ID.
+    let formed = || members.iter().map(|(_, own)| own).filter(|own| own.has_log());
+    found.has_two_clusters =
+        formed().any(|one| formed().any(|it| one.is_in_other_cluster_than(it)));
     let own = results.iter().filter_map(|it| Some((&it.url, it.outcome.as_ref().ok()?)));
     let all = own.chain(strangers.iter().map(|(url, responses)| (url, responses)));
     let mut all = all.filter(|(_, it)| !it.nonce().is_empty());
     let Some(one @ (_, first)) = all.next() else { return };
     let mut rivals = all.filter(|(_, it)| it.cluster_id == first.cluster_id);
     let Some(other) = rivals.find(|(_, it)| it.nonce() != first.nonce()) else { return };
+    found.has_two_clusters = true;
     let describe = |(url, own): (&String, &Responses)| {
         let age = Nonce::describe_age(Nonce::parse(own.nonce()));
         let revision = own.vars.log.as_ref().map_or(0, |log| log.revision);

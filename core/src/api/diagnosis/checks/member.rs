@@ -1,5 +1,6 @@
 //! Health checks of a single member: latency, lag, disk space and certificates.
 
+use alloc::collections::BTreeSet;
 use alloc::format;
 use alloc::string::ToString as _;
 
@@ -119,9 +120,10 @@ pub(super) fn check_condition(
             HealthProblem::CertificateExpiring.remedy(),
         );
     }
+    let mut causes = BTreeSet::new();
     for refused in &condition.refused_peers {
         let at = rfc3339::parse(&refused.at).unwrap_or_default() / 1_000_000_000;
-        if now_s - at < RECENT_REFUSAL_S {
+        if now_s - at < RECENT_REFUSAL_S && causes.insert(&refused.cause) {
             found.warn(
                 format!("{name} refuses a peer: {}", refused.cause),
                 "compare the flags and the data directory of that peer with \

@@ -8,7 +8,6 @@ use super::FindingList;
 use crate::api::diagnosis::remedy::{NamedMember, QuorumRemedy, Survivor, labels};
 use crate::api::diagnosis::report::{ClusterReport, MemberReport, MemberRole};
 use crate::api::diagnosis::responses::{EndpointResult, Responses};
-use crate::api::diagnosis::status::has_two_clusters;
 use crate::api::health::HealthProblem;
 use crate::base::http::call_error::CallErrorKind;
 
@@ -47,18 +46,22 @@ pub(super) fn check(
     if writes_fail {
         let problem = format!("{problem}: {present} of {} voters are reachable", voters.len());
         let problem = with_causes(problem, report, &unable);
-        let has_disk_fault = members.iter().any(|(_, own)| own.verdict().disk_fault().is_some());
+        let has_disk_fault =
+            members.iter().any(|(it, own)| it.votes && own.verdict().disk_fault().is_some());
+        let may_force = !may_have_leader(report, members) && !found.has_two_clusters;
+        let survivor = if may_force { survivor(members) } else { None };
         let remedy = if has_disk_fault && missing.is_empty() {
             QuorumRemedy::RepairDisks
         } else if !report.formed && !missing.is_empty() {
             QuorumRemedy::StartFounders(missing)
+        } else if !report.formed && voters.len() == 1 {
+            QuorumRemedy::StartAwaited
         } else if report.formed && has_too_few && missing.len() + unable.len() > 0 {
-            let survivor = if may_have_leader(report, members) { None } else { survivor(members) };
             QuorumRemedy::RestoreVoters { missing, unable, survivor }
         } else if report.leader.is_empty() && is_learner_ahead(members) {
             let voters = members.iter().filter(|(member, _)| member.votes);
             let unable = voters.map(|(member, _)| NamedMember::of(member)).collect();
-            QuorumRemedy::RestoreVoters { missing, unable, survivor: survivor(members) }
+            QuorumRemedy::RestoreVoters { missing, unable, survivor }
         } else {
             QuorumRemedy::Reconnect(missing)
         };
@@ -98,11 +101,12 @@ pub(super) fn check(
             Some(0) => ". If one more voter fails, writes stop".to_string(),
             Some(spare) => format!(". If {} more voters fail, writes stop", spare + 1),
         };
-        found.warn(
-            problem + &impact,
-            "start it, or check its log. If its data is lost, run quorate join -replace on its \
-             machine",
-        );
+        let remedy = if found.has_two_clusters {
+            "first follow the remedy for the two clusters"
+        } else {
+            "start it, or check its log. If its data is lost, run quorate join -replace on its machine"
+        };
+        found.warn(problem + &impact, remedy);
     }
     !writes_fail && present >= majority
 }
@@ -150,9 +154,6 @@ fn may_have_leader(report: &ClusterReport, members: &[Respondent<'_>]) -> bool {
 ///
 /// Any member that may have newer writes, in damaged files or only in memory, is named too.
 fn survivor(members: &[Respondent<'_>]) -> Option<Survivor> {
-    if has_two_clusters(members) {
-        return None;
-    }
     let can_be_forced = |own: &Responses| {
         let verdict = own.verdict();
         own.has_log()

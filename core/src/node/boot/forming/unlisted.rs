@@ -99,6 +99,10 @@ impl ClusterFormation {
         !self.blockers().is_empty()
     }
 
+    pub(in crate::node::boot) fn has_foreign_callers(&self) -> bool {
+        !self.callers.is_empty()
+    }
+
     /// The unlisted contacts that block formation, for a report. Empty for a late member.
     pub(super) fn blockers(&self) -> Vec<(String, String)> {
         if self.is_late() {

@@ -7,7 +7,7 @@ use serde::{Deserialize, Serialize};
 
 use super::Context;
 use crate::base::id::MemberId;
-use crate::base::links::{LinkState, LinkStatus, StreamDirection};
+use crate::base::links::{LinkState, LinkStatus, StreamDirection, has_linked_majority};
 use crate::base::time::{Duration, Instant};
 
 /// A link settles after this time and an election timeout. That covers a dial that times out.
@@ -25,7 +25,7 @@ pub(crate) struct Links {
     peers: BTreeMap<MemberId, Streams>,
     /// False while the driver has reported no stream. A driver of the released interface never does.
     is_reported: bool,
-    /// `None` once this process has been ready with all its links.
+    /// `None` once this process has been ready with enough links.
     connecting_until: Option<Instant>,
     update_at: Instant,
     pub(crate) status: Arc<LinkStatus>,
@@ -106,9 +106,12 @@ impl Context {
             }
             has_one_way_link |= !peer.learner && state.outgoing != state.incoming;
         }
-        // Only a start waits. Otherwise one peer that cannot dial would make all others unready.
-        links.connecting_until.take_if(|until| now >= *until || self.ready && !has_one_way_link);
-        status.is_connecting = has_one_way_link && links.connecting_until.is_some();
+        let voters = &self.raft.conf().voters;
+        let lacks_links = has_one_way_link
+            && !has_linked_majority(self.owner.member, voters, |voter| linked.contains(&voter));
+        // Only a start waits. Two members that serve over one connection must stay ready.
+        links.connecting_until.take_if(|until| now >= *until || self.ready && !lacks_links);
+        status.is_connecting = lacks_links && links.connecting_until.is_some();
         if *links.status != status {
             links.status = Arc::new(status);
             self.view_dirty = true;

@@ -183,9 +183,10 @@ impl DurableLog {
         // The WAL forgets its error during each retry, so the scheduled retry stands for it.
         let is_full =
             if planted!(HealthyWhileRetrying) { self.is_full() } else { self.retry.is_scheduled() };
+        // Only a leader's next entries end a stall, so without a leader it says nothing about the disk.
         is_full
             || self.checkpoints_lack_space
-            || self.stalled.is_some_and(|(last, _)| last == cx.raft.log().last())
+            || cx.has_leader() && self.stalled.is_some_and(|(last, _)| last == cx.raft.log().last())
     }
 
     /// Like [`lacks_space`](Self::lacks_space), but only if deleting data would help.

@@ -17,7 +17,6 @@ use alloc::string::String;
 
 use serde::{Deserialize, Serialize};
 
-use crate::base::fitness::Impairment;
 use crate::base::http::{Call, CallResponse};
 use crate::base::id::{CallId, LogId, MemberId};
 use crate::base::log_summary::LogSummary;
@@ -84,10 +83,6 @@ pub(crate) fn summarize(cx: &Context, has_lost_data: bool) -> LogSummary {
     }
 }
 
-fn has_leader(cx: &Context) -> bool {
-    cx.raft.leader().is_some() && !cx.fitness.has(Impairment::LeaderSilent)
-}
-
 impl LogComparison {
     pub(crate) fn new(start: Start) -> Self {
         Self {
@@ -141,7 +136,7 @@ impl LogComparison {
 
     /// Requests a view if the summary has changed without a leader, because peers then rely on it.
     pub(crate) fn refresh_summary(&mut self, cx: &mut Context, has_lost_data: bool) {
-        let summary = (!has_leader(cx)).then(|| summarize(cx, has_lost_data));
+        let summary = (!cx.has_leader()).then(|| summarize(cx, has_lost_data));
         cx.view_dirty |= summary != self.published;
         self.published = summary;
     }
@@ -174,7 +169,7 @@ impl LogComparison {
             fx.http_for(Owner::LogComparison, call)
         });
 
-        if has_leader(cx) {
+        if cx.has_leader() {
             return self.end_election(has_lost_data);
         }
 
@@ -259,7 +254,7 @@ impl LogComparison {
             LastCall::Succeeded(member, MemberLog::new(summary, &info.members))
         });
         poll.insert(url.clone(), outcome);
-        if has_leader(cx) {
+        if cx.has_leader() {
             poll.retry_at(url, cx.now + cx.config.election_timeout);
         } else {
             poll.retry(url, cx.now);

@@ -66,7 +66,7 @@ pub(super) struct SnapshotSchedule {
     dropped_bytes: u64,
     /// Whether the last attempt has failed for lack of space or descriptors.
     has_failed: bool,
-    /// Whether it was for lack of space.
+    /// Whether it was for lack of space, and that is likely to hold still.
     lacks_space: bool,
     /// `None` unless the disk is full.
     cleanup: Option<Cleanup>,
@@ -216,6 +216,9 @@ impl Snapshots {
         let garbage = schedule.dropped_bytes + self.files.obsolete_bytes();
         let backlog = schedule.unsaved_bytes(self.applied_bytes).max(garbage);
         let is_overdue = schedule.lacks_space && backlog >= max_unsaved_bytes(&cx.config);
+        // The disk may have room again long before the next checkpoint is due. An old failure must
+        // not refuse writes then, so that checkpoint is tried first.
+        schedule.lacks_space &= is_overdue || schedule.write_retry.is_scheduled() || log.is_full();
         log.set_checkpoints_lack_space(is_overdue || reserve.is_depleted(), fx);
     }
 
