@@ -54,7 +54,7 @@ impl Options {
         self.outage = match rng.below(12) {
             0 => 1,
             1 if !has_last_phase => 2,
-            2..4 => 3,
+            2.. => 3,
             _ => 0,
         };
         self.firewall = [0, 0, 0, 0, 0, 0, 1, 2][rng.index(8)];
@@ -66,7 +66,11 @@ impl Options {
         if Outage::of(self) != Some(Outage::Rollback) {
             return;
         }
-        let subjects = self.log_bytes + self.manual_learners + self.divergence + self.extra;
+        let subjects = self.log_bytes
+            + self.manual_learners
+            + self.divergence
+            + self.extra
+            + self.wrong_list_mean_ms;
         if subjects > 0 || self.auto_joins() || self.members < 2 {
             self.outage = 0;
             return;
@@ -76,6 +80,7 @@ impl Options {
         (self.change_mean_ms, self.careless_changes, self.twin_mean_ms) = (0, 0, 0);
         (self.wipe_mean_ms, self.old_copy_mean_ms, self.swap_mean_ms) = (0, 0, 0);
         (self.rot_mean_ms, self.damaged_files, self.file_losses) = (0, 0, 0);
-        (self.wrong_list_mean_ms, self.certificate_mean_ms, self.dns_mean_ms) = (0, 0, 0);
+        (self.certificate_mean_ms, self.dns_mean_ms) = (0, 0);
+        self.think_mean_ms = self.think_mean_ms.min(50);
     }
 }

@@ -239,13 +239,11 @@ fn undo_forced_start(world: &mut impl Liveness, host: usize) {
 
 fn apply(world: &mut impl Liveness, remedy: &QuorumRemedy) {
     match remedy {
-        QuorumRemedy::StartAll | QuorumRemedy::StartAwaited => {
+        QuorumRemedy::StartAll | QuorumRemedy::StartAwaited | QuorumRemedy::StartFounders(_) => {
             let all = world.parts().host_states.member_hosts();
             all.into_iter().for_each(|host| start(world, host));
         }
-        QuorumRemedy::StartFounders(missing) | QuorumRemedy::Reconnect(missing) => {
-            start_named(world, missing);
-        }
+        QuorumRemedy::Reconnect(missing) => start_named(world, missing),
         QuorumRemedy::RestoreVoters { missing, unable, survivor } => {
             let mut is_news = false;
             update(world, |recovery| {
@@ -277,7 +275,10 @@ fn apply(world: &mut impl Liveness, remedy: &QuorumRemedy) {
 impl HostStates {
     fn host_of_named(&self, member: &NamedMember) -> Option<usize> {
         let id = MemberId::parse_hex(&member.id)?;
-        self.all.iter().position(|state| state.assigned == Some(id))
+        // An outdated list has the earlier ID of a pod, but an operator goes by the name.
+        let by_name =
+            || self.member_hosts().into_iter().find(|host| format!("m{host}") == member.label);
+        self.all.iter().position(|state| state.assigned == Some(id)).or_else(by_name)
     }
 
     /// Whether the operator has reduced the cluster to one member.

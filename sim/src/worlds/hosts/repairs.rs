@@ -111,7 +111,7 @@ pub(super) fn on_output(world: &mut impl Hosts, host: usize, output: &Output) {
             let state = &mut world.parts().host_states[host];
             state.has_downloaded |= request.url.contains(FILE_PREFIX);
             let watch = &mut state.repair;
-            watch.has_asked_peers = true;
+            watch.has_asked_peers |= !request.url.ends_with("?own-url");
             if request.url.contains(RECORDS_PATH) {
                 watch.idle_scans = 0;
             }

@@ -14,14 +14,13 @@ use crate::oracles::forced_start::REMEDIES;
 use crate::report::Violation;
 use crate::scenario::plan::Crash;
 
-/// The head start of the member with the newest snapshot. Without it, the others could form a
-/// quorum before any member that runs knows of newer data.
-const HEAD_START_US: u64 = 2_000_000;
-
 /// The wait for a cluster that was rolled back.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Rollback {
     newest: LogId,
+    /// The host with that entry, until it responds. The others start then: before that, they could
+    /// form a quorum, although no running member knows of newer data.
+    first: Option<usize>,
     deadline: u64,
 }
 
@@ -69,20 +68,23 @@ pub(super) fn begin(world: &mut impl Liveness) -> bool {
         }
     }
     let (newest, first) = ends.into_iter().max().unwrap_or_default();
-    for host in hosts {
-        world.schedule_start(host, if host == first { 0 } else { HEAD_START_US });
-    }
+    world.schedule_start(first, 0);
     let WorldParts { host_states, oracles, options, stats, .. } = world.parts();
     stats.cluster_rollbacks += 1;
     oracles.on_cluster_rollback(newest.index);
-    let deadline = oracles.time() + HEAD_START_US * 1000 + options.liveness_ms * 1_000_000;
-    host_states.rollback = Some(Rollback { newest, deadline });
+    let deadline = oracles.time() + options.liveness_ms * 1_000_000;
+    host_states.rollback = Some(Rollback { newest, first: Some(first), deadline });
     true
 }
 
 /// Checks the cluster after a rollback. Once all members serve, the liveness phase begins again.
-pub(super) fn poll(world: &mut impl Liveness, Rollback { newest, deadline }: Rollback) {
+pub(super) fn poll(world: &mut impl Liveness, rollback: Rollback) {
+    let Rollback { newest, first, deadline } = rollback;
     let hosts = world.parts().host_states.member_hosts();
+    if let Some(first) = first.filter(|host| world.view(*host).is_some_and(|view| view.formed)) {
+        hosts.iter().filter(|host| **host != first).for_each(|host| world.schedule_start(*host, 0));
+        world.parts().host_states.rollback = Some(Rollback { first: None, ..rollback });
+    }
     let (ready, waiting): (Vec<usize>, Vec<usize>) =
         hosts.iter().partition(|host| world.view(**host).is_some_and(|view| view.ready));
     for host in ready {

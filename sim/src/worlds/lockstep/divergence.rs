@@ -163,6 +163,17 @@ impl World {
         self.divergence.as_ref().is_none_or(|phase| phase.stage == Stage::Restarted)
     }
 
+    /// Restarts a member whose task has waited for a damaged value since the faults. At the diverged
+    /// member, that undoes the divergence, which exists only in memory.
+    pub(super) fn restart_during_divergence(&mut self, host: usize) {
+        if self.divergence.as_ref().is_some_and(|phase| phase.oracle.host == host) {
+            self.stats.operations_disturbed = 1;
+            self.done = true;
+        }
+        self.kill_process(host, Crash::Kill);
+        self.schedule_start(host, 0);
+    }
+
     fn knows_mismatch(&self, host: usize) -> bool {
         self.hosts[host].view().is_some_and(|view| view.corruption().has_mismatch())
     }

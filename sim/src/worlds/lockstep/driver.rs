@@ -9,7 +9,7 @@ use quorate_core::base::id::ClientId;
 use quorate_core::base::note::Note;
 use quorate_core::base::transfer::TransferDirection;
 use quorate_core::interface::Response;
-use quorate_core::internal::{Input, Output};
+use quorate_core::internal::{Input, Output, RestartCause};
 use quorate_core::raft::Body;
 
 use super::host::{LiveProcess, PeerCall, Server};
@@ -270,6 +270,9 @@ impl World {
             Output::Route(_) => {}
             Output::Note(note) => self.handle_note(process, &note),
             Output::Notice(_) => {}
+            Output::Restart(RestartCause::DamagedValue(_)) if self.divergence.is_some() => {
+                self.restart_during_divergence(process.host);
+            }
             Output::Restart(_) => self.restart_for_repair(process),
             Output::Halt(exit) => self.halt(process, &exit),
         }

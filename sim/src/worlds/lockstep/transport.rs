@@ -94,6 +94,12 @@ impl World {
         if running.link(to).is_none_or(|link| link.up) {
             return;
         }
+        // A process holds a request for a stream until it has its ID, and only then checks the sender.
+        let is_loading = self.hosts[to.host].view().is_none_or(|view| view.member.is_none())
+            && !self.runs(to.host, Implementation::Etcd);
+        if reachable && is_loading {
+            return self.queue.push(self.time + REDIAL_DELAY, Event::Connect { process, to });
+        }
         let reached = reachable && self.handshake(process.host, to.host).is_ok();
         let member = self.host_states[process.host].member;
         let removed = member.is_some_and(|member| self.knows_removed(to.host, member))

@@ -16,7 +16,7 @@ use crate::worlds::lockstep::MS;
 const KEY: &str = "/1/ops/real";
 
 /// Longer than a sole founder waits after the last call.
-const FOUNDER_TIME: u64 = 5000 * MS;
+const FOUNDER_TIME: u64 = 8000 * MS;
 
 impl Operator<'_> {
     pub(super) fn move_addresses(&mut self) -> Result<(), Failure> {
@@ -41,7 +41,7 @@ impl Operator<'_> {
     /// has. That cluster grows to three members, and then its founder loses its disk.
     fn restore_and_grow(&mut self, source: usize) -> Result<(), Failure> {
         let mut other = self.neighbour(0);
-        (other.options.wal_dir, other.options.default_token) = (0, 1);
+        (other.options.wal_dir, other.options.default_token) = (0, self.rng.below(2));
         other.options.tls = u64::from(self.rng.below(4) > 0);
         let flags = pod_flags(&other, 0, &[0]);
         let config = Config::validate(flags, self.rng.seed()).expect("the flags are valid");
@@ -84,9 +84,10 @@ impl Operator<'_> {
     }
 
     /// Gives the address of a member to an empty process that lists only itself. The other members
-    /// dial it, so it must wait. If it `auto_joins`, it must get a place among them.
+    /// dial it, so it must wait. If it `auto_joins` with their own token, it must get a place.
     fn start_sole_founder(&mut self, host: usize, auto_joins: bool) -> Result<(), Failure> {
-        let expected = self.view(host)?.cluster_id.filter(|_| auto_joins);
+        let gets_place = auto_joins && self.world.options.default_token == 0;
+        let expected = self.view(host)?.cluster_id.filter(|_| gets_place);
         self.expects_restarts = true;
         self.world.kill_process(host, Crash::Kill);
         self.world.stats.foreign_founders += 1;
@@ -94,7 +95,7 @@ impl Operator<'_> {
         let flags = pod_flags(&other, host, &[host]).flag("auto-join", auto_joins.to_string());
         other.hosts[host].flags = Some(flags);
         self.operate(&mut other, |this, other| {
-            this.run_beside(other, if auto_joins { TIMEOUT } else { FOUNDER_TIME }, has_member)?;
+            this.run_beside(other, if gets_place { TIMEOUT } else { FOUNDER_TIME }, has_member)?;
             let view = other.world.hosts[host].view().filter(|view| view.formed);
             match view.and_then(|view| view.cluster_id) {
                 cluster if cluster == expected => Ok(()),
