@@ -203,15 +203,17 @@ impl CheckpointWriter {
 
     /// Replaces the planned runs that have a damaged segment by the repair of that segment.
     ///
-    /// The number of repairs is limited, except for segments without a file. A start has rebuilt those
-    /// in memory, and this checkpoint releases the damaged files that have most of their records.
+    /// A repair waits until a scan has found the values intact, and their number is limited. Neither
+    /// applies to segments without a file. A start has rebuilt those in memory, and this checkpoint
+    /// releases the damaged files that have most of their records.
     fn with_repairs(&self, planned: &[Range<usize>], files: &SegmentFiles) -> Vec<Range<usize>> {
         let damage = |at: usize| self.damaged.get(&self.catalog.segments[at].id);
         let intact =
             planned.iter().filter(|run| (run.start..run.end).all(|at| damage(at).is_none()));
-        let repairs = (0..self.catalog.segments.len()).filter(|at| damage(*at) == Some(&true));
-        let (stored, unsaved): (Vec<_>, Vec<_>) =
-            repairs.partition(|at| files.contains(self.catalog.segments[*at].id));
+        let damaged = (0..self.catalog.segments.len()).filter(|at| damage(*at).is_some());
+        let (mut stored, unsaved): (Vec<_>, Vec<_>) =
+            damaged.partition(|at| files.contains(self.catalog.segments[*at].id));
+        stored.retain(|at| damage(*at) == Some(&true));
         let thresholds = self.keys.thresholds();
         let max_repairs = thresholds.get(Threshold::RepairedSegments);
         thresholds.mark_if(Threshold::RepairedSegments, stored.len() > max_repairs);

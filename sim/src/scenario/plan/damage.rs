@@ -56,6 +56,11 @@ fn draw_episode(options: &Options, is_last: bool, rng: &mut SimRng) -> Vec<Fault
             let kills = hosts[1..].iter().copied().map(kill);
             return kills.chain([all_mapped(hosts[0])]).collect();
         }
+        // The member must restart itself, and no later crash does that for it.
+        0 if is_last && rng.below(3) == 0 => {
+            let damage = Damage::Loss(FileLoss { file: FileKind::Log, age: None, kept_ppm: None });
+            return vec![Fault::Damage { host: hosts[0], damage }];
+        }
         0 | 9 => return damage_one(options, hosts[0], has_segments, rng),
         1 | 2 => return distinct_values(ValuePart::Mapping),
         3 | 4 => distinct_values(ValuePart::Byte),
