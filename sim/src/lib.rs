@@ -128,8 +128,7 @@
 //! - A second pod that starts while its original is out of reach, and the only listed pod with data.
 //! - Members that lose their data before the cluster has formed;
 //!   two processes with the same flags on copies of one directory;
-//!   older copies of so many directories that no quorum
-//!   is left without them.
+//!   older copies of a majority among other faults, or before the newest copy has started.
 //! - The operator looks for no newer data with `salvage` or `backup -local` before a forced start, and
 //!   reads no exit message: if no member responds, it starts them all.
 //! - Damage to the files of a single member; the signal at a read beyond the end of a truncated file.

@@ -28,6 +28,9 @@ pub(super) struct OriginalCheck {
 impl OriginalCheck {
     /// Asks each URL once. Returns `None` for a member without peers, whose copy disturbs no cluster.
     pub(super) fn begin(config: &Config, roster: &Roster, fx: &mut Effects<'_>) -> Option<Self> {
+        if planted!(StartClone) {
+            return None;
+        }
         let members = roster.members();
         let own = members.iter().find(|it| it.id == roster.owner.member && members.len() > 1)?;
         let mut poll = PeerPoll::once(own.peer_urls.iter().map(|url| (url.clone(), ())));

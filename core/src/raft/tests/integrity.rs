@@ -3,7 +3,7 @@
 //! `Integrity::Behind` marks a member that has lost data, and `Body::Held` is its acknowledgement,
 //! which does not count. `Integrity::Unsure` marks a member whose data is not verified yet.
 
-use super::harness::{ELECTION, HEARTBEAT, Network, id};
+use super::harness::{ELECTION, HEARTBEAT, Network, entries, id};
 use crate::base::id::LogId;
 use crate::raft::{Body, Integrity, Message};
 
@@ -205,5 +205,25 @@ fn member_with_unverified_data_is_not_flooded_with_resends() {
         let entries: usize = entries.sum();
         assert!((10..=22).contains(&entries), "{entries} entries, new leader: {is_new_leader}");
         assert_eq!(net.raft(2).log().last(), net.raft(1).log().last());
+    }
+}
+
+#[test]
+fn follower_acknowledges_nothing_to_a_leader_that_contradicts_its_commits() {
+    for is_compacted in [false, true] {
+        let mut net = with_data_loss(&[], Integrity::Behind);
+        let (now, raft) = (net.now, net.raft(3));
+        let (commit, term) = (raft.commit(), raft.term() + 1);
+        let prev = raft.log().get(1).expect("the log is whole").id();
+        if is_compacted {
+            raft.compact(commit);
+            assert_eq!(raft.log().base().index, commit);
+        }
+        // The second append has only the common prefix.
+        for entries in [entries(prev, &[term]), [].into()] {
+            let body = Body::Append { prev, entries, commit: 1 };
+            raft.step(now, Message { from: id(2), to: id(3), term, body });
+            assert_eq!(raft.take_messages().count(), 0, "compacted: {is_compacted}");
+        }
     }
 }

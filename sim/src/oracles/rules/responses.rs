@@ -72,8 +72,10 @@ impl Responses {
                     _ => Kind::Other,
                 };
                 let elections = process.settings.election_timeout * 2;
+                // A migrating cluster confirms its members by an ordinary read.
+                let is_migrating = process.view.as_ref().is_some_and(|it| it.migration().is_some());
                 let timeout = match request {
-                    Request::Confirm => CONFIRM_TIMEOUT,
+                    Request::Confirm if !is_migrating => CONFIRM_TIMEOUT,
                     _ if kind == Kind::MoveLeader => elections,
                     _ => BASE_TIMEOUT + elections,
                 };

@@ -44,10 +44,20 @@ fn draw_episode(options: &Options, is_last: bool, rng: &mut SimRng) -> Vec<Fault
         Fault::Damage { host, damage }
     };
     let has_segments = options.log_bytes > 0 && options.writes_v3();
+    // This hits as many members as the cluster can spare.
+    let lose_all = |file| {
+        let damage = Damage::Loss(FileLoss { file, age: None, kept_ppm: None });
+        Vec::from_iter(hosts.iter().map(|&host| Fault::Damage { host, damage }))
+    };
+    // Neither a start nor a pass of the scrubber follows, so only a listing can miss a file.
+    let is_unscrubbed = is_last && options.corrupt_check_ms == 0;
     let mut faults: Vec<Fault> = match if has_segments { rng.below(12) } else { 0 } {
         // No peer has a copy, so a task waits in vain. Restarts would end that wait.
         _ if has_segments && is_last && options.corrupt_check_ms > 0 && rng.coin() => {
             return hosts.iter().copied().map(all_mapped).collect();
+        }
+        _ if has_segments && is_unscrubbed && rng.below(3) == 0 => {
+            return lose_all(FileKind::Segment);
         }
         // The copies are out of reach at first.
         _ if has_segments && (is_last || rng.below(6) == 0) && rng.below(4) > 0 => {
@@ -57,10 +67,8 @@ fn draw_episode(options: &Options, is_last: bool, rng: &mut SimRng) -> Vec<Fault
             return kills.chain([all_mapped(hosts[0])]).collect();
         }
         // The member must restart itself, and no later crash does that for it.
-        0 if is_last && rng.below(3) == 0 => {
-            let damage = Damage::Loss(FileLoss { file: FileKind::Log, age: None, kept_ppm: None });
-            return vec![Fault::Damage { host: hosts[0], damage }];
-        }
+        0 if is_last && rng.below(3) == 0 => return lose_all(FileKind::Log),
+        0 if is_unscrubbed && rng.coin() => return lose_all(FileKind::Snapshot),
         0 | 9 => return damage_one(options, hosts[0], has_segments, rng),
         1 | 2 => return distinct_values(ValuePart::Mapping),
         3 | 4 => distinct_values(ValuePart::Byte),
