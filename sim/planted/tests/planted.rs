@@ -25,9 +25,12 @@ const BASE_COUNT: usize = 3;
 /// Oracles that seldom find a bug first, each with a bug that it finds. They get a search of their
 /// own.
 const PREEMPTED: &[(&str, Bug)] = &[
+    ("counter", Bug::ApplyTwice),
     ("election_safety", Bug::LeadInLaterTerm),
     ("event_history", Bug::LoseCreatedIndex),
     ("forms_together", Bug::IgnoreOtherList),
+    ("leader_completeness", Bug::CompareTermsOnly),
+    ("monotonic_reads", Bug::ReadTooEarly),
     ("no_panic", Bug::CommitOutOfRange),
     ("old_copies", Bug::CountBehind),
     ("quorum_check", Bug::LeadWithoutQuorum),

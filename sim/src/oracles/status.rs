@@ -38,6 +38,7 @@ pub(crate) struct ProcessTruth {
     has_lost_data: bool,
     verdict: HealthVerdict,
     config: Configuration,
+    has_started_learner: bool,
     /// False for an impostor, and while the view lags behind Raft. Nothing is known then.
     is_certain: bool,
 }
@@ -78,6 +79,7 @@ impl ProcessTruth {
             has_lost_data,
             verdict,
             config: Configuration { voters: ids(false), learners: ids(true) },
+            has_started_learner: view.cluster.iter().any(|it| it.learner && !it.name.is_empty()),
             is_certain: !is_impostor
                 && (term, leader) == (view.term, view.leader)
                 && has_lost_data == verdict.has(HealthProblem::DataLost),
@@ -92,10 +94,11 @@ impl ProcessTruth {
         self.is_certain && !self.has_lost_data && !self.verdict.has(HealthProblem::Starting)
     }
 
-    /// Whether the process serves as the only member of its cluster.
+    /// Whether the process serves as the only member of its cluster. An addition that was pending may
+    /// have given it a learner that has not started.
     pub(crate) fn serves_alone(&self) -> bool {
-        let Configuration { voters, learners } = &self.config;
-        self.is_working() && self.is_leader() && voters.len() + learners.len() == 1
+        let is_alone = self.config.voters.len() == 1 && !self.has_started_learner;
+        self.is_working() && self.is_leader() && is_alone
     }
 }
 

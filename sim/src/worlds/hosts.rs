@@ -5,6 +5,7 @@
 //! faults are allowed and whether a process had a reason to exit.
 
 mod admissions;
+mod applied;
 mod damage;
 mod data;
 mod exit;
@@ -99,8 +100,7 @@ pub(crate) struct HostState {
     /// Damage that the member must repair. Until then, it does not count toward a quorum.
     unrepaired: Option<damage::Unrepaired>,
     repair: repairs::RepairWatch,
-    /// The last entry that the member has applied from its log, which is durable by then.
-    applied_from_log: u64,
+    applied: applied::AppliedIndex,
     /// The error in the `-initial-cluster` list that the host starts with.
     wrong_list: Option<WrongList>,
     /// Whether the host ever started with the correct list.

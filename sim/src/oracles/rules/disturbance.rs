@@ -90,7 +90,8 @@ impl Disturbance {
     }
 
     fn check_election(&self, step: &Step<'_>) -> Result<(), Violation> {
-        let term = step.after.term;
+        // The term that the pre-vote has asked for. The election may skip to a later one.
+        let term = step.before.term + 1;
         let asked_at = self.first_pre_votes.get(&term).copied().unwrap_or(u64::MAX);
         let steady = || {
             let loyalties = self.hosts.iter().filter_map(|it| Some((it, it.loyalty?)));
@@ -102,7 +103,8 @@ impl Disturbance {
             ensure!(
                 step,
                 standing.voters != *step.voters() || !is_majority(&standing.voters, follows),
-                "begins term {term}, although a quorum follows {} in term {}",
+                "begins term {}, although a quorum follows {} in term {}",
+                step.after.term,
                 leader.member,
                 leader.term
             );

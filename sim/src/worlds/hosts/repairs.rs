@@ -123,7 +123,11 @@ pub(super) fn on_output(world: &mut impl Hosts, host: usize, output: &Output) {
             check_cause(world, host, event).and_then(|()| on_event(world, host, event))
         }
         Output::Note(Note::Applied { last, .. }) => {
-            world.parts().host_states[host].applied_from_log = last.index;
+            world.parts().host_states[host].applied.on_apply(last.index);
+            Ok(())
+        }
+        Output::Note(Note::SnapshotInstalled { last }) => {
+            world.parts().host_states[host].applied.on_install(last.index);
             Ok(())
         }
         Output::Note(Note::BootDecided { restart: true, .. }) => on_loaded(world, host),
@@ -182,7 +186,7 @@ fn on_lock(world: &mut impl Hosts, host: usize) -> Result<(), Violation> {
     // A reset that was interrupted leaves only a part of the files.
     let is_whole = !state.data_lost;
     // The first index follows a directory that is swapped. An older copy has neither.
-    let applied = oracles.committed_log().max_applied(host).min(state.applied_from_log);
+    let applied = oracles.committed_log().max_applied(host).min(state.applied.durable);
     let applied = if is_whole && stats.restored == 0 { applied } else { 0 };
     let may_salvage = stats.salvages < MAX_SALVAGES;
     let is_due = stats.verified.is_multiple_of(3);

@@ -61,7 +61,7 @@ pub(super) fn begin(world: &mut impl Liveness) -> bool {
                 ends.push((applied, host));
             }
             None => {
-                let index = state.applied_from_log;
+                let index = state.applied.last;
                 let entry = oracles.committed_log().get(index);
                 ends.extend(entry.map(|it| (LogId { term: it.term, index }, host)));
             }

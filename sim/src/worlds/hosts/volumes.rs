@@ -41,7 +41,7 @@ pub(super) fn take_snapshot(world: &mut impl Hosts, host: usize) {
     let has_files =
         world.view(host).is_some_and(|view| view.ready && !view.activity().is_directory_lost);
     let WorldParts { host_states, oracles, .. } = world.parts();
-    let (log, index) = (oracles.committed_log(), host_states[host].applied_from_log);
+    let (log, index) = (oracles.committed_log(), host_states[host].applied.last);
     if let Some(entry) = log.get(index).filter(|_| has_files && host_states.is_intact(host)) {
         let (config, applied) =
             (log.configurations().at(index).cloned(), LogId { term: entry.term, index });
