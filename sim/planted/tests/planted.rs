@@ -37,8 +37,9 @@ const PREEMPTED: &[(&str, Bug)] = &[
 ];
 
 /// Unit tests prove that these fire. `repetition` needs more seeds than fit here, and `fairness` and
-/// `isolation` guard code of the driver, which has no planted bugs.
-const PROVEN_ELSEWHERE: [&str; 3] = ["fairness", "isolation", "repetition"];
+/// `isolation` guard code of the driver, which has no planted bugs. No planted bug removes the guard
+/// files that `takeover_guard` checks.
+const PROVEN_ELSEWHERE: [&str; 4] = ["fairness", "isolation", "repetition", "takeover_guard"];
 
 /// The oracles without a file of their own.
 const BUILT_IN_ORACLES: [&str; 7] = [

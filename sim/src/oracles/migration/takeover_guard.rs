@@ -60,3 +60,25 @@ pub(crate) fn check_locks(node: usize, files: &FileSystem) -> Result<(), Violati
     }
     Err(Violation::safety(NAME, node, "starts without the lock of its directory".to_owned()))
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn start_of_etcd_without_its_own_complete_data_is_detected() {
+        let files = FileSystem::default();
+        let left = [("member/snap/db".to_owned(), Bytes::from_static(b"data"))];
+        for ownership in [Ownership::Quorate, Ownership::Converting, Ownership::Etcd(&left)] {
+            assert!(check(0, EtcdStart::OnFiles, ownership, &files).is_err());
+            assert!(check(0, EtcdStart::Empty, ownership, &files).is_err());
+            assert!(check(0, EtcdStart::Refused, ownership, &files).is_ok());
+        }
+        assert!(check(0, EtcdStart::OnFiles, Ownership::Etcd(&[]), &files).is_ok());
+    }
+
+    #[test]
+    fn start_without_the_lock_is_detected() {
+        assert!(check_locks(0, &FileSystem::default()).is_err());
+    }
+}
