@@ -594,6 +594,10 @@ impl Options {
         let mut draw_rate = |choices| zero_or_one_of(choices, rng);
         self.swap_mean_ms = draw_rate([5000, 10_000, 20_000, 30_000]);
         self.twin_mean_ms = draw_rate([5000, 10_000, 20_000, 30_000]);
+        // Many themes exclude impostors, so the runs with swaps get them too.
+        if self.twin_mean_ms == 0 {
+            self.twin_mean_ms = self.swap_mean_ms;
+        }
         self.old_copy_mean_ms = draw_rate([4000, 8000, 15_000, 30_000]);
     }
 
