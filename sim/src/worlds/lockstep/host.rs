@@ -39,7 +39,7 @@ pub(crate) struct Host {
     pub(super) slow_sync: Option<u64>,
     /// The host whose `-name` a script has given to this one.
     pub(super) named_after: Option<usize>,
-    /// The flags of a process that is none of the run's members.
+    /// The flags of a process that is not a member of the simulated cluster.
     pub(super) flags: Option<Settings>,
     /// Whether the next process starts with `-force-new-cluster`.
     pub(super) forces_new_cluster: bool,
