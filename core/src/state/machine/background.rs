@@ -94,11 +94,10 @@ impl State {
         limit: &mut WorkLimit,
     ) -> bool {
         let (keys, users) = (self.keys.as_image(), self.users.as_image());
-        // A user with limited permissions needs them for all keys of a lease.
+        // A user with limited permissions needs one for each range in which a lease has keys.
         let mut allows_lease = |lease| {
             lease == 0
-                || users.permissions_of(header).is_ok_and(|user| user.may_administer().is_ok())
-                || limit.allows_keys(keys.lease_key_count(lease))
+                || limit.allows_keys(self.deciding_keys(header, lease).len().saturating_sub(1))
         };
         let allows_leases = match proposal {
             _ if !users.enabled() => true,

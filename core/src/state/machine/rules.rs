@@ -16,7 +16,6 @@ use crate::proto::log::{Proposal, RequestHeader};
 use crate::proto::maintenance::AlarmType;
 use crate::state::v2;
 use crate::state::v3::auth::{AuthError, Users, password};
-use crate::state::v3::keyspace::Lease;
 
 /// The key through which Kubernetes API servers agree on the next compaction.
 const COMPACTION_KEY: &[u8] = b"compact_rev_key";
@@ -31,6 +30,17 @@ pub(crate) enum Rules {
     Quorate,
     /// The cluster is migrating from etcd.
     Etcd,
+}
+
+impl State {
+    /// Returns the keys of a lease that decide whether `caller` may write all of them.
+    pub(super) fn deciding_keys(&self, caller: &RequestHeader, lease: i64) -> Vec<&[u8]> {
+        let (keys, users) = (self.keys.as_image(), self.users.as_image());
+        if !users.enabled() {
+            return Vec::new();
+        }
+        users.deciding_keys(&caller.username, |from| keys.lease_key_from(lease, from))
+    }
 }
 
 impl Rules {
@@ -49,7 +59,7 @@ impl Rules {
         proposal: &Proposal,
     ) -> Result<(), AuthError> {
         let users = state.users.as_image();
-        let keys_of = |id| state.keys.as_image().lease(id).into_iter().flat_map(Lease::raw_keys);
+        let keys_of = |lease| state.deciding_keys(header, lease);
         match self {
             Self::Quorate => users.authorize(header, proposal, keys_of),
             Self::Etcd if has_alarm_in_3_5(state) => Ok(()),

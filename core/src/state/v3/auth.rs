@@ -30,17 +30,16 @@ mod timers;
 
 use alloc::string::String;
 use alloc::sync::Arc;
-use alloc::vec::Vec;
 use core::fmt;
 
 use archery::ArcTK;
-use rpds::RedBlackTreeMap;
+use rpds::{RedBlackTreeMap, RedBlackTreeSet};
 
 pub(crate) use encode::USERS_VERSION;
 pub use encode::UsersDecodeError;
 pub use error::AuthError;
 pub use permissions::UserPermissions;
-pub(crate) use role::covers_keys;
+pub(crate) use role::{KeyAccess, covers_keys};
 pub use session::{MAX_SESSIONS, generate_token, internal_header, login_index};
 pub(crate) use timers::SessionTimers;
 
@@ -72,11 +71,14 @@ struct UsersState {
     revision: u64,
     users: Map<UserEntry>,
     roles: Map<RoleEntry>,
+    /// Each role with each user who has it, so that deleting a role visits no other user.
+    holders: Set<(String, String)>,
     sessions: Sessions,
     merged_roles: role::MergedRoles,
 }
 
 type Map<T> = RedBlackTreeMap<String, T, ArcTK>;
+type Set<T> = RedBlackTreeSet<T, ArcTK>;
 
 #[derive(Clone, PartialEq, Eq)]
 struct UserEntry {
@@ -86,8 +88,7 @@ struct UserEntry {
     no_password: bool,
     /// The auth revision at which the user was added or its password last changed.
     password_revision: u64,
-    /// Sorted.
-    roles: Vec<String>,
+    roles: Set<String>,
 }
 
 impl Users {
@@ -184,6 +185,7 @@ impl Default for UsersState {
             revision: 1,
             users: Map::new_with_ptr_kind(),
             roles: Map::new_with_ptr_kind(),
+            holders: Set::default(),
             sessions: Sessions::default(),
             merged_roles: role::MergedRoles::default(),
         }
@@ -192,7 +194,7 @@ impl Default for UsersState {
 
 impl UserEntry {
     fn has_role(&self, role: &str) -> bool {
-        self.roles.binary_search_by(|name| name.as_str().cmp(role)).is_ok()
+        self.roles.contains(role)
     }
 }
 

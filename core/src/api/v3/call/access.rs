@@ -4,13 +4,14 @@
 //! against the view that serves it. All other calls are checked when they begin. While the v2 users
 //! apply (see [`caller`](crate::api::v3::caller)), a write is checked only once, as in the v2 API.
 
+use alloc::vec::Vec;
+
 use super::{CallContext, contenders};
 use crate::api::v3::RpcRequest;
 use crate::interface::View;
 use crate::proto::lease::LeaseTimeToLiveRequest;
 use crate::proto::log::{Proposal, RequestHeader};
-use crate::state::v3::auth::{AuthError, UserPermissions};
-use crate::state::v3::keyspace::Lease;
+use crate::state::v3::auth::{AuthError, KeyAccess, UserPermissions};
 
 impl<'a> CallContext<'a> {
     pub(super) fn permissions(&self) -> Result<UserPermissions<'a>, AuthError> {
@@ -27,7 +28,12 @@ pub(super) fn check(request: &RpcRequest, context: CallContext<'_>) -> Result<()
         RpcRequest::LeaseKeepAlive(request) => {
             let permissions = context.permissions()?;
             permissions.may_lease()?;
-            permissions.may_write_each(lease_keys(request.id, context.view))
+            permissions.may_write_each(lease_keys(
+                request.id,
+                &permissions,
+                KeyAccess::Write,
+                context.view,
+            ))
         }
         RpcRequest::MemberAdd(_)
         | RpcRequest::MemberUpdate(_)
@@ -64,12 +70,22 @@ pub(super) fn check_lease(
 ) -> Result<(), AuthError> {
     let permissions = context.permissions()?;
     permissions.may_list()?;
-    let keys = request.keys.then(|| lease_keys(request.id, context.view));
+    let keys =
+        request.keys.then(|| lease_keys(request.id, &permissions, KeyAccess::Read, context.view));
     permissions.may_read_each(keys.into_iter().flatten())
 }
 
-fn lease_keys(lease: i64, view: &View) -> impl Iterator<Item = &[u8]> {
-    view.keys.lease(lease).into_iter().flat_map(Lease::raw_keys)
+/// Returns the keys of a lease that decide whether a user has `access` to all of them.
+pub(super) fn lease_keys<'a>(
+    lease: i64,
+    permissions: &UserPermissions<'_>,
+    access: KeyAccess,
+    view: &'a View,
+) -> Vec<&'a [u8]> {
+    if permissions.may_administer().is_ok() {
+        return Vec::new();
+    }
+    permissions.deciding_keys(access, |from| view.keys.lease_key_from(lease, from))
 }
 
 /// Authorizes a proposal as it will be when applied, and returns the caller's entry header.
@@ -78,7 +94,8 @@ pub(super) fn authorize<'a>(
     context: CallContext<'a>,
 ) -> Result<&'a RequestHeader, AuthError> {
     let CallContext { view, caller, .. } = context;
-    context.permissions()?.may_propose(proposal, |id| lease_keys(id, view))?;
+    let permissions = context.permissions()?;
+    permissions.may_propose(proposal, |id| lease_keys(id, &permissions, KeyAccess::Write, view))?;
     caller.header(&view.users)
 }
 

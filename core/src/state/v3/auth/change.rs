@@ -7,7 +7,7 @@ use bytes::Bytes;
 
 use super::role::{RoleEntry, covers_keys};
 use super::session::Sessions;
-use super::{AuthError, ROOT, UserEntry, Users, UsersState, password};
+use super::{AuthError, ROOT, Set, UserEntry, Users, UsersState, password};
 use crate::proto::auth::{
     Permission, PermissionType, RoleAddRequest, RoleGrantPermissionRequest, RoleRequest,
     RoleRevokePermissionRequest, UserAddRequest, UserChangePasswordRequest, UserGrantRoleRequest,
@@ -79,7 +79,7 @@ impl UsersState {
         let password = if no_password { String::new() } else { password::decode(hashed_password)? };
         self.bump_revision();
         let password_revision = self.revision;
-        let user = UserEntry { password, no_password, password_revision, roles: Vec::new() };
+        let user = UserEntry { password, no_password, password_revision, roles: Set::default() };
         self.users.insert_mut(name.clone(), user);
         Ok(())
     }
@@ -88,9 +88,10 @@ impl UsersState {
         if self.enabled && request.name == ROOT {
             return Err(AuthError::InvalidAuthManagement);
         }
-        if !self.users.remove_mut(&request.name) {
-            return Err(AuthError::UserNotFound);
+        for role in &self.user(&request.name)?.roles.clone() {
+            self.holders.remove_mut(&(role.clone(), request.name.clone()));
         }
+        self.users.remove_mut(&request.name);
         self.bump_revision();
         Ok(())
     }
@@ -112,8 +113,9 @@ impl UsersState {
             self.role(&request.role)?;
         }
         // Granting a role twice succeeds, and does not increment the revision.
-        if let Err(position) = user.roles.binary_search(&request.role) {
-            user.roles.insert(position, request.role.clone());
+        if !user.has_role(&request.role) {
+            user.roles.insert_mut(request.role.clone());
+            self.holders.insert_mut((request.role.clone(), request.user.clone()));
             self.users.insert_mut(request.user.clone(), user);
             self.bump_revision();
         }
@@ -124,12 +126,19 @@ impl UsersState {
         if self.enabled && request.name == ROOT && request.role == ROOT {
             return Err(AuthError::InvalidAuthManagement);
         }
-        let mut user = self.user(&request.name)?.clone();
-        let position = user.roles.binary_search(&request.role);
-        user.roles.remove(position.map_err(|_| AuthError::RoleNotGranted)?);
-        self.users.insert_mut(request.name.clone(), user);
+        if !self.user(&request.name)?.has_role(&request.role) {
+            return Err(AuthError::RoleNotGranted);
+        }
+        self.remove_holder(&(request.role.clone(), request.name.clone()));
         self.bump_revision();
         Ok(())
+    }
+
+    fn remove_holder(&mut self, holder @ (role, user): &(String, String)) {
+        self.holders.remove_mut(holder);
+        if let Some(user) = self.users.get_mut(user) {
+            user.roles.remove_mut(role);
+        }
     }
 
     fn add_role(&mut self, request: &RoleAddRequest) -> Result<(), AuthError> {
@@ -152,11 +161,10 @@ impl UsersState {
         if !self.roles.remove_mut(name) {
             return Err(AuthError::RoleNotFound);
         }
-        let holders = self.users.iter().filter(|(_, user)| user.has_role(name));
-        let holders: Vec<_> = holders.map(|(name, user)| (name.clone(), user.clone())).collect();
-        for (holder, mut user) in holders {
-            user.roles.retain(|role| role != name);
-            self.users.insert_mut(holder, user);
+        let holders = self.holders.range((name.clone(), String::new())..);
+        let holders: Vec<_> = holders.take_while(|(role, _)| role == name).cloned().collect();
+        for holder in &holders {
+            self.remove_holder(holder);
         }
         self.bump_revision();
         Ok(())

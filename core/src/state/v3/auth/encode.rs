@@ -84,7 +84,7 @@ impl UserRecord {
         Self {
             name: name.into(),
             password: user.password.clone(),
-            roles: user.roles.clone(),
+            roles: user.roles.iter().cloned().collect(),
             options: Some(UserAddOptions { no_password: user.no_password }),
             password_revision: if planted!(LosePasswordRevision) {
                 0
@@ -97,19 +97,18 @@ impl UserRecord {
 
 impl RoleRecord {
     fn of(name: &str, role: &RoleEntry) -> Self {
-        Self { name: name.into(), permissions: role.permissions().to_vec() }
+        Self { name: name.into(), permissions: role.to_vec() }
     }
 
     fn redacted(mut self, redact: &dyn Redact) -> Self {
-        let is_normalized =
-            RoleEntry::new(self.permissions.clone()).permissions() == self.permissions;
+        let is_normalized = RoleEntry::new(self.permissions.clone()).to_vec() == self.permissions;
         for Permission { key, range_end, .. } in &mut self.permissions {
             *range_end = redact.range_end(key, range_end).into_owned().into();
             *key = redact.key(key).into_owned().into();
         }
         // Redaction changes the order of the keys, so sort again.
         let sorted = if is_normalized { RoleEntry::new } else { RoleEntry::in_etcd_order };
-        Self { permissions: sorted(self.permissions).permissions().to_vec(), ..self }
+        Self { permissions: sorted(self.permissions).to_vec(), ..self }
     }
 }
 
@@ -121,7 +120,7 @@ impl UsersImage {
 
     /// Encodes the state, optionally with redacted keys and tokens.
     pub(crate) fn encode_with(&self, redact: Option<&dyn Redact>) -> Vec<u8> {
-        let UsersState { enabled, revision, users, roles, sessions, merged_roles: _ } =
+        let UsersState { enabled, revision, users, roles, sessions, holders: _, merged_roles: _ } =
             self.state();
         let users = users.iter().map(|(name, user)| UserRecord::of(name, user));
         let roles = roles.iter().map(|(name, role)| match redact {
@@ -211,11 +210,13 @@ impl UsersSection {
     fn into_state(self) -> Result<UsersState, UsersDecodeError> {
         let mut state =
             UsersState { enabled: self.enabled, revision: self.revision, ..UsersState::default() };
-        for UserRecord { name, password, mut roles, options, password_revision } in self.users {
-            roles.sort_unstable();
-            roles.dedup();
+        for UserRecord { name, password, roles, options, password_revision } in self.users {
+            let roles = roles.into_iter().collect();
             let no_password = options.is_some_and(|options| options.no_password);
             let user = UserEntry { password, no_password, password_revision, roles };
+            for role in &user.roles {
+                state.holders.insert_mut((role.clone(), name.clone()));
+            }
             state.users.insert_mut(name, user);
         }
         for RoleRecord { name, permissions } in self.roles {

@@ -80,7 +80,7 @@ impl UsersImage {
         }
         let roles = user.into_iter().flat_map(|user| &user.roles);
         let roles = roles.filter_map(|role| self.state().roles.get(role));
-        let has_many = |user: &UserEntry| user.roles.len() > MAX_UNMERGED_ROLES;
+        let has_many = |user: &UserEntry| user.roles.size() > MAX_UNMERGED_ROLES;
         // etcd's check of an inverted range depends on the order of the permissions.
         let roles = if as_etcd.is_none() && user.is_some_and(has_many) {
             let merged = self.state().merged_roles.0.get_or_init(|| {
@@ -96,6 +96,17 @@ impl UsersImage {
             roles.collect()
         };
         Ok(UserPermissions(PermissionScope::Limited { name, user, roles, as_etcd }))
+    }
+
+    /// Returns the [deciding keys](UserPermissions::deciding_keys) for writes of the user `name`.
+    pub(crate) fn deciding_keys<'k>(
+        &self,
+        name: &str,
+        first_from: impl Fn(&[u8]) -> Option<&'k [u8]>,
+    ) -> Vec<&'k [u8]> {
+        // A request without a user is allowed or refused whatever the keys are.
+        let permissions = self.permissions_of_user(name, self.state().users.get(name), None);
+        permissions.unwrap_or(UserPermissions::ALL).deciding_keys(KeyAccess::Write, first_from)
     }
 
     /// Checks that `caller` may make a proposal. `keys_of` returns the keys of a lease.
@@ -248,6 +259,20 @@ impl UserPermissions<'_> {
         keys: impl IntoIterator<Item: AsRef<[u8]>>,
     ) -> Result<(), AuthError> {
         self.require(self.covers_each(KeyAccess::Write, keys))
+    }
+
+    /// Returns those of a set of keys that decide whether the user has `access` to all: the first in
+    /// each permitted range, up to one that is in none. `first_from` finds the set's next key.
+    pub(crate) fn deciding_keys<'k>(
+        &self,
+        access: KeyAccess,
+        first_from: impl Fn(&[u8]) -> Option<&'k [u8]>,
+    ) -> Vec<&'k [u8]> {
+        let next = |key: &&[u8]| match &furthest_range(self.roles(access).ok()?, access, key)?.end {
+            RangeEnd::Before(end) => first_from(end),
+            RangeEnd::Unbounded => None,
+        };
+        core::iter::successors(first_from(b""), next).collect()
     }
 
     /// Checks the compares and both branches of a transaction. `keys_of` returns a lease's keys.

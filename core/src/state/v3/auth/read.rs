@@ -22,7 +22,7 @@ impl UsersImage {
     /// There is no such user.
     pub fn user(&self, request: &UserRequest) -> Result<UserGetResponse, AuthError> {
         let user = self.state().user(&request.name)?;
-        Ok(UserGetResponse { header: None, roles: user.roles.clone() })
+        Ok(UserGetResponse { header: None, roles: user.roles.iter().cloned().collect() })
     }
 
     /// Lists all users.
@@ -40,7 +40,7 @@ impl UsersImage {
             let perm_type = PermissionType::Readwrite.into();
             vec![Permission { perm_type, key: Bytes::new(), range_end: Bytes::from_static(&[0]) }]
         } else {
-            role.permissions().to_vec()
+            role.to_vec()
         };
         Ok(RoleGetResponse { header: None, perm })
     }

@@ -1,27 +1,39 @@
 //! Roles of the v3 API, and the key ranges that their permissions cover.
 
+use alloc::boxed::Box;
 use alloc::collections::BTreeMap;
 use alloc::string::String;
 use alloc::sync::Arc;
 use alloc::vec::Vec;
 
+use archery::ArcTK;
 use bytes::Bytes;
 use once_cell::race::OnceBox;
+use rpds::RedBlackTreeMap;
 
 use crate::base::go_sort;
 use crate::proto::auth::{Permission, PermissionType};
 
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Debug, Default)]
 pub(super) struct RoleEntry {
-    /// Sorted by key. Unless the cluster is migrating, also by range end, and without duplicates.
-    permissions: Vec<Permission>,
-    /// The readable and writable ranges, derived from `permissions`.
-    read: RangeSet,
-    write: RangeSet,
+    /// The permissions that begin at each key. A grant copies only those of its key.
+    by_key: RedBlackTreeMap<Bytes, Vec<Permission>, ArcTK>,
+    /// Whether those may be unsorted or have duplicates, as in a migrating cluster.
+    is_in_etcd_order: bool,
+    /// The readable and the writable ranges. The first check derives them.
+    ranges: Arc<OnceBox<[RangeSet; 2]>>,
 }
 
+impl PartialEq for RoleEntry {
+    fn eq(&self, other: &Self) -> bool {
+        self.permissions().eq(other.permissions())
+    }
+}
+
+impl Eq for RoleEntry {}
+
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum KeyAccess {
+pub(crate) enum KeyAccess {
     Read,
     Write,
 }
@@ -39,40 +51,57 @@ impl KeyAccess {
 
 impl RoleEntry {
     /// Creates a role. If several permissions have the same range, the first one wins.
-    pub(super) fn new(mut permissions: Vec<Permission>) -> Self {
-        permissions.sort_by(|one, other| range(one).cmp(&range(other)));
-        permissions.dedup_by(|later, first| range(later) == range(first));
-        Self::in_etcd_order(permissions)
+    pub(super) fn new(permissions: Vec<Permission>) -> Self {
+        Self { is_in_etcd_order: false, ..Self::in_etcd_order(sorted(permissions)) }
     }
 
     /// Creates a role that keeps the order and the duplicates of permissions with the same key.
     pub(super) fn in_etcd_order(mut permissions: Vec<Permission>) -> Self {
         permissions.sort_by(|one, other| one.key.cmp(&other.key));
-        let merged = |access: KeyAccess| {
-            RangeSet::merged(permissions.iter().filter(|it| access.is_granted_by(it)))
-        };
-        Self { read: merged(KeyAccess::Read), write: merged(KeyAccess::Write), permissions }
+        let groups = permissions.chunk_by(|one, other| one.key == other.key);
+        let by_key = groups.map(|group| (group[0].key.clone(), group.to_vec())).collect();
+        Self { by_key, is_in_etcd_order: true, ranges: Arc::default() }
     }
 
-    pub(super) fn permissions(&self) -> &[Permission] {
-        &self.permissions
+    /// Returns the permissions, sorted by key.
+    pub(super) fn permissions(&self) -> impl Iterator<Item = &Permission> {
+        self.by_key.values().flatten()
+    }
+
+    pub(super) fn to_vec(&self) -> Vec<Permission> {
+        self.permissions().cloned().collect()
     }
 
     pub(super) fn ranges(&self, access: KeyAccess) -> &RangeSet {
-        match access {
-            KeyAccess::Read => &self.read,
-            KeyAccess::Write => &self.write,
-        }
+        let merged = |access: KeyAccess| {
+            RangeSet::merged(self.permissions().filter(|it| access.is_granted_by(it)))
+        };
+        let derive = || Box::new([KeyAccess::Read, KeyAccess::Write].map(merged));
+        &self.ranges.get_or_init(derive)[access as usize]
     }
 
     /// Returns a copy with `permission` added. It replaces any permission with the same range.
     pub(super) fn with(&self, permission: Permission) -> Self {
-        Self::new([&[permission], self.permissions()].concat())
+        if self.is_in_etcd_order {
+            return Self::new(self.to_vec()).with(permission);
+        }
+        let key = permission.key.clone();
+        let others = self.by_key.get(&key).into_iter().flatten().cloned();
+        self.with_group(key, sorted([permission].into_iter().chain(others).collect()))
+    }
+
+    fn with_group(&self, key: Bytes, group: Vec<Permission>) -> Self {
+        let by_key = if group.is_empty() {
+            self.by_key.remove(&key)
+        } else {
+            self.by_key.insert(key, group)
+        };
+        Self { by_key, is_in_etcd_order: self.is_in_etcd_order, ranges: Arc::default() }
     }
 
     /// Like [`with`](Self::with), but only the first permission with the same key can be replaced.
     pub(super) fn with_as_in_etcd(&self, permission: Permission) -> Self {
-        let mut permissions = self.permissions.clone();
+        let mut permissions = self.to_vec();
         match permissions.iter_mut().find(|other| other.key == permission.key) {
             Some(first) if first.range_end == permission.range_end => *first = permission,
             _ => go_sort::push_sorted(&mut permissions, permission, |it| it.key.clone()),
@@ -82,14 +111,14 @@ impl RoleEntry {
 
     /// Returns a copy without the permissions for exactly this range, or `None` if there is none.
     pub(super) fn without(&self, key: &[u8], range_end: &[u8]) -> Option<Self> {
-        let mut permissions = self.permissions.clone();
-        permissions.retain(|other| range(other) != (key, range_end));
-        (permissions.len() < self.permissions.len()).then(|| Self::in_etcd_order(permissions))
+        let (key, group) = self.by_key.get_key_value(key)?;
+        let kept: Vec<_> = group.iter().filter(|it| it.range_end != range_end).cloned().collect();
+        (kept.len() < group.len()).then(|| self.with_group(key.clone(), kept))
     }
 
     /// Returns a role that allows the same, in the form that [`new`](Self::new) creates.
     pub(super) fn normalized(&self) -> Self {
-        let mut permissions = self.permissions.clone();
+        let mut permissions = self.to_vec();
         permissions.sort_by(|one, other| range(one).cmp(&range(other)));
         permissions.dedup_by(|later, first| {
             let is_duplicate = range(later) == range(first);
@@ -122,6 +151,13 @@ fn union(one: i32, other: i32) -> i32 {
         [false, true] => other,
         _ => one,
     }
+}
+
+/// Sorts permissions by range, and keeps the first of each.
+fn sorted(mut permissions: Vec<Permission>) -> Vec<Permission> {
+    permissions.sort_by(|one, other| range(one).cmp(&range(other)));
+    permissions.dedup_by(|later, first| range(later) == range(first));
+    permissions
 }
 
 fn range(permission: &Permission) -> (&[u8], &[u8]) {

@@ -3,6 +3,8 @@
 //! Only grants, attached keys and checkpoints of the remaining TTL are replicated. The leader keeps
 //! the time, and proposes to revoke expired leases.
 
+use core::ops::Bound;
+
 use bytes::Bytes;
 
 use super::record::KeyRecord;
@@ -13,6 +15,7 @@ use crate::proto::lease::{
     LeaseGrantRequest, LeaseGrantResponse, LeaseRevokeRequest, LeaseRevokeResponse,
 };
 use crate::proto::log::LeaseCheckpointRequest;
+use crate::state::span::KeySpan;
 use crate::state::tree::{Tree, TreeEntry};
 
 /// The maximum TTL, in seconds.
@@ -102,6 +105,13 @@ impl KeyspaceImage {
 
     pub(crate) fn lease_key_count(&self, id: i64) -> usize {
         self.lease(id).map_or(0, |lease| lease.keys.live_count())
+    }
+
+    /// Returns the first key of a lease that is not before `from`.
+    pub(crate) fn lease_key_from(&self, id: i64, from: &[u8]) -> Option<&[u8]> {
+        let keys = &self.lease(id)?.keys;
+        let before = keys.count(KeySpan { from: b"", to: Bound::Excluded(from) });
+        keys.nth_live(before).map(KeyRecord::key)
     }
 
     pub(crate) fn lease_count(&self) -> usize {

@@ -47,6 +47,29 @@ proptest! {
     })]
 
     #[test]
+    fn few_keys_of_a_lease_decide_as_all_do(
+        granted in prop::collection::vec((any_access(), any_key(), any_key()), 0..8),
+        attached in prop::collection::vec(any_key(), 0..8),
+    ) {
+        let mut users =
+            users_with_auth_enabled([add_user("ann", ""), add_role("a"), grant_role("ann", "a")]);
+        for (access, key, range_end) in &granted {
+            let _ = change(&mut users, grant("a", *access, key, range_end));
+        }
+        let mut keys = crate::state::v3::keyspace::Keyspace::new();
+        keys.grant(&LeaseGrantRequest { id: 1, ttl: 9 }).unwrap();
+        for key in &attached {
+            keys.put(&PutRequest { key: key.clone().into(), lease: 1, ..Default::default() }).unwrap();
+        }
+        let caller = header(&users, "ann");
+        let (users, keys) = (users.as_image(), keys.as_image());
+        let deciding = users.deciding_keys("ann", |from| keys.lease_key_from(1, from));
+        prop_assert!(deciding.len() <= granted.len() + 1);
+        let permissions = users.permissions_of(&caller).unwrap();
+        prop_assert_eq!(permissions.may_write_each(deciding), permissions.may_write_each(attached));
+    }
+
+    #[test]
     fn range_must_lie_within_union_of_role_permissions(
         granted in prop::collection::vec((0..3_usize, any_access(), any_key(), any_key()), 0..12),
         revoked in prop::collection::vec(any::<prop::sample::Index>(), 0..3),
