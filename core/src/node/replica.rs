@@ -371,7 +371,7 @@ impl Replica {
         space.compactor.compact_if_due(cx);
         self.sessions.remove_expired(cx);
         clients.finish_transfers(cx);
-        space.sweep(cx, |record| self.snapshots.record_dropped(record));
+        space.sweep(cx, clients.counters.puts, |record| self.snapshots.record_dropped(record));
         let serve_lease = |cx: &mut Context, request| leases.respond(cx, request);
         clients.reads.serve(cx, log, may_publish, serve_lease, &mut clients.finishes);
         clients.finishes.advance(cx);

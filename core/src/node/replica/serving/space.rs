@@ -39,12 +39,18 @@ const DISARM_DELAY: Duration = Duration::from_secs(3);
 /// How long compacted history stays readable, so that slightly lagging watches miss nothing.
 const SWEEP_DELAY: Duration = Duration::from_secs(1);
 
+/// The additional changes that the sweep frees for each put: the put itself, a deletion of its key,
+/// and one to catch up. So no rate of writes outruns the sweep.
+const SWEEPS_PER_PUT: usize = 3;
+
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub(crate) struct Space {
     quota: Quota,
     pub(crate) compactor: Compactor,
     /// When to start freeing compacted history, and before which revision.
     sweep: Option<(Instant, i64)>,
+    /// The puts that were applied before the last turn of the sweep.
+    earlier_puts: u64,
     /// While an alarm is active, when to check next whether it can be disarmed.
     check_at: Option<Instant>,
     /// While an alarm is active, since when every check has found room.
@@ -67,6 +73,7 @@ impl Space {
             quota: Quota::new(config.storage.quota),
             compactor: Compactor::new(config.v3.history, now),
             sweep: None,
+            earlier_puts: 0,
             check_at: None,
             room_since: None,
             checked_revision: 0,
@@ -86,11 +93,18 @@ impl Space {
         self.sweep.get_or_insert((now + SWEEP_DELAY, revision));
     }
 
-    /// Frees one batch of compacted history, and passes each record to `on_drop`.
-    pub(crate) fn sweep(&mut self, cx: &mut Context, mut on_drop: impl FnMut(DroppedRecord)) {
+    /// Frees one batch of compacted history, and passes each record to `on_drop`. `puts` counts all
+    /// that this process has applied.
+    pub(crate) fn sweep(
+        &mut self,
+        cx: &mut Context,
+        puts: u64,
+        mut on_drop: impl FnMut(DroppedRecord),
+    ) {
         if cx.background_apply.is_some() && !planted!(SweepDuringApply) {
             return;
         }
+        let new_puts = (puts - core::mem::replace(&mut self.earlier_puts, puts)) as usize;
         let keys = &mut cx.state.keys;
         let compacted = keys.as_image().compacted();
         // A smaller deletion frees no file, so its values stay for the `prev_kv` of lagging watches.
@@ -102,7 +116,8 @@ impl Space {
         let Some((_, revision)) = self.sweep.filter(|(at, _)| cx.now >= *at) else { return };
         // The last view still holds the records, and reports their size.
         cx.view_dirty = true;
-        let batch = Thresholds::of(&cx.config).get(Threshold::SweepRecords);
+        let batch =
+            Thresholds::of(&cx.config).get(Threshold::SweepRecords) + SWEEPS_PER_PUT * new_puts;
         let has_more = keys.sweep_before(revision, batch, &mut on_drop)
             || should_purge && revision == compacted && keys.purge_deleted(batch, on_drop);
         if !cx.thresholds().mark_if(Threshold::SweepRecords, has_more) {
