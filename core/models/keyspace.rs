@@ -70,6 +70,18 @@ impl KeyspaceModel {
         &self.now
     }
 
+    /// Returns a copy of the model as it was at an earlier moment, without its events.
+    pub(crate) fn rewound(&self, to: &Moment) -> Self {
+        let until_then = |(key, versions): (&Bytes, &Vec<KeyValue>)| {
+            (
+                key.clone(),
+                versions[..versions.partition_point(|kv| kv.mod_revision <= to.revision)].to_vec(),
+            )
+        };
+        let versions = self.versions.iter().map(until_then).collect();
+        Self { events: Vec::new(), versions, now: to.clone(), may_purge: self.may_purge }
+    }
+
     /// The changes from the revision `first` to the revision `last`.
     pub(crate) fn events(&self, first: i64, last: i64) -> &[Event] {
         let rest = &self.events[self.events.partition_point(|it| revision_of(it) < first)..];

@@ -709,6 +709,8 @@ pub mod internal {
     pub use crate::api::diagnosis::relay::{
         PeerReport, PeerSurvey, RELAY_PATH, report_reply, reported_paths,
     };
+    pub use crate::api::v3::pull::{MessageFormat, PulledResponse, SlicedRead, has_keys, lost_response};
+    pub use crate::api::v3::write_reads::WriteReads;
     pub use crate::compat::adapter::OutputDecoder;
 }
 pub mod node {

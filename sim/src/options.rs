@@ -387,7 +387,7 @@ options! {
     /// Longest extra time of a third of the tasks that apply entries. Lease clients then also renew
     /// the leases that others are revoking.
     slow_apply_ms,
-    /// Whether scans must wait for memory; only in `world`.
+    /// Whether members have the smallest memory budget, and slow scans; only in `world`.
     tight_budget,
     /// Until when the first member reports an older release without v3; only in `lockstep`.
     old_release_ms,

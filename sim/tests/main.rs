@@ -2,6 +2,7 @@
 
 mod adapter;
 mod command_line;
+mod contention;
 mod digests;
 mod discovery;
 mod lockstep;

@@ -321,26 +321,57 @@ fn member_with_1_gib_holds_200_000_watches_and_renews_100_000_leases() {
 }
 
 #[test]
-fn write_with_an_oversized_response_is_refused_before_apply() {
+fn responses_beyond_the_budget_are_served() {
     let cluster = member_with_1_gib(&["-max-client-memory-bytes", "20000000"]);
     block_on(async {
         let client = GrpcClient::connect(&cluster.url(0, ""), "").await.unwrap();
         overwrite_large_values(&client).await;
         let RangeRequest { key, range_end, .. } = prefix_range(b'b');
         for request in [
+            RpcRequest::Range(prefix_range(b'b')),
+            RpcRequest::Range(RangeRequest { sort_order: 2, ..prefix_range(b'b') }),
+            RpcRequest::Range(RangeRequest { sort_target: 3, ..prefix_range(b'b') }),
             txn([Operation::Put(put("b/new", 1)), Operation::Range(prefix_range(b'b'))]),
             txn([Operation::DeleteRange(DeleteRangeRequest { key, range_end, prev_kv: true })]),
-            RpcRequest::Range(RangeRequest { sort_order: 2, ..prefix_range(b'b') }),
         ] {
-            let refused = client.call(&request).await.unwrap_err();
-            assert!(
-                refused.starts_with("8 ") && refused.contains("-max-client-memory-bytes"),
-                "{refused}"
-            );
+            assert_eq!(client.call(&request).await.unwrap().encoded_len() / MB, 40, "{request:?}");
         }
-        // A range in key order is streamed, so it needs memory for only one chunk at a time.
-        let all = client.call(&RpcRequest::Range(prefix_range(b'b'))).await.unwrap();
-        assert!(matches!(all, RpcResponse::Range(all) if all.kvs.len() == 40));
+        assert_eq!(metric(&cluster, "quorate_client_memory_refusals_total"), 0);
+    });
+}
+
+#[test]
+#[ignore = "slow"]
+fn sort_beyond_the_budget_is_refused_and_says_whether_its_write_was_applied() {
+    let cluster =
+        member_with_1_gib(&["-max-client-memory-bytes", "17000000", "-election-timeout", "30000"]);
+    block_on(async {
+        let client = GrpcClient::connect(&cluster.url(0, ""), "").await.unwrap();
+        let batch = |at| txn((0..100).map(|key| Operation::Put(put(format!("s/{at}/{key}"), 1))));
+        assert_eq!(call_all(&client, (0..90).map(batch)).await, [""; 0]);
+        let sorted = Operation::Range(RangeRequest { sort_target: 3, ..prefix_range(b's') });
+        let write = txn(vec![sorted; 127].into_iter().chain([Operation::Put(put("x", 1))]));
+        let error = client.call(&write).await.map(drop).unwrap_err();
+        assert!(error.starts_with("8 etcdserver: the write was applied"), "{error}");
+        assert!(error.contains("-max-client-memory-bytes"), "{error}");
+    });
+}
+
+#[test]
+fn watches_beyond_the_budget_are_canceled_and_their_stream_continues() {
+    let cluster = member_with_1_gib(&["-max-client-memory-bytes", "17000000"]);
+    block_on(async {
+        let client = GrpcClient::connect(&cluster.url(0, ""), "").await.unwrap();
+        let mut call = client.open(RpcMethod::Watch).await.unwrap();
+        for key in (0..10_000).map(|key| format!("{key:0300}")) {
+            call.send(&watch(WatchCreateRequest { key: key.into(), ..Default::default() }));
+        }
+        let mut canceled = 0;
+        for _ in 0..10_000 {
+            let response = call.next().await.expect("the stream continues");
+            canceled += usize::from(matches!(response, RpcResponse::Watch(it) if it.canceled));
+        }
+        assert!((1000..5000).contains(&canceled), "{canceled}");
     });
 }
 
@@ -371,7 +402,8 @@ fn stalled_reader_is_dropped_when_its_version_is_compacted() {
         wait_until("the reader is dropped", || {
             // Readers learn that the compaction has freed their version only at the next write.
             cluster.put(0, "/tick", "");
-            metric(&cluster, "quorate_client_memory_bytes") < MB / 2
+            metric(&cluster, "quorate_client_memory_refusals_total") > 0
+                && metric(&cluster, "quorate_client_memory_bytes") < MB / 2
         });
         stalled.next().await.expect_err("the response is cut off");
     });

@@ -11,12 +11,16 @@
 //! - Connections themselves take at most 5/8, and first borrow what the store does not use.
 //!
 //! A connection's responses are counted separately, so its watches cannot crowd out their events.
+//! Responses never wait for memory. Each holds one chunk, and chunks shrink as responses hold more.
+
+mod waiters;
 
 use alloc::format;
 use alloc::sync::Arc;
-use core::sync::atomic::Ordering::Relaxed;
+use core::sync::atomic::Ordering::{Relaxed, SeqCst};
 use core::sync::atomic::{AtomicU64, AtomicUsize};
 
+use self::waiters::Waiters;
 use super::limits::with_close;
 use crate::api::fair_queue::ClientKey;
 use crate::base::http::{Reply, reply};
@@ -38,6 +42,17 @@ const WAITER_BYTES: usize = 128;
 /// The largest size that [`Account::has_room`] assumes for the next message.
 const PROBE_BYTES: usize = 512 << 10;
 
+/// The range of [`Account::allowance`].
+const MIN_ALLOWANCE_BYTES: usize = 1 << 10;
+const MAX_ALLOWANCE_BYTES: usize = 256 << 10;
+
+/// Allowances reach their minimum when all responses hold 1/4 of the budget, or those of the
+/// connection 1/16. Before that, each is a fraction of what is left.
+const RESPONSES_DIVISOR: usize = 4;
+const OWN_RESPONSES_DIVISOR: usize = 16;
+const ALLOWANCE_DIVISOR: usize = 64;
+const OWN_ALLOWANCE_DIVISOR: usize = 16;
+
 /// The memory budget of all clients of one port. Clones share it.
 #[derive(Clone, Debug)]
 pub struct Budget(Arc<Pools>);
@@ -49,6 +64,10 @@ struct Pools {
     logins: Pool,
     /// Half of the budget, so that the requests which wait for it have room for their first bytes.
     bodies: Pool,
+    /// The parts of `all` that responses hold, and that their readers pin.
+    responses: AtomicUsize,
+    pinned: AtomicUsize,
+    waiters: Waiters,
     /// The part of `all` that is the overhead of connections.
     connections: AtomicUsize,
     /// The bytes that connections may borrow from the store.
@@ -76,11 +95,13 @@ pub struct Account {
 struct ConnectionUsage {
     budget: Budget,
     /// Reserved bytes, indexed by [`UsageKind`].
-    held: [AtomicUsize; 5],
+    held: [AtomicUsize; 6],
+    /// The reservations that wait until they fit.
+    waiting: AtomicUsize,
     key: ClientKey,
 }
 
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 enum UsageKind {
     /// The buffers of the connection itself.
     Overhead,
@@ -90,6 +111,8 @@ enum UsageKind {
     Bodies,
     /// Places in the fair queue.
     Waiters,
+    /// Sorted keys and compacted history, which stay until a response is read.
+    Pinned,
 }
 
 /// Reserved bytes. They return to the budget when this is dropped.
@@ -149,6 +172,9 @@ impl Budget {
             anonymous: Pool::new(limit / ANONYMOUS_DIVISOR),
             logins: Pool::new(limit / LOGIN_DIVISOR),
             bodies: Pool::new(limit / 2),
+            responses: AtomicUsize::new(0),
+            pinned: AtomicUsize::new(0),
+            waiters: Waiters::default(),
             connections: AtomicUsize::new(0),
             loan: AtomicUsize::new(0),
             last_connection: AtomicU64::new(0),
@@ -159,7 +185,10 @@ impl Budget {
     /// Lends connections what the store in `view` leaves of its `lendable_bytes`.
     pub fn update_loan(&self, lendable_bytes: u64, view: &View) {
         let unused = lendable_bytes.saturating_sub(view.store.bytes() + view.keys.memory_bytes());
-        self.0.loan.store(usize::try_from(unused).unwrap_or(0), Relaxed);
+        let loan = usize::try_from(unused).unwrap_or(0);
+        if self.0.loan.swap(loan, SeqCst) < loan {
+            self.0.waiters.notify();
+        }
     }
 
     /// Whether the open connections fit only because of the loan.
@@ -177,9 +206,13 @@ impl Budget {
     /// # Errors
     /// The budget is nearly exhausted. The remainder is kept for open connections.
     pub fn connect(&self, overhead: usize) -> Result<Reservation, BudgetExhausted> {
-        let key = ClientKey(self.0.last_connection.fetch_add(1, Relaxed));
-        let connection =
-            Arc::new(ConnectionUsage { budget: self.clone(), held: Default::default(), key });
+        let key = ClientKey::of_connection(self.0.last_connection.fetch_add(1, Relaxed));
+        let connection = Arc::new(ConnectionUsage {
+            budget: self.clone(),
+            held: Default::default(),
+            waiting: 0.into(),
+            key,
+        });
         Account { connection, kind: UsageKind::Overhead, is_anonymous: false, is_login: false }
             .reserve(overhead)
     }
@@ -229,6 +262,27 @@ impl Account {
     #[must_use]
     pub fn bodies(&self) -> Self {
         Self { kind: UsageKind::Bodies, ..self.clone() }
+    }
+
+    /// The account for what the readers of the same connection pin. All get half of the budget together.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn pins(&self) -> Self {
+        Self { kind: UsageKind::Pinned, ..self.clone() }
+    }
+
+    /// Returns how much memory the next chunk of a response may take, without waiting. So stalled
+    /// readers make the chunks of others smaller, but never stop them.
+    #[doc(hidden)]
+    pub fn allowance(&self) -> usize {
+        let pools = self.pools();
+        let (limit, budget) = (pools.all.limit, &self.connection.budget);
+        let own = self.connection.held[UsageKind::Responses as usize].load(Relaxed);
+        let own = (limit / OWN_RESPONSES_DIVISOR).saturating_sub(own);
+        let shared = (limit / RESPONSES_DIVISOR).saturating_sub(pools.responses.load(Relaxed));
+        let free = (limit - limit / 8).saturating_sub(budget.used());
+        let bytes = (shared.min(free) / ALLOWANCE_DIVISOR).min(own / OWN_ALLOWANCE_DIVISOR);
+        bytes.clamp(MIN_ALLOWANCE_BYTES, MAX_ALLOWANCE_BYTES)
     }
 
     /// The connection, as a client of the fair queue.
@@ -282,6 +336,11 @@ impl Account {
             // A new connection must leave headroom for the requests of open ones.
             held = held.max(SMALL_USAGE_BYTES);
         }
+        if self.kind == UsageKind::Pinned
+            && pools.pinned.load(Relaxed).saturating_add(bytes) > pools.all.share()
+        {
+            return false;
+        }
         pools.all.fits(bytes, held, pools.borrowed())
             && self.inner_pools().all(|pool| pool.fits(bytes, held, 0))
     }
@@ -324,10 +383,15 @@ impl Account {
 
     fn counters(&self) -> impl Iterator<Item = &AtomicUsize> {
         let pools = self.pools();
-        let connections = (self.kind == UsageKind::Overhead).then_some(&pools.connections);
+        let of_kind = match self.kind {
+            UsageKind::Overhead => Some(&pools.connections),
+            UsageKind::Responses => Some(&pools.responses),
+            UsageKind::Pinned => Some(&pools.pinned),
+            UsageKind::Requests | UsageKind::Bodies | UsageKind::Waiters => None,
+        };
         [self.held(), &pools.all.used]
             .into_iter()
-            .chain(connections)
+            .chain(of_kind)
             .chain(self.inner_pools().map(|pool| &pool.used))
     }
 }
@@ -377,10 +441,11 @@ impl Reservation {
         let bytes = bytes.min(self.bytes);
         if bytes > 0 {
             for counter in self.account.counters() {
-                let held = counter.fetch_sub(bytes, Relaxed);
+                let held = counter.fetch_sub(bytes, SeqCst);
                 assert!(held >= bytes, "bytes return to the counters that they were charged to");
             }
             self.bytes -= bytes;
+            self.account.pools().waiters.notify();
         }
     }
 
@@ -391,6 +456,13 @@ impl Reservation {
     pub fn resize(&mut self, bytes: usize) -> Result<(), BudgetExhausted> {
         self.release(self.bytes.saturating_sub(bytes));
         self.grow(bytes - self.bytes)
+    }
+
+    /// Like [`resize`](Self::resize), whether the bytes fit or not.
+    #[doc(hidden)]
+    pub fn set(&mut self, bytes: usize) {
+        self.release(self.bytes.saturating_sub(bytes));
+        self.charge(bytes - self.bytes);
     }
 
     /// Moves the reservation into the pool of anonymous clients.
@@ -537,5 +609,17 @@ mod tests {
         let mut large = connect(&budget).reserve(100 * MIB).unwrap();
         assert!(large.make_anonymous().unwrap_err().is_permanent());
         assert!(budget.used() <= 32 * MIB);
+    }
+
+    #[test]
+    fn stalled_responses_hold_a_bounded_part_of_the_budget() {
+        let budget = Budget::new(128 * MIB);
+        let stall = |account: &Account| account.responses().charge(account.allowance());
+        let flood = connect(&budget);
+        let _streams: Vec<_> = (0..5000).map(|_| stall(&flood)).collect();
+        assert_eq!(flood.allowance(), MIN_ALLOWANCE_BYTES);
+        assert_eq!(connect(&budget).allowance(), MAX_ALLOWANCE_BYTES);
+        let _connections: Vec<_> = (0..5000).map(|_| stall(&connect(&budget))).collect();
+        assert!(budget.used() < 40 * MIB, "{}", budget.used());
     }
 }

@@ -1,7 +1,8 @@
 //! The fair queue, in which clients take turns at the log and at the threads for scans.
 //!
 //! Requests start at once while their total cost is within a *window*. Beyond it they wait, and the
-//! client with the least cost in flight goes next. So a flood delays only the client that sends it.
+//! user with the least cost in flight goes next, with its connection that has the least. So a flood
+//! delays only the client that sends it.
 //! The window is refilled once it is half empty, so that many writes share a sync and a message.
 
 use alloc::collections::{BTreeMap, BTreeSet};
@@ -13,6 +14,9 @@ const WRITE_OVERHEAD: usize = 1024;
 
 /// The highest cost of a write, so that several of the largest are replicated at the same time.
 const MAX_WRITE_COST: usize = 1 << 20;
+
+/// The window of the queue for costly writes.
+const COSTLY_WINDOW: usize = 4 * MAX_WRITE_COST;
 
 /// The window of the log grows up to this factor, if the disks or the network have a high latency.
 const MAX_GROWTH: usize = 3;
@@ -30,14 +34,28 @@ const TOLERATED_DELAY: Duration = Duration::from_millis(5);
 /// How often the window returns to its minimum, to measure the latency without a backlog.
 const PROBE_INTERVAL: Duration = Duration::from_secs(10);
 
-/// The party that takes turns: a user, or else a connection.
+/// The party that takes turns: a connection of a user. Without auth, each is a user of its own.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub struct ClientKey(pub(super) u64);
+pub struct ClientKey {
+    user: u64,
+    connection: u64,
+}
 
 impl ClientKey {
     /// The key of an authenticated user. Users whose names collide share their turns.
     pub fn of_user(name: &str) -> Self {
-        Self(1 << 63 | u64::from(crc32fast::hash(name.as_bytes())))
+        Self { user: 1 << 63 | u64::from(crc32fast::hash(name.as_bytes())), connection: 0 }
+    }
+
+    pub(super) const fn of_connection(connection: u64) -> Self {
+        Self { user: connection, connection }
+    }
+
+    /// The key of the same connection, for the requests of an authenticated user.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn for_user(self, name: &str) -> Self {
+        Self { connection: self.connection, ..Self::of_user(name) }
     }
 }
 
@@ -58,15 +76,29 @@ pub struct QueueTicket {
 #[derive(Debug)]
 pub struct FairQueue<W> {
     clients: BTreeMap<ClientKey, QueuedClient<W>>,
-    /// The clients that wait, by their cost in flight and then by how long none of theirs has started.
-    order: BTreeSet<(usize, u64, ClientKey)>,
+    users: BTreeMap<u64, QueuedUser>,
+    /// The first connection of each user that waits, with the rank of the user.
+    order: BTreeSet<Rank>,
     in_flight: usize,
     last_number: u64,
     window: usize,
     min_window: usize,
+    /// The cost by which light clients may exceed the window.
+    overdraft: usize,
     probed_at: Instant,
     /// The lowest latency since then.
     min_latency: Duration,
+}
+
+/// Orders clients by their cost in flight, and then by how long none of their requests has started.
+type Rank = (usize, u64, ClientKey);
+
+#[derive(Debug, Default)]
+struct QueuedUser {
+    in_flight: usize,
+    last_start: u64,
+    /// The connections that wait.
+    order: BTreeSet<Rank>,
 }
 
 #[derive(Debug, Default)]
@@ -83,14 +115,23 @@ impl<W: Default> FairQueue<W> {
     pub fn new(window: usize) -> Self {
         Self {
             clients: BTreeMap::new(),
+            users: BTreeMap::new(),
             order: BTreeSet::new(),
             in_flight: 0,
             last_number: 0,
             window,
             min_window: window,
+            overdraft: window.saturating_mul(OVERDRAFT),
             probed_at: Instant::default(),
             min_latency: Duration::MAX,
         }
+    }
+
+    /// Creates the queue that writes pass first if their work exceeds the highest [`write_cost`]. It
+    /// charges all that work and has no overdraft, so the log holds one very costly write at a time.
+    #[doc(hidden)]
+    pub fn for_costly_writes() -> Self {
+        Self { overdraft: 0, ..Self::new(COSTLY_WINDOW) }
     }
 
     /// Adds a request, whose cost must not be 0. Also returns whether it may start at once.
@@ -100,7 +141,7 @@ impl<W: Default> FairQueue<W> {
         let (in_flight, is_first) =
             self.clients.get(&client).map_or((0, true), |it| (it.in_flight, it.waiting.is_empty()));
         let is_light = in_flight <= self.min_window / LIGHT_DIVISOR;
-        let starts = is_first && self.admits(is_light, self.order.is_empty());
+        let starts = is_first && self.admits(client, is_light, self.order.is_empty());
         self.update(client, |it| {
             if starts {
                 it.in_flight += cost;
@@ -124,8 +165,8 @@ impl<W: Default> FairQueue<W> {
             }
         });
         let is_refilling = self.in_flight <= self.window / 2;
-        while let Some(&(_, _, client)) =
-            self.order.first().filter(|first| self.admits(first.0 == 0, is_refilling))
+        while let Some(&(_, _, client)) = self.order.first()
+            && self.admits(client, self.clients[&client].in_flight == 0, is_refilling)
         {
             self.last_number += 1;
             let number = self.last_number;
@@ -157,9 +198,13 @@ impl<W: Default> FairQueue<W> {
     }
 
     /// A light client may exceed the window, because the requests that fill it may take long.
-    const fn admits(&self, is_light: bool, is_refilling: bool) -> bool {
+    /// The connections of one user leave most of the overdraft to other users.
+    fn admits(&self, client: ClientKey, is_light: bool, is_refilling: bool) -> bool {
         if is_light {
-            return self.in_flight < self.window + OVERDRAFT * self.min_window;
+            let of_user = || self.users.get(&client.user).map_or(0, |user| user.in_flight);
+            return self.in_flight < self.window
+                || self.in_flight - self.window < self.overdraft
+                    && of_user() < self.window + self.min_window;
         }
         is_refilling && self.in_flight < self.window
     }
@@ -169,14 +214,28 @@ impl<W: Default> FairQueue<W> {
         let rank = |it: &QueuedClient<W>| {
             Some((it.in_flight, it.last_start.max(*it.waiting.first_key_value()?.0), key))
         };
+        let user_rank = |it: &QueuedUser| {
+            let &(_, since, first) = it.order.first()?;
+            Some((it.in_flight, it.last_start.max(since), first))
+        };
+        let user = self.users.entry(key.user).or_default();
         let client = self.clients.entry(key).or_default();
-        if let Some(before) = rank(client) {
+        if let Some(before) = user_rank(user) {
             self.order.remove(&before);
         }
-        self.in_flight -= client.in_flight;
+        if let Some(before) = rank(client) {
+            user.order.remove(&before);
+        }
+        let before = client.in_flight;
         let result = change(client);
-        self.in_flight += client.in_flight;
-        self.order.extend(rank(client));
+        self.in_flight = self.in_flight - before + client.in_flight;
+        user.in_flight = user.in_flight - before + client.in_flight;
+        user.last_start = user.last_start.max(client.last_start);
+        user.order.extend(rank(client));
+        self.order.extend(user_rank(user));
+        if user.in_flight == 0 && user.order.is_empty() {
+            self.users.remove(&key.user);
+        }
         if client.in_flight == 0 && client.waiting.is_empty() {
             self.clients.remove(&key);
         }
@@ -193,7 +252,7 @@ mod tests {
 
     /// Queues `count` requests, and returns their tickets.
     fn send(queue: &mut FairQueue<()>, client: u64, cost: usize, count: usize) -> Vec<QueueTicket> {
-        (0..count).map(|_| queue.push(ClientKey(client), cost).0).collect()
+        (0..count).map(|_| queue.push(ClientKey::of_connection(client), cost).0).collect()
     }
 
     #[test]
@@ -232,7 +291,7 @@ mod tests {
         while served[0] < 1500 {
             running.extend(waiting.extract_if(.., |ticket| queue.waker(ticket).is_none()));
             let ticket = running.pop_front().unwrap();
-            served[ticket.client.0 as usize] += ticket.cost;
+            served[ticket.client.user as usize] += ticket.cost;
             queue.remove(&ticket, drop);
         }
         assert!((1200..1800).contains(&served[1]), "{served:?}");
@@ -242,7 +301,7 @@ mod tests {
     fn window_grows_only_while_that_adds_no_latency() {
         let window_with = |latency_ms: fn(usize) -> usize| {
             let mut queue = FairQueue::<()>::new(1000);
-            let (ticket, _) = queue.push(ClientKey(0), 10);
+            let (ticket, _) = queue.push(ClientKey::of_connection(0), 10);
             let mut now = Instant::default();
             for _ in 0..35_000 {
                 now = now + Duration::from_millis(1);
@@ -253,5 +312,24 @@ mod tests {
         };
         assert_eq!(window_with(|_| 100), 3000);
         assert!(window_with(|window| window / 10) < 1700);
+    }
+
+    #[test]
+    fn users_get_equal_shares_and_divide_them_among_their_connections() {
+        let mut queue = FairQueue::<()>::new(60);
+        let client =
+            |at: u64| ClientKey::of_connection(at).for_user(if at == 0 { "a" } else { "b" });
+        let mut waiting: Vec<_> = (0..4000).map(|at| queue.push(client(at / 1000), 1).0).collect();
+        let (mut running, mut served) = (VecDeque::new(), [0; 4]);
+        while served[0] < 900 {
+            running.extend(waiting.extract_if(.., |ticket| queue.waker(ticket).is_none()));
+            for ticket in running.drain(..running.len().min(10)) {
+                served[ticket.client.connection as usize] += 1;
+                queue.remove(&ticket, drop);
+            }
+        }
+        assert!(served[1..].iter().all(|count| (250..350).contains(count)), "{served:?}");
+        waiting.iter().chain(&running).for_each(|ticket| queue.remove(ticket, drop));
+        assert!(queue.users.is_empty() && queue.order.is_empty());
     }
 }

@@ -9,7 +9,6 @@
 //! resulting [`RpcResponse`] or [`Status`].
 
 pub mod admission;
-mod batches;
 mod binary_password;
 pub mod call;
 pub mod caller;
@@ -28,6 +27,7 @@ pub mod large_events;
 pub mod large_range;
 pub mod method;
 pub mod observe;
+pub(crate) mod pull;
 mod refusal;
 pub mod renewals;
 pub mod request;
@@ -38,6 +38,7 @@ pub mod status;
 #[cfg(test)]
 mod tests;
 pub mod timeout;
+pub(crate) mod write_reads;
 
 pub use crate::compat::api::v3::*;
 pub use caller::Caller;

@@ -10,8 +10,8 @@
 use alloc::sync::Arc;
 use alloc::vec::Vec;
 use core::fmt;
-use core::sync::atomic::AtomicBool;
 use core::sync::atomic::Ordering::Relaxed;
+use core::sync::atomic::{AtomicBool, AtomicU64};
 
 use serde::{Deserialize, Serialize};
 
@@ -46,7 +46,7 @@ thresholds! {
     ApplyKeys = 1024,
     /// The heartbeat intervals after which renewals overtake that task.
     OvertakeHeartbeats = 1,
-    /// The compacted records that one iteration frees.
+    /// The compacted records that one iteration frees, besides its share for the puts that it applies.
     SweepRecords = 1000,
     /// The leases that are revoked in one round, so that mass expiry does not delay other writes.
     RoundRevocations = 500,
@@ -89,26 +89,29 @@ thresholds! {
     BriefKeys = 128,
     /// The scans of one client that run at a time, if the platform has threads for more.
     ClientScans = usize::MAX,
-    /// The memory that is reserved while a scan reads a chunk. The scan first waits for it.
-    ScanChunkBytes = 512 << 10,
+    /// The keys that a scan or a watch stream visits before it gives up its turn.
+    SliceKeys = if cfg!(test) { 7 } else { 16_384 },
+    /// In the log's fair queue, visiting a key costs as much as this many bytes.
+    KeyCostBytes = 32,
+    /// The keys that a write may read while it is applied, however small the store is.
+    WriteReadKeys = 10_000_000,
     /// The window of the log's fair queue for each place in the loop's queue. That gives 2 MiB.
     WindowBytesPerInput = 512,
-    /// A request of this length waits for its memory before it is received.
-    LargeBodyBytes = 32 << 10,
-    /// A range with more keys is streamed.
+    /// A request of this length waits for its memory before it is received. It takes more than one
+    /// HTTP/2 frame, so any number of them can be incomplete at once.
+    LargeBodyBytes = 16 << 10,
+    /// For a driver that does not pull all responses, a range with more keys is streamed.
     BufferedRangeKeys = if cfg!(test) { 5 } else { 2000 },
     /// A range that needs more memory is streamed, which reads it twice. A page of a Kubernetes list
     /// stays below this size.
     BufferedRangeBytes = 8 << 20,
     /// The approximate size of a batch of a streamed range.
     RangeBatchBytes = if cfg!(test) { 100 } else { 256 << 10 },
-    /// The batches that one scan adds to the length of a streamed range.
-    MeasuredBatches = 16,
     /// Responses up to this size are covered by the reservation of their stream or connection.
     SmallResponseBytes = 2048,
-    /// A response whose encoding takes more memory is encoded by a scan.
+    /// A response without keys whose encoding takes more memory is encoded by a scan.
     InlineEncodingBytes = 4 << 20,
-    /// The approximate size of a chunk of a buffered range. A smaller range is encoded at once.
+    /// The largest chunk of a response with keys. A smaller response may be encoded at once.
     ResponseChunkBytes = 256 << 10,
     /// The messages of a gRPC stream that are ready together are sent in batches of about this size.
     StreamBatchBytes = 64 << 10,
@@ -124,7 +127,7 @@ thresholds! {
     ChangesPerWatch = 8,
     /// Scanning this many changes costs less than asking the tree whether any concerns a watch.
     RecentChanges = 256,
-    /// The scanned changes after which a response with events ends. Also the changes that a watch
+    /// The scanned changes after which the turn of a watch ends. Also the changes that a watch
     /// scans for its first event, before it searches the tree instead.
     ScannedChanges = 1000,
     /// The revisions in one response.
@@ -164,7 +167,12 @@ thresholds! {
 /// Production uses [`DEFAULT`](Self::DEFAULT), which allocates nothing and keeps no marks.
 #[derive(Clone, Default, Serialize, Deserialize)]
 #[serde(from = "Option<Vec<usize>>", into = "Option<Vec<usize>>")]
-pub struct Thresholds(Option<Arc<[Slot; Threshold::ALL.len()]>>);
+pub struct Thresholds(Option<Arc<Table>>);
+
+struct Table {
+    slots: [Slot; Threshold::ALL.len()],
+    work: AtomicU64,
+}
 
 struct Slot {
     value: usize,
@@ -178,12 +186,12 @@ impl Thresholds {
     /// Creates a table with other values. It keeps marks.
     pub fn new(mut value: impl FnMut(Threshold) -> usize) -> Self {
         let slot = |at: usize| Slot { value: value(Threshold::ALL[at]), is_marked: false.into() };
-        Self(Some(Arc::new(core::array::from_fn(slot))))
+        Self(Some(Arc::new(Table { slots: core::array::from_fn(slot), work: 0.into() })))
     }
 
     #[inline]
     fn slot(&self, threshold: Threshold) -> Option<&Slot> {
-        Some(&self.0.as_ref()?[threshold as usize])
+        Some(&self.0.as_ref()?.slots[threshold as usize])
     }
 
     /// Returns the value of a threshold.
@@ -213,6 +221,20 @@ impl Thresholds {
         self.mark_if(threshold, amount >= self.get(threshold))
     }
 
+    /// Records that this many keys or changes were visited.
+    #[inline]
+    pub(crate) fn record_work(&self, keys: usize) {
+        if let Some(table) = &self.0 {
+            table.work.fetch_add(keys as u64, Relaxed);
+        }
+    }
+
+    /// Returns the visits of keys and changes so far. Only the simulator reads this, as its measure of
+    /// CPU time.
+    pub fn work(&self) -> u64 {
+        self.0.as_ref().map_or(0, |table| table.work.load(Relaxed))
+    }
+
     /// Returns the thresholds whose paths were taken. Only the simulator reads them: any thread may
     /// set a mark, so a decision that depended on one could not be replayed.
     pub fn marked(&self) -> impl Iterator<Item = Threshold> {
@@ -231,7 +253,7 @@ impl From<Option<Vec<usize>>> for Thresholds {
 
 impl From<Thresholds> for Option<Vec<usize>> {
     fn from(thresholds: Thresholds) -> Self {
-        thresholds.0.map(|slots| slots.iter().map(|slot| slot.value).collect())
+        thresholds.0.map(|table| table.slots.iter().map(|slot| slot.value).collect())
     }
 }
 

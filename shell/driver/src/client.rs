@@ -15,7 +15,6 @@ mod page;
 mod pinned;
 mod reports;
 mod scans;
-mod throttle;
 mod trace;
 mod turns;
 mod usage;
@@ -33,6 +32,7 @@ use hyper::Response;
 use hyper::body::Body as _;
 use quorate_core::api::audit::{AuditOutcome, AuditedRequest};
 use quorate_core::api::budget::BudgetExhausted;
+use quorate_core::api::fair_queue::FairQueue;
 use quorate_core::api::limits::{head_bytes, too_many_connections};
 use quorate_core::api::migration::is_finish_request;
 use quorate_core::api::router::{self, ViewResource};
@@ -50,7 +50,6 @@ use quorate_core::internal::{PeerReport, RELAY_PATH, Threshold, Thresholds};
 use quorate_core::tools::backup::continuous::ChangesRequest;
 use tokio::sync::{Semaphore, oneshot};
 
-use self::throttle::reserve_body;
 use self::turns::Turns;
 use crate::audit::AuditGuard;
 use crate::http::{
@@ -112,6 +111,7 @@ pub(crate) struct PortState<P: Platform> {
     computations: Arc<Semaphore>,
     peer_surveys: Semaphore,
     writes: Turns,
+    costly_writes: Turns,
     scans: Turns,
     tasks: TaskGroup,
     rng: IdRng,
@@ -199,8 +199,9 @@ impl<P: Platform> ClientPort<P> {
         let window = shared.thresholds.get(Threshold::WindowBytesPerInput);
         let max_scans = shared.thresholds.get(Threshold::ClientScans);
         let state = PortState {
-            writes: Turns::new(shared.options.queues.inputs * window),
-            scans: Turns::new(platform.scan_threads().min(max_scans)),
+            writes: Turns::new(FairQueue::new(shared.options.queues.inputs * window)),
+            costly_writes: Turns::new(FairQueue::for_costly_writes()),
+            scans: Turns::new(FairQueue::new(platform.scan_threads().min(max_scans))),
             gateway_limit: GatewayLimit::new(shared.resources.streams),
             platform,
             shared,
@@ -498,12 +499,11 @@ pub(crate) async fn read_request<P: Platform>(
     body: &mut Incoming<'_>,
     limit: usize,
 ) -> Result<Bytes, ReadBodyError> {
-    with_body_timeout(platform, options, read_reserved(platform, thresholds, body, limit)).await?
+    with_body_timeout(platform, options, read_reserved(thresholds, body, limit)).await?
 }
 
 /// Reads a body. A large one first waits for its memory, and others reserve it as they arrive.
 async fn read_reserved(
-    platform: &impl Platform,
     thresholds: &Thresholds,
     body: &mut Incoming<'_>,
     limit: usize,
@@ -513,8 +513,8 @@ async fn read_reserved(
         && len <= limit
         && thresholds.is_reached(Threshold::LargeBodyBytes, len)
     {
-        let reserving = reserve_body(platform, body.reservation.account(), BODY_COPY_FACTOR * len);
-        body.prepaid = Some(Box::pin(reserving).await);
+        let account = body.reservation.account().bodies();
+        body.prepaid = Some(Box::pin(account.reserve_in_turn(BODY_COPY_FACTOR * len)).await);
     }
     let mut prepaid = body.prepaid.as_ref().map_or(0, |it| it.bytes());
     let mut buffer = Vec::new();

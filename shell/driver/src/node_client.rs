@@ -56,6 +56,26 @@ impl ResponseReceiver {
     }
 }
 
+/// A unary request that the node has. As for a streamed one, the order of the fields matters.
+pub(crate) struct Submitted<'a> {
+    receiver: oneshot::Receiver<Box<Response>>,
+    guard: CancelGuard<&'a mpsc::UnboundedSender<Input>>,
+}
+
+impl Submitted<'_> {
+    pub(crate) async fn response(&mut self) -> Response {
+        let response = (&mut self.receiver).await;
+        self.guard.disarmed = true;
+        response.map_or(Response::Failed(RequestFailure::Stopping), |response| *response)
+    }
+
+    /// Leaves the request with the node. Returns the channel of its response.
+    pub(crate) fn detach(mut self) -> oneshot::Receiver<Box<Response>> {
+        self.guard.disarmed = true;
+        self.receiver
+    }
+}
+
 /// Tells the node on drop that the client is gone, unless the response has arrived.
 struct CancelGuard<C: Borrow<mpsc::UnboundedSender<Input>>> {
     id: ClientId,
@@ -78,21 +98,27 @@ impl NodeClient {
 
     /// Sends a unary request. If `started` is set, the request's latency is recorded from then.
     pub(crate) async fn request(&self, started: Option<Instant>, request: Request) -> Response {
-        let mut guard = self.cancel_guard(&self.mailbox.control);
-        // Declared after the guard and so dropped before it: the channel closes before the node
-        // learns that the client is gone.
+        self.submit(started, request).await.response().await
+    }
+
+    /// Like [`request`](Self::request), but returns once the request is on its way.
+    pub(crate) async fn submit(&self, started: Option<Instant>, request: Request) -> Submitted<'_> {
+        let guard = self.cancel_guard(&self.mailbox.control);
         let (sender, receiver) = oneshot::channel();
         let clients = &self.mailbox.clients;
         let permit = match clients.try_reserve() {
             Err(TrySendError::Full(())) => clients.reserve().await.ok(),
             permit => permit.ok(),
         };
-        let Some(permit) = permit else { return Response::Failed(RequestFailure::Stopping) };
-        let reply = ReplyTo::Unary(sender);
-        permit.send(ClientRequest { id: guard.id, started, request, reply });
-        let response = receiver.await;
-        guard.disarmed = true;
-        response.map_or(Response::Failed(RequestFailure::Stopping), |response| *response)
+        if let Some(permit) = permit {
+            permit.send(ClientRequest {
+                id: guard.id,
+                started,
+                request,
+                reply: ReplyTo::Unary(sender),
+            });
+        }
+        Submitted { receiver, guard }
     }
 
     /// Sends a request with a streamed response. Up to `capacity` items may be queued.

@@ -125,8 +125,8 @@ pub trait Platform: Clone + Send + Sync + 'static {
         self.clone()
     }
 
-    /// Returns how many scans of one client [run](Self::run_blocking) at a time. All clients together
-    /// get four times that.
+    /// Returns how many scans of one connection [run](Self::run_blocking) at a time. A user gets
+    /// twice that, and all clients together four times.
     fn scan_threads(&self) -> usize {
         2
     }

@@ -9,10 +9,6 @@ use crate::rng::{RngStream, SimRng};
 /// The smallest memory budget that a member accepts, in bytes.
 const TIGHT_BUDGET_BYTES: usize = 16 << 20;
 
-/// With chunks of this size, that budget has room for one scan, and a second one would violate the
-/// `isolation` oracle. Small requests still fit beside it, so a member must refuse none.
-const LARGE_CHUNK_BYTES: usize = 7_400_000;
-
 /// Gives a process its own thresholds, which are drawn from its entropy.
 pub(crate) fn with_thresholds(mut config: Config, options: &Options) -> Config {
     let seed = config.entropy.first_chunk().copied().map_or(0, u64::from_le_bytes);
@@ -28,7 +24,6 @@ pub(crate) fn with_thresholds(mut config: Config, options: &Options) -> Config {
         }
         match threshold {
             Threshold::FragmentBytes => options.max_fragment_bytes(),
-            Threshold::ScanChunkBytes if options.tight_budget > 0 => LARGE_CHUNK_BYTES,
             _ => threshold.default_value(),
         }
     };
@@ -39,6 +34,7 @@ pub(crate) fn with_thresholds(mut config: Config, options: &Options) -> Config {
 /// The values that a process may have instead of the default. Some thresholds come before others on
 /// the same path, so they also have a value that lets requests get to those.
 const fn low_values(threshold: Threshold, options: &Options) -> &'static [usize] {
+    let has_small_responses = !options.has_large_keyspace() && options.value_bytes <= 400;
     match threshold {
         Threshold::ApplyEntries => &[2, 4, 8],
         Threshold::ApplyKeys => &[0, 0, 2, 8],
@@ -66,10 +62,15 @@ const fn low_values(threshold: Threshold, options: &Options) -> &'static [usize]
         Threshold::BufferedRangeKeys => &[1, 3, 100],
         Threshold::BufferedRangeBytes => &[600, 3000, 30_000],
         Threshold::RangeBatchBytes => &[1, 100, 1000],
-        Threshold::MeasuredBatches => &[1, 4],
+        // Each slice and each batch is a scan, which takes simulated time.
+        Threshold::SliceKeys if has_small_responses => &[4, 20],
+        Threshold::SliceKeys => &[200],
+        // With this cost, a write that visits a few keys counts as costly.
+        Threshold::KeyCostBytes => &[100_000],
         Threshold::SmallResponseBytes => &[0, 100],
-        Threshold::InlineEncodingBytes => &[200, 1000],
-        Threshold::ResponseChunkBytes => &[10, 100],
+        Threshold::InlineEncodingBytes => &[50, 200],
+        Threshold::ResponseChunkBytes if has_small_responses => &[100, 500],
+        Threshold::ResponseChunkBytes => &[4000],
         Threshold::StreamBatchBytes => &[1, 200],
         Threshold::StreamRenewals => &[1, 2],
         Threshold::MatchedChanges => &[1, 4],
@@ -87,9 +88,7 @@ const fn low_values(threshold: Threshold, options: &Options) -> &'static [usize]
         Threshold::RecordPageBytes => &[1, 600, 2000],
         Threshold::FetchedValueBytes => &[1, 600],
         Threshold::UnsavedSegments | Threshold::RepairedSegments => &[1],
-        // An oracle depends on each of these, so options set them for the whole run.
-        Threshold::WindowBytesPerInput | Threshold::FragmentBytes | Threshold::ScanChunkBytes => {
-            &[]
-        }
+        // An oracle depends on each of these, so they are the same for the whole run.
+        Threshold::WindowBytesPerInput | Threshold::FragmentBytes | Threshold::WriteReadKeys => &[],
     }
 }

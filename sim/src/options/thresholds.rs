@@ -20,11 +20,11 @@ impl Options {
         if self.v3_bulk == 0 {
             self.fragment_bytes = [0, 100, 500][rng.index(3)];
         }
-        // A large response might not fit beside a scan, and clients do not expect that refusal.
+        // A large v2 response might not fit, and clients do not expect that refusal.
         let has_small_responses = !self.has_large_keyspace() && self.value_bytes <= 400;
         self.tight_budget = u64::from(rng.coin() && self.v3_watchers > 0 && has_small_responses);
         if self.tight_budget > 0 {
-            // Only scans wait for memory, and they need several low thresholds in one process.
+            // Scans need several low thresholds in one process.
             self.low_thresholds = 2;
         }
         if self.v3_leases > 0 {

@@ -51,7 +51,7 @@ impl Options {
     }
 
     /// Whether the wide clients write large values or many keys.
-    pub(super) const fn has_large_keyspace(&self) -> bool {
+    pub(crate) const fn has_large_keyspace(&self) -> bool {
         self.v3_bulk > 0 || self.v3_stable_keys > FEW_KEYS
     }
 

@@ -1,7 +1,7 @@
 //! The `isolation` oracle: clients get a bounded share of a member's loop and memory.
 //!
 //! - An iteration of the event loop takes at most two batches of client requests.
-//! - Scans wait for their memory, and leave a part of the budget for small requests. No run sends
+//! - Responses leave a part of the budget for small requests. No run sends
 //!   enough of those to fill it.
 //! - All reservations return to the budget once the clients have gone.
 

@@ -21,10 +21,10 @@ pub const WORLD_PATHS: &[Threshold] = &[
     Threshold::FreedV2Bytes,
     Threshold::BriefKeys,
     Threshold::ClientScans,
-    Threshold::ScanChunkBytes,
+    Threshold::SliceKeys,
     Threshold::WindowBytesPerInput,
     Threshold::LargeBodyBytes,
-    Threshold::MeasuredBatches,
+    Threshold::KeyCostBytes,
     Threshold::SmallResponseBytes,
     Threshold::InlineEncodingBytes,
     Threshold::ResponseChunkBytes,
@@ -37,9 +37,13 @@ pub const WORLD_PATHS: &[Threshold] = &[
 ];
 
 /// The paths of repairs that need several damaged values or segments at one member. Few runs have
-/// those, so the swarms demand no share of them.
-pub const RARE_PATHS: &[Threshold] =
-    &[Threshold::FetchedValueBytes, Threshold::UnsavedSegments, Threshold::RepairedSegments];
+/// those, so the swarms demand no share of them. Only the contention runs exceed the limit of a write.
+pub const RARE_PATHS: &[Threshold] = &[
+    Threshold::FetchedValueBytes,
+    Threshold::UnsavedSegments,
+    Threshold::RepairedSegments,
+    Threshold::WriteReadKeys,
+];
 
 /// How many processes have taken each path.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]

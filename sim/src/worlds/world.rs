@@ -10,6 +10,7 @@
 
 mod backup;
 mod clients;
+pub mod contention;
 mod discovery;
 mod disk;
 mod faults;
@@ -27,6 +28,7 @@ mod sleep;
 mod status;
 mod tcp;
 mod v3;
+mod work_clock;
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};

@@ -29,6 +29,7 @@ use super::request::RpcRequest;
 use super::response::RpcResponse;
 use super::settings::V3Settings;
 use super::status::{GrpcCode, Status};
+use super::write_reads::WriteReads;
 use crate::base::id::MemberId;
 pub use crate::compat::api::v3::call::*;
 use crate::interface::response::failure_message;
@@ -118,6 +119,8 @@ enum Awaiting {
     Hashed(Box<Proposal>),
     /// The outcome of a write.
     Written(WriteKind),
+    /// The outcome of a write whose reads follow.
+    WrittenWithoutReads(Box<WriteReads>),
     /// The outcome of a write in a migrating cluster, and the state in which it continues.
     WrittenAmongEtcd(Box<(Proposal, Self)>),
     /// A lease renewal. `revision` goes into the response header.
@@ -317,6 +320,11 @@ impl Continuation {
                     return Ok(CallStep::List(Box::new(listing)));
                 }
                 WriteKind::Outcome.response(outcome, header).map(done)
+            }
+            (Awaiting::WrittenWithoutReads(reads), NodeResponse::Written { outcome, revision }) => {
+                let keys = view.keys.with_prefetch(context.caller.prefetch);
+                let read = reads.respond(outcome, header(view, revision), keys)?;
+                Ok(CallStep::List(Box::new(LargeRange(read))))
             }
             (Awaiting::ViewForCall(request), NodeResponse::Latest) => {
                 access::check(&request, context)?;

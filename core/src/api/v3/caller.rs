@@ -47,6 +47,8 @@ pub struct Caller {
     account: Option<Account>,
     /// Set if the driver schedules scans.
     pub(super) prefetch: Option<Prefetch>,
+    /// Whether the driver sends any response as a `PulledResponse`.
+    pub(super) pulls: bool,
 }
 
 #[derive(Clone, Debug)]
@@ -102,6 +104,7 @@ impl Credentials<'_> {
                 token,
                 account: None,
                 prefetch: None,
+                pulls: false,
             };
             Identification { caller, is_early: false, renews: None }
         };
@@ -152,8 +155,21 @@ impl Caller {
         Self { prefetch: Some(prefetch), ..self }
     }
 
+    /// Like [`with_scans`](Self::with_scans), but any response whose keys are not brief to read is a
+    /// list. The driver converts that to a `SlicedRead`, and no size is estimated.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn with_pulled_responses(self, prefetch: Prefetch) -> Self {
+        Self { pulls: true, ..self.with_scans(prefetch) }
+    }
+
+    /// The memory that a response may hold now.
+    pub(super) fn allowance(&self) -> usize {
+        self.account.as_ref().filter(|_| self.pulls).map_or(usize::MAX, Account::allowance)
+    }
+
     /// Returns whether the client's rights end at some keys. Authorizing it to use a lease then
-    /// takes a check of each attached key.
+    /// takes a check of each range in which that has keys.
     pub fn is_limited(&self, view: &View) -> bool {
         self.permissions(view).is_ok_and(|permissions| permissions.may_administer().is_err())
     }
@@ -257,6 +273,7 @@ impl Default for Caller {
             token: None,
             account: None,
             prefetch: None,
+            pulls: false,
         }
     }
 }

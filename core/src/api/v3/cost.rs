@@ -5,6 +5,7 @@ use prost::encoding::{WireType, decode_key, decode_varint};
 
 use super::{GrpcCode, RpcMethod, RpcRequest, RpcResponse, Status};
 use crate::api::budget::BudgetExhausted;
+use crate::base::thresholds::Threshold;
 use crate::interface::View;
 use crate::interface::v3::NodeRequest;
 use crate::proto::kv::{Operation, RequestOp};
@@ -101,6 +102,24 @@ pub fn queued_len(request: &NodeRequest) -> Option<usize> {
     let NodeRequest::Write(write) = request else { return None };
     matches!(write.proposal, Put(_) | DeleteRange(_) | Txn(_) | LeaseGrant(_) | LeaseRevoke(_))
         .then(|| write.proposal.encoded_len())
+}
+
+/// Returns the cost of the keys that a write visits, in the bytes that the fair queue counts. Also
+/// returns a refusal if the write would delay all later ones for too long.
+#[doc(hidden)]
+pub fn work(request: &NodeRequest, view: &View) -> (usize, Option<Status>) {
+    let NodeRequest::Write(write) = request else { return (0, None) };
+    let (work, limit) = (view.keys.write_work(&write.proposal), view.keys.max_write_reads());
+    let thresholds = view.keys.thresholds();
+    let refusal = thresholds.mark_if(Threshold::WriteReadKeys, work.reads > limit).then(|| {
+        let text = alloc::format!(
+            "etcdserver: the transaction visits too many keys: {}, and the limit is {limit}; compare \
+             fewer or smaller ranges",
+            work.reads
+        );
+        Status::new(GrpcCode::InvalidArgument, text)
+});
+    (work.extra_visits() * thresholds.get(Threshold::KeyCostBytes), refusal)
 }
 
 /// The cost of encoding a message. JSON is longer than protobuf, and buffers grow in steps.

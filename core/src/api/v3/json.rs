@@ -50,24 +50,6 @@ pub(super) fn write(message: &impl Object) -> Bytes {
     writer.finish()
 }
 
-/// Merges objects into one, chunk by chunk. There must be a batch, and each has only the same list.
-pub(super) fn splice<I: Iterator<Item = Bytes>>(
-    prefix: &Bytes,
-    batches: I,
-    suffix: &[u8],
-) -> impl Iterator<Item = Bytes> + use<I> {
-    let elements = batches.enumerate().map(|(index, text)| {
-        let opening = if index == 0 { b'{' } else { b'[' };
-        let start = text.iter().position(|byte| *byte == opening).map_or(0, |at| at + 1);
-        [b",", &text[start..text.len() - b"]}".len()]].concat().into()
-    });
-    let end: &[u8] = if suffix == b"{}" { b"]" } else { b"]," };
-    [prefix.slice(..prefix.len() - 1)]
-        .into_iter()
-        .chain(elements)
-        .chain([[end, &suffix[1..]].concat().into()])
-}
-
 /// Returns whether `given` is the protobuf field `name`, in snake case or camel case.
 fn matches_field(name: &str, given: &str) -> bool {
     let mut rest = given.bytes();

@@ -5,33 +5,26 @@
 //! the length up front, so it reads the keys twice.
 
 use alloc::vec::Vec;
-use core::iter::once;
 
 use bytes::Bytes;
-use prost::Message as _;
 
-use super::batches::KeyBatches;
 use super::check::has_revision_filter;
 use super::cost::PinnedHistory;
-use super::{RpcResponse, Status, frame, json};
+use super::pull::{MessageFormat, PulledResponse, SlicedRead};
+use super::{RpcResponse, Status};
 use crate::base::thresholds::Threshold;
 use crate::proto::ResponseHeader;
-use crate::proto::kv::{
-    DeleteRangeResponse, KeyValue, RangeRequest, RangeResponse, SortOrder, SortTarget,
-};
+use crate::proto::kv::{DeleteRangeResponse, RangeRequest, RangeResponse, SortOrder, SortTarget};
 use crate::state::v3::keyspace::{KeyspaceError, KeyspaceImage};
 
 /// The response to a range, or to a deletion with `prev_kv`, that is read and encoded in batches.
 #[derive(Clone, Debug)]
-pub struct LargeRange {
-    header: ResponseHeader,
-    count: i64,
-    more: bool,
-    is_deletion: bool,
-    keys: KeyBatches,
-    /// The keys that [`Self::measure`] has not reached yet.
-    unmeasured: KeyBatches,
-    measured_bytes: usize,
+pub struct LargeRange(pub(super) SlicedRead);
+
+impl From<LargeRange> for SlicedRead {
+    fn from(range: LargeRange) -> Self {
+        range.0
+    }
 }
 
 impl LargeRange {
@@ -50,10 +43,9 @@ impl LargeRange {
         if is_short || !is_streamable(request) {
             return Ok(None);
         }
-        let range = Self::new(request, header, image)?;
-        Ok(thresholds
-            .is_exceeded(Threshold::BufferedRangeKeys, range.keys.remaining)
-            .then_some(range))
+        let is_large =
+            thresholds.is_exceeded(Threshold::BufferedRangeKeys, count(request, image)? as usize);
+        is_large.then(|| Self::new(request, header, image)).transpose()
     }
 
     /// Starts the response to a [streamable](is_streamable) request that matches at least one key.
@@ -65,22 +57,8 @@ impl LargeRange {
         header: ResponseHeader,
         image: &KeyspaceImage,
     ) -> Result<Self, KeyspaceError> {
-        let limit = usize::try_from(request.limit).ok().filter(|limit| *limit > 0);
-        let counting = RangeRequest { count_only: true, ..request.clone() };
-        let count = image.range(&counting)?.count;
-        let all = usize::try_from(count).unwrap_or_default();
-        let remaining = limit.map_or(all, |limit| limit.min(all));
-        let keys = KeyBatches { image: image.clone(), request: request.clone(), remaining };
-        let unmeasured = keys.clone();
-        Ok(Self {
-            header,
-            count,
-            more: remaining < all,
-            is_deletion: false,
-            keys,
-            unmeasured,
-            measured_bytes: 0,
-        })
+        let head = RangeResponse { header: Some(header), ..RangeResponse::default() };
+        SlicedRead::of_range(head.into(), request.clone(), image.clone()).map(Self)
     }
 
     /// Starts the response to a deletion of `range` at the revision of `header`. Returns `None` if the
@@ -90,22 +68,20 @@ impl LargeRange {
         header: ResponseHeader,
         image: &KeyspaceImage,
     ) -> Option<Self> {
-        let range =
-            Self::new(&RangeRequest { revision: header.revision - 1, ..range }, header, image)
-                .ok()?;
-        (range.count > 0).then_some(Self { is_deletion: true, ..range })
+        let range = RangeRequest { revision: header.revision - 1, ..range };
+        let deleted = count(&range, image).ok().filter(|count| *count > 0)?;
+        let head = DeleteRangeResponse { header: Some(header), deleted, prev_kvs: Vec::new() };
+        SlicedRead::of_range(head.into(), range, image.clone()).ok().map(Self)
     }
 
     /// The history that this reader pins.
     pub fn pinned(&self) -> PinnedHistory {
-        PinnedHistory::of(&self.keys.image)
+        PinnedHistory::of(&self.0.image)
     }
 
     /// Adds the next batch to the gRPC length. Returns false once all keys are measured.
     pub fn measure(&mut self) -> bool {
-        let Some(kvs) = self.unmeasured.next() else { return false };
-        self.measured_bytes += batch(kvs, self.is_deletion).encoded_len();
-        true
+        self.0.prepare() == Ok(false)
     }
 
     /// Returns the length and the chunks of the gRPC frame. All keys must have been measured.
@@ -113,38 +89,23 @@ impl LargeRange {
     /// # Errors
     /// The response is larger than any client accepts.
     pub fn framed(self) -> Result<(usize, impl Iterator<Item = Bytes> + Send), Status> {
-        let prefix = self.head().encode_to_vec();
-        let suffix = self.response_suffix().encode_to_vec();
-        let len = prefix.len() + self.measured_bytes + suffix.len();
-        let head = frame::head(len)?;
-        let chunks = self.keys.map(move |kvs| batch(kvs, self.is_deletion).encode_to_vec());
-        let chunks = once([&head[..], &prefix].concat()).chain(chunks).chain(once(suffix));
-        Ok((head.len() + len, chunks.map(Bytes::from)))
+        let response = self.into_response(MessageFormat::Grpc)?;
+        Ok((response.unsent().unwrap_or(0), chunks(response)))
     }
 
     /// Returns the chunks of the JSON response.
     pub fn json(self) -> impl Iterator<Item = Bytes> + Send {
-        let (prefix, suffix) = (self.head().to_json(), json::write(&self.response_suffix()));
-        json::splice(
-            &prefix,
-            self.keys.map(move |kvs| batch(kvs, self.is_deletion).to_json()),
-            &suffix,
-        )
+        core::iter::once_with(|| self.into_response(MessageFormat::Json)).flatten().flat_map(chunks)
     }
 
     /// Returns the fields of the response that precede the keys.
     pub fn head(&self) -> RpcResponse {
-        let header = Some(self.header);
-        if self.is_deletion {
-            return DeleteRangeResponse { header, deleted: self.count, prev_kvs: Vec::new() }
-                .into();
-        }
-        RangeResponse { header, ..RangeResponse::default() }.into()
+        self.0.head().clone()
     }
 
-    fn response_suffix(&self) -> RangeResponse {
-        let count = if self.is_deletion { 0 } else { self.count };
-        RangeResponse { more: self.more, count, ..RangeResponse::default() }
+    fn into_response(mut self, format: MessageFormat) -> Result<PulledResponse, Status> {
+        while self.measure() {}
+        PulledResponse::of_read(self.0, format)
     }
 }
 
@@ -156,11 +117,13 @@ pub(super) fn is_streamable(request: &RangeRequest) -> bool {
     !range_end.is_empty() && is_sorted && !request.count_only && !has_revision_filter(request)
 }
 
-fn batch(kvs: Vec<KeyValue>, is_deletion: bool) -> RpcResponse {
-    if is_deletion {
-        return DeleteRangeResponse { prev_kvs: kvs, ..DeleteRangeResponse::default() }.into();
-    }
-    RangeResponse { kvs, ..RangeResponse::default() }.into()
+fn count(request: &RangeRequest, image: &KeyspaceImage) -> Result<i64, KeyspaceError> {
+    Ok(image.range(&RangeRequest { count_only: true, ..request.clone() })?.count)
+}
+
+/// A message that has begun cannot fail.
+fn chunks(mut response: PulledResponse) -> impl Iterator<Item = Bytes> {
+    core::iter::from_fn(move || response.next_chunk()).flatten().filter(|chunk| !chunk.is_empty())
 }
 
 #[cfg(test)]

@@ -46,7 +46,7 @@ pub const LIMITS: &[Flag] = &[
         "send-timeout",
         "60000",
         "Time after which a response that the client does not read is dropped, in milliseconds. With \
-         0, never.",
+         0, never. A v3 watch is exempt until its events are compacted.",
     ),
     Flag::millis(
         "idle-timeout",

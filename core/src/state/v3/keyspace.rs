@@ -54,14 +54,17 @@ mod record;
 pub(crate) mod remap;
 mod rows;
 mod sample;
+pub(crate) mod scan;
 pub(crate) mod segment;
 mod sequence;
+mod sorter;
 mod txn;
 mod value;
 pub mod watch;
 pub mod watch_index;
 mod work;
 mod write;
+mod write_work;
 
 use alloc::sync::Arc;
 use alloc::vec::Vec;

@@ -41,7 +41,11 @@ struct BackupBody<P> {
 }
 
 impl<P: Platform> BodyStream for BackupBody<P> {
-    fn poll_chunk(&mut self, cx: &mut Context<'_>) -> Poll<Option<Result<Bytes, BodyError>>> {
+    fn poll_chunk(
+        &mut self,
+        cx: &mut Context<'_>,
+        _room: usize,
+    ) -> Poll<Option<Result<Bytes, BodyError>>> {
         let chunk = ready!(self.chunks.poll_next(cx));
         if chunk.is_none() {
             self.metrics.registry.record_backup(self.chunks.platform().wall());

@@ -3,7 +3,6 @@
 use bytes::Bytes;
 use hyper::body::Body as _;
 use quorate_core::api::exposure::v2_keys_closed;
-use quorate_core::api::fair_queue::ClientKey;
 use quorate_core::api::usage::{RequestOutcome, RequestRecord};
 use quorate_core::api::v2::keys;
 use quorate_core::api::v2::members::change;
@@ -98,7 +97,7 @@ impl<P: Platform> ClientPort<P> {
             }
             ready_at = self.platform.mono();
             if view.auth.enabled {
-                client = head.header("authorization").map_or(client, ClientKey::of_user);
+                client = head.header("authorization").map_or(client, |user| client.for_user(user));
                 trace.update(|record| {
                     record.set_v2_user(head, head.certified_user(common_name(caller)));
                 });
@@ -143,7 +142,7 @@ impl<P: Platform> ClientPort<P> {
                         client,
                         account: body.reservation.account(),
                         len: command.value.len(),
-                        memory: 0,
+                        work: 0,
                     };
                     self.write_in_turn(ready_at, Request::Keys(command), demand, trace).await
                 };

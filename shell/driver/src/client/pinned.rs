@@ -20,7 +20,7 @@ impl HistoryPin {
         history: PinnedHistory,
         account: &Account,
     ) -> Self {
-        Self { published: Arc::clone(published), history, reservation: account.charge(0) }
+        Self { published: Arc::clone(published), history, reservation: account.pins().charge(0) }
     }
 
     /// Resizes the reservation to the pinned history that has been compacted so far.

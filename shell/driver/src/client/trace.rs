@@ -94,8 +94,12 @@ struct TracedBody<P: Platform> {
 }
 
 impl<P: Platform> BodyStream for TracedBody<P> {
-    fn poll_chunk(&mut self, cx: &mut Context<'_>) -> Poll<Option<Result<Bytes, BodyError>>> {
-        let chunk = ready!(self.body.poll_chunk(cx));
+    fn poll_chunk(
+        &mut self,
+        cx: &mut Context<'_>,
+        room: usize,
+    ) -> Poll<Option<Result<Bytes, BodyError>>> {
+        let chunk = ready!(self.body.poll_chunk(cx, room));
         match &chunk {
             Some(Ok(data)) => self.trace.update(|it| it.response_bytes += data.len() as u64),
             Some(Err(_)) => {}

@@ -10,13 +10,14 @@ mod gateway_limit;
 mod grpc;
 mod headers;
 mod keep_alive;
-mod large_response;
 mod outbox;
+mod pull;
 mod requests;
 mod rng;
 mod snapshot;
 mod streams;
 mod unary;
+mod unary_body;
 mod watch;
 mod websocket;
 
@@ -32,15 +33,14 @@ use quorate_core::api::v3::admission::admit;
 use quorate_core::api::v3::call::RangeStream;
 use quorate_core::api::v3::caller::StreamGuard;
 use quorate_core::api::v3::cost::PinnedHistory;
-use quorate_core::api::v3::large_events::StreamFormat;
 use quorate_core::api::v3::observe::ElectionObserver;
 use quorate_core::api::v3::{
     Caller, GrpcCode, RpcMethod, RpcRequest, RpcResponse, Status, timeout,
 };
 use quorate_core::base::time::Instant;
+use quorate_core::internal::{MessageFormat, SlicedRead};
 use quorate_core::state::v3::keyspace::watch::DeferredEvents;
 
-use super::scans::ScannedChunks;
 use super::trace::RequestTrace;
 use super::{ClientPort, with_body_timeout};
 use crate::platform::Platform;
@@ -52,7 +52,7 @@ use outbox::Outbox;
 use requests::RequestStream;
 pub(super) use rng::IdRng;
 pub(super) use snapshot::MAX_SNAPSHOTS;
-use streams::{IterStream, ObserveStream, StreamCloser};
+use streams::{ObserveStream, RangeCall, StreamCloser};
 use unary::UnaryResponse;
 use watch::WatchCall;
 
@@ -82,6 +82,16 @@ trait ResponseStream: Send {
     /// Returns the next response, or `None` at the end. An error terminates the stream.
     fn poll_response(&mut self, cx: &mut Context<'_>) -> Poll<Option<Result<RpcResponse, Status>>>;
 
+    /// Returns the read whose batches precede the responses.
+    fn take_read(&mut self) -> Option<SlicedRead> {
+        None
+    }
+
+    /// Called between messages. An error ends the stream, although that read has more batches.
+    fn check_open(&mut self, _cx: &mut Context<'_>) -> Result<(), Status> {
+        Ok(())
+    }
+
     /// Returns the events that the last response lacks.
     fn take_deferred(&mut self) -> Option<DeferredEvents> {
         None
@@ -110,8 +120,8 @@ impl<P: Platform> ClientPort<P> {
             admit(method, false, context.view, context.needs_leader)
         })??;
         let format = match requests {
-            RequestStream::Grpc(_) => StreamFormat::Grpc,
-            _ => StreamFormat::JsonLines,
+            RequestStream::Grpc(_) => MessageFormat::Grpc,
+            _ => MessageFormat::JsonLine,
         };
         let closer = StreamCloser::new(self, metadata.needs_leader);
         let responses: Box<dyn ResponseStream> = match method {
@@ -128,7 +138,7 @@ impl<P: Platform> ClientPort<P> {
                 Box::new(WithRequests { responses, _requests: requests })
             }
         };
-        Ok(Outbox::new(self, metadata, responses, format))
+        Ok(Outbox::new(self, method, metadata, responses, format))
     }
 
     /// Starts a call that has one request and a stream of responses.
@@ -146,16 +156,9 @@ impl<P: Platform> ClientPort<P> {
             }
             RpcRequest::RangeStream(request) => {
                 self.unary(RpcRequest::RangeStream(request.clone()), metadata).await?;
-                let (batches, history) = self.with_context(metadata, |context| {
-                    (RangeStream::new(request, context), PinnedHistory::of(&context.view.keys))
-                })?;
-                let batches = ScannedChunks::new(
-                    self,
-                    metadata.client,
-                    metadata.account.responses(),
-                    batches?,
-                );
-                Box::new(IterStream::new(batches, history, closer))
+                let batches =
+                    self.with_context(metadata, |context| RangeStream::new(request, context))??;
+                Box::new(RangeCall { read: Some(batches.into()), closer })
             }
             RpcRequest::Snapshot(_) => {
                 Box::new(self.start_snapshot(request, metadata, closer).await?)
@@ -225,5 +228,13 @@ impl ResponseStream for WithRequests {
 
     fn pinned_history(&self) -> Option<PinnedHistory> {
         self.responses.pinned_history()
+    }
+
+    fn take_read(&mut self) -> Option<SlicedRead> {
+        self.responses.take_read()
+    }
+
+    fn check_open(&mut self, cx: &mut Context<'_>) -> Result<(), Status> {
+        self.responses.check_open(cx)
     }
 }

@@ -32,7 +32,11 @@ struct WatchBody<P: Platform> {
 }
 
 impl<P: Platform> BodyStream for WatchBody<P> {
-    fn poll_chunk(&mut self, cx: &mut Context<'_>) -> Poll<Option<Result<Bytes, BodyError>>> {
+    fn poll_chunk(
+        &mut self,
+        cx: &mut Context<'_>,
+        _room: usize,
+    ) -> Poll<Option<Result<Bytes, BodyError>>> {
         loop {
             if let Some(reason) = self.abort_reason {
                 return Poll::Ready(Some(Err(reason())));

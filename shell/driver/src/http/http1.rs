@@ -14,9 +14,7 @@ use tracing::debug;
 
 use super::buffered_stream::{BufferedStream, RequestOptions};
 use super::incoming::{Incoming, RequestSource as _, ServerRequest};
-use super::response::{
-    BodyStream, DateCache, ServerResponse, StreamedBody, write_chunk, write_chunk_size,
-};
+use super::response::{BodyStream, DateCache, ServerResponse, StreamedBody, write_chunk_size};
 use super::stall::StallTimer;
 use super::{Server, Service, buffers};
 use crate::platform::{ConnectInfo, Platform};
@@ -46,6 +44,28 @@ enum BatchEnd {
     /// A chunk that is too large to copy into the batch.
     LargeChunk(Bytes),
     End(AfterResponse),
+}
+
+/// The transfer encoding of a streamed body.
+struct Framing {
+    chunked: bool,
+    /// Whether the last chunk size has announced bytes that the body has yet to return.
+    is_in_chunk: bool,
+}
+
+impl Framing {
+    /// Precedes `len` bytes, which `rest` more will follow in the same chunk.
+    fn begin(&mut self, len: usize, rest: usize, out: &mut Vec<u8>) {
+        if !std::mem::replace(&mut self.is_in_chunk, rest > 0) && self.chunked {
+            write_chunk_size(len + rest, out);
+        }
+    }
+
+    fn end(&self, out: &mut Vec<u8>) {
+        if self.chunked && !self.is_in_chunk {
+            out.extend_from_slice(b"\r\n");
+        }
+    }
 }
 
 /// What happens to the connection after a response.
@@ -207,7 +227,13 @@ impl<P: Platform, S: Service> Connection<'_, P, S> {
             Some(streamed) => {
                 let chunked =
                     streamed.length.is_none() && !options.is_http10 && !response.is_upgrade();
-                self.send_streamed(streamed, chunked, out, &mut stall).await?
+                self.send_streamed(
+                    streamed,
+                    Framing { chunked, is_in_chunk: false },
+                    out,
+                    &mut stall,
+                )
+                .await?
             }
             None => {
                 let body = if omit_body { &[] } else { response.body() };
@@ -243,13 +269,13 @@ impl<P: Platform, S: Service> Connection<'_, P, S> {
     async fn send_streamed(
         &mut self,
         mut streamed: StreamedBody,
-        chunked: bool,
+        mut framing: Framing,
         mut out: Vec<u8>,
         stall: &mut StallTimer<P>,
     ) -> io::Result<AfterResponse> {
         loop {
             let batch_end =
-                poll_fn(|cx| self.fill_batch(cx, &mut streamed, chunked, &mut out)).await;
+                poll_fn(|cx| self.fill_batch(cx, &mut streamed, &mut framing, &mut out)).await;
             let chunks = &mut *streamed.chunks;
             let large = if let BatchEnd::LargeChunk(chunk) = &batch_end { &chunk[..] } else { &[] };
             let _reservation = (!chunks.is_shared())
@@ -262,7 +288,7 @@ impl<P: Platform, S: Service> Connection<'_, P, S> {
                 BatchEnd::More => {}
                 BatchEnd::LargeChunk(chunk) => {
                     self.write(chunk, stall, Some(chunks)).await?;
-                    out.extend(if chunked { &b"\r\n"[..] } else { &[] });
+                    framing.end(&mut out);
                 }
                 BatchEnd::End(after) => return Ok(*after),
             }
@@ -274,10 +300,11 @@ impl<P: Platform, S: Service> Connection<'_, P, S> {
         &mut self,
         cx: &mut Context<'_>,
         streamed: &mut StreamedBody,
-        chunked: bool,
+        framing: &mut Framing,
         out: &mut Vec<u8>,
     ) -> Poll<BatchEnd> {
-        while out.len() < MAX_BATCH_BYTES {
+        let max_bytes = self.buffer.account().allowance().min(MAX_BATCH_BYTES);
+        while out.len() < max_bytes {
             let mut awaits_input = false;
             if let Some(input) = streamed.chunks.upgrade_input() {
                 match self.io.poll_upgraded(cx) {
@@ -286,18 +313,20 @@ impl<P: Platform, S: Service> Connection<'_, P, S> {
                     Poll::Pending => awaits_input = true,
                 }
             }
-            match streamed.chunks.poll_chunk(cx) {
+            match streamed.chunks.poll_chunk(cx, max_bytes) {
+                // An empty chunk would end the body.
+                Poll::Ready(Some(Ok(chunk))) if chunk.is_empty() => {}
                 Poll::Ready(Some(Ok(chunk))) if chunk.len() > MAX_BATCH_BYTES => {
-                    if chunked {
-                        write_chunk_size(chunk.len(), out);
-                    }
+                    framing.begin(chunk.len(), streamed.chunks.chunk_rest(), out);
                     return Poll::Ready(BatchEnd::LargeChunk(chunk));
                 }
                 Poll::Ready(Some(Ok(chunk))) => {
-                    if out.capacity() == 0 && !chunk.is_empty() {
+                    if out.capacity() == 0 {
                         *out = buffers::acquire();
                     }
-                    if chunked { write_chunk(&chunk, out) } else { out.extend_from_slice(&chunk) }
+                    framing.begin(chunk.len(), streamed.chunks.chunk_rest(), out);
+                    out.extend_from_slice(&chunk);
+                    framing.end(out);
                 }
                 Poll::Ready(Some(Err(cause))) => {
                     debug!(
@@ -309,7 +338,7 @@ impl<P: Platform, S: Service> Connection<'_, P, S> {
                     return Poll::Ready(BatchEnd::End(AfterResponse::Abort));
                 }
                 Poll::Ready(None) => {
-                    if chunked {
+                    if framing.chunked {
                         out.extend_from_slice(b"0\r\n\r\n");
                     }
                     return Poll::Ready(BatchEnd::End(AfterResponse::KeepAlive));

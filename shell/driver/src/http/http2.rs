@@ -102,6 +102,7 @@ pub(super) async fn serve_http2<P: Platform, S: Service>(
             streams: InlineStreams::default(),
             client: Arc::new((Arc::clone(&server), caller, ConnectionState::default())),
             meter,
+            window: usual_window(&admission.limits),
             liveness: Liveness::new(admission.limits, platform.mono()),
             timer: DeadlineTimer::new(),
             partial_head: account.charge(0),
@@ -129,11 +130,16 @@ pub(super) async fn serve_http2<P: Platform, S: Service>(
     }
 }
 
-fn builder(limits: &PortLimits) -> Builder {
+/// The window of a stream, unless many requests wait for memory.
+fn usual_window(limits: &PortLimits) -> usize {
     let window = limits.resources.map_or(usize::MAX, |it| it.memory_bytes / WINDOWS_PER_BUDGET);
+    1 << window.clamp(MIN_STREAM_WINDOW, MAX_STREAM_WINDOW).ilog2()
+}
+
+fn builder(limits: &PortLimits) -> Builder {
     let mut builder = Builder::new();
     builder
-        .initial_window_size(1 << window.clamp(MIN_STREAM_WINDOW, MAX_STREAM_WINDOW).ilog2())
+        .initial_window_size(usual_window(limits) as u32)
         .initial_connection_window_size(CONNECTION_WINDOW)
         .data_frame_budget(SMALL_FRAME_BYTES)
         .max_pending_accept_reset_streams(MAX_RESET_STREAMS)
@@ -151,6 +157,8 @@ struct Http2Connection<P: Platform, S> {
     pings: Option<h2::PingPong>,
     client: SharedConnection<P, S>,
     meter: Meter,
+    /// The flow-control window of each stream.
+    window: usize,
     liveness: Liveness,
     timer: DeadlineTimer<P>,
     account: Account,
@@ -180,6 +188,7 @@ impl<P: Platform, S: Service> Http2Connection<P, S> {
         }
         // A stream that responds wakes this task, and the next poll writes all responses at once.
         self.streams.poll(cx, spawn);
+        self.adjust_window(cx);
         let traffic = self.meter.take();
         self.reserve(&traffic, accepted)?;
         let platform = &self.client.0.platform;
@@ -206,6 +215,16 @@ impl<P: Platform, S: Service> Http2Connection<P, S> {
                     return Poll::Ready(Err(BodyError::timed_out()));
                 }
             }
+            cx.waker().wake_by_ref();
+        }
+    }
+
+    fn adjust_window(&mut self, cx: &Context<'_>) {
+        let usual = usual_window(&self.client.0.admission.limits);
+        let window = self.account.stream_window(self.window, usual);
+        // h2 refuses a change until the client has acknowledged the last, which wakes this task.
+        if window != self.window && self.connection.set_initial_window_size(window as u32).is_ok() {
+            self.window = window;
             cx.waker().wake_by_ref();
         }
     }

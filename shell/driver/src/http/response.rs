@@ -36,8 +36,23 @@ pub(crate) struct StreamedBody {
 
 /// The source of a streamed body.
 pub(crate) trait BodyStream: Send {
-    /// Returns the next chunk, an error that aborts the body, or `None` at the end.
-    fn poll_chunk(&mut self, cx: &mut Context<'_>) -> Poll<Option<Result<Bytes, BodyError>>>;
+    /// Returns the next chunk, an error that aborts the body, or `None` at the end. A body that
+    /// can choose the size of its chunks returns about `room` bytes at most.
+    fn poll_chunk(
+        &mut self,
+        cx: &mut Context<'_>,
+        room: usize,
+    ) -> Poll<Option<Result<Bytes, BodyError>>>;
+
+    /// The bytes that must follow the last chunk within the same chunk of HTTP/1.
+    fn chunk_rest(&self) -> usize {
+        0
+    }
+
+    /// Whether the client may stop reading for any time, because the body holds only a position.
+    fn may_stall(&self) -> bool {
+        false
+    }
 
     /// Called about once a second while the client is not reading.
     ///
@@ -226,16 +241,6 @@ fn write_header(name: &str, value: &[u8], out: &mut Vec<u8>) {
 
 pub(super) fn write_chunk_size(len: usize, out: &mut Vec<u8>) {
     write!(out, "{len:x}\r\n").expect("writing to a vector cannot fail");
-}
-
-/// Writes `chunk` in chunked transfer encoding.
-pub(super) fn write_chunk(chunk: &[u8], out: &mut Vec<u8>) {
-    // An empty chunk would end the body.
-    if !chunk.is_empty() {
-        write_chunk_size(chunk.len(), out);
-        out.extend_from_slice(chunk);
-        out.extend_from_slice(b"\r\n");
-    }
 }
 
 #[cfg(test)]

@@ -40,8 +40,9 @@ impl<P: Platform> StallTimer<P> {
     ) -> Poll<BodyError> {
         let now = platform.mono();
         let since = *self.since.get_or_insert(now);
-        let deadline = self.timeout.map(|timeout| since + timeout);
         loop {
+            let may_stall = chunks.as_ref().is_some_and(|chunks| chunks.may_stall());
+            let deadline = self.timeout.filter(|_| !may_stall).map(|timeout| since + timeout);
             let next_check = chunks
                 .is_some()
                 .then(|| *self.next_check.get_or_insert(now + BUDGET_CHECK_INTERVAL));

@@ -64,7 +64,11 @@ impl<P: Platform> StreamBody<P> {
 }
 
 impl<P: Platform> BodyStream for StreamBody<P> {
-    fn poll_chunk(&mut self, cx: &mut Context<'_>) -> Poll<Option<Result<Bytes, BodyError>>> {
+    fn poll_chunk(
+        &mut self,
+        cx: &mut Context<'_>,
+        _room: usize,
+    ) -> Poll<Option<Result<Bytes, BodyError>>> {
         if self.poll_heartbeat(cx) {
             self.encoder.heartbeat(&mut self.buffer);
         }

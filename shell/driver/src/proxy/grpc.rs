@@ -16,7 +16,7 @@ use hyper::http::request::Parts;
 use hyper::{HeaderMap, Request, Response};
 use quorate_core::api::budget::Reservation;
 use quorate_core::api::v3::status::trailers;
-use quorate_core::api::v3::{Status, forward};
+use quorate_core::api::v3::{RpcMethod, Status, forward};
 use quorate_core::base::tls::TlsRole;
 use quorate_core::base::url::Url;
 use quorate_core::interface::Routes;
@@ -150,6 +150,7 @@ impl<P: Platform> Forwarder<P> {
         caller: &ConnectInfo,
     ) -> Result<Response<ResponseBody>, Status> {
         let overhead = body.reservation.account().reserve(CALL_BYTES)?;
+        let is_watch = head.uri.path() == RpcMethod::Watch.path();
         let request = upstream_request(head, caller);
         let (member, (mut response, requests)) =
             self.start_call(routes, upstream, request, &overhead).await?;
@@ -166,7 +167,8 @@ impl<P: Platform> Forwarder<P> {
             return Ok(Response::from_parts(head, ResponseBody::EMPTY));
         }
         let unread = overhead.account().responses().charge(0);
-        let body = RelayedBody { call, data, trailers: None, unread, _overhead: overhead };
+        let body =
+            RelayedBody { call, data, trailers: None, unread, is_watch, _overhead: overhead };
         Ok(Response::from_parts(head, ResponseBody::Stream(Box::new(body))))
     }
 
@@ -232,6 +234,7 @@ struct RelayedBody {
     trailers: Option<HeaderMap>,
     /// Covers the data that waits in `data` while the client does not read.
     unread: Reservation,
+    is_watch: bool,
     _overhead: Reservation,
 }
 
@@ -250,7 +253,11 @@ impl RelayedBody {
 }
 
 impl BodyStream for RelayedBody {
-    fn poll_chunk(&mut self, cx: &mut Context<'_>) -> Poll<Option<Result<Bytes, BodyError>>> {
+    fn poll_chunk(
+        &mut self,
+        cx: &mut Context<'_>,
+        _room: usize,
+    ) -> Poll<Option<Result<Bytes, BodyError>>> {
         self.call.send_requests(cx);
         let chunk = ready!(self.poll_data(cx)).unwrap_or_else(|error| {
             let status = trailers(&Err(self.call.interrupted(&error))).into_iter();
@@ -260,6 +267,11 @@ impl BodyStream for RelayedBody {
             None
         });
         Poll::Ready(chunk.map(Ok))
+    }
+
+    /// The member decides how long a watch may stall. The proxy holds one window of it.
+    fn may_stall(&self) -> bool {
+        self.is_watch
     }
 
     fn check_budget(&mut self) -> Result<(), BodyError> {

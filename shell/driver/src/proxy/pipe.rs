@@ -23,7 +23,11 @@ pub(super) struct ProxyBody<P: Platform> {
 }
 
 impl<P: Platform> BodyStream for ProxyBody<P> {
-    fn poll_chunk(&mut self, cx: &mut Context<'_>) -> Poll<Option<Result<Bytes, BodyError>>> {
+    fn poll_chunk(
+        &mut self,
+        cx: &mut Context<'_>,
+        _room: usize,
+    ) -> Poll<Option<Result<Bytes, BodyError>>> {
         while let Some(frame) = ready!(Pin::new(&mut self.body).poll_frame(cx)) {
             // Trailers are ignored.
             if let Ok(data) = frame?.into_data() {

@@ -45,7 +45,11 @@ impl<S: AsyncWrite + Unpin> Tunnel<S> {
 }
 
 impl<S: AsyncRead + AsyncWrite + Unpin + Send> BodyStream for Tunnel<S> {
-    fn poll_chunk(&mut self, cx: &mut Context<'_>) -> Poll<Option<Result<Bytes, BodyError>>> {
+    fn poll_chunk(
+        &mut self,
+        cx: &mut Context<'_>,
+        _room: usize,
+    ) -> Poll<Option<Result<Bytes, BodyError>>> {
         if let Poll::Ready(Err(_)) = self.poll_send(cx) {
             // The member has closed the connection. Its last message may say why.
             self.input.clear();

@@ -2,6 +2,7 @@
 
 use quorate_core::api::v3::{GrpcCode, RpcRequest, RpcResponse, Status};
 use quorate_core::interface::v3::{self, LeaseTtl, NodeError};
+use quorate_core::internal::WriteReads;
 use quorate_core::proto::kv::{RangeRequest, RangeResponse};
 use quorate_core::proto::log::Proposal;
 
@@ -98,3 +99,11 @@ pub(crate) const TENANT_RANGES: [(&str, &str); 12] = [
     ("c", "\0"),
     ("\0", "\0"),
 ];
+
+/// Whether `logged` is the entry of a write whose reads the driver serves afterwards.
+pub(crate) fn is_logged_without_reads(request: &Proposal, logged: &Proposal) -> bool {
+    [false, true].into_iter().any(|has_auth| {
+        let mut entry = request.clone();
+        WriteReads::take(&mut entry, has_auth).is_some() && entry == *logged
+    })
+}

@@ -58,6 +58,7 @@ struct Entry {
     caller: RequestHeader,
     proposal: Proposal,
     result: Result<RpcResponse, RpcError>,
+    before: State,
     after: State,
 }
 
@@ -172,14 +173,23 @@ impl Admission {
             {
                 return Err(fail("NOSPACE is raised for a member that has always had room"));
             }
-            let mut after = self.state_at(index);
+            let before = self.state_at(index);
+            let mut after = before.clone();
             let result = after.apply(index, &caller, &proposal);
             if matches!(proposal, Proposal::Sessions(_))
                 && !self.removes_only_idle(&self.state_at(index).users, &after.users, now)
             {
                 return Err(fail("a session is removed before its TTL has elapsed"));
             }
-            self.entries.push(Entry { index, committed: now, caller, proposal, result, after });
+            self.entries.push(Entry {
+                index,
+                committed: now,
+                caller,
+                proposal,
+                result,
+                before,
+                after,
+            });
         }
         Ok(())
     }

@@ -48,6 +48,7 @@ struct State {
 #[derive(Debug)]
 struct Write {
     proposal: Proposal,
+    before: Moment,
     /// The outcome, and the revision after it.
     result: Result<(WriteOutcome, i64), KeyspaceError>,
 }
@@ -97,11 +98,12 @@ impl KeyspaceOracle {
             Proposal::Alarm(it) if it.action() == AlarmAction::Activate => self.log.set_on(false),
             _ => {}
         }
+        let before = self.model.now().clone();
         let result = self.model.apply(&proposal);
         let moment = self.model.now();
         if let Some(result) = result {
             let result = result.map(|outcome| (outcome, moment.revision));
-            self.writes.push(now, Write { proposal, result });
+            self.writes.push(now, Write { proposal, before, result });
         }
         if self.states.last().is_none_or(|last| last.moment != *moment) {
             self.states.push(State { index: entry.index, time: now, moment: moment.clone() });

@@ -17,6 +17,7 @@ use quorate_shell::{Dialer, DiskReporter, Endpoint, Platform};
 
 use super::sleep::Sleep;
 use super::tcp::{SimIncoming, SimListener, SimStream};
+use super::work_clock::WorkClock;
 use super::{Event, MS, Process, World, WorldState, disk};
 use crate::environment::mapped::as_member;
 use crate::environment::members::{DISCOVERY_HOST, host_address, host_number};
@@ -26,7 +27,7 @@ use crate::worlds::hosts::{Hosts as _, repairs};
 /// The longest time of most scans and applies, for which clients wait.
 const BRIEF_COMPUTE_TIME: u64 = 5 * MS;
 
-/// The longest extra time of a scan under a tight budget. Scans wait for memory only if they overlap.
+/// The longest extra time of a scan under a tight budget, so that scans overlap.
 const CONTENDED_SCAN_TIME: u64 = 50 * MS;
 
 /// The machine, as one process sees it.
@@ -38,11 +39,20 @@ pub(super) struct SimPlatform {
     pub(super) dialer: Dialer,
     /// Whether the process is a member of the cluster under test.
     pub(super) is_member: bool,
+    /// If this is set, scans and applies take the time of their work, instead of a random one.
+    pub(super) work_clock: Option<WorkClock>,
 }
 
 impl SimPlatform {
     pub(super) fn new(world: World, process: Process, spawner: NodeHandle) -> Self {
-        Self { world, process, spawner, dialer: Dialer::default(), is_member: false }
+        Self {
+            world,
+            process,
+            spawner,
+            dialer: Dialer::default(),
+            is_member: false,
+            work_clock: None,
+        }
     }
 
     /// The host of a name or an address. The model of the discovery service runs on the clients'
@@ -86,6 +96,9 @@ impl Platform for SimPlatform {
 
     fn spawn(&self, task: impl Future<Output = ()> + Send + 'static) {
         let (world, process) = (self.world.clone(), self.process);
+        if let Some(clock) = self.work_clock.clone() {
+            return drop(self.spawner.spawn(clock.observe(task)));
+        }
         if !self.is_member {
             return drop(self.spawner.spawn(task));
         }
@@ -150,6 +163,10 @@ impl Platform for SimPlatform {
     }
 
     async fn run_task(&self, task: NodeTask) -> Result<NodeTaskResult, (NodeTask, PanicCause)> {
+        if let Some(clock) = self.work_clock.clone().filter(|_| task.applies_entries()) {
+            let apply = || task.run(|_, _| unreachable!("an apply reads no file"));
+            return Ok(clock.run(self.world.clone(), apply).await);
+        }
         let latency = self.world.lock().task_time(&task);
         Sleep::new(self.world.clone(), latency).await;
         let host = self.process.host;
@@ -172,6 +189,9 @@ impl Platform for SimPlatform {
         &self,
         work: impl FnOnce() -> T + Send + 'static,
     ) -> Pin<Box<dyn Future<Output = T> + Send>> {
+        if let Some(clock) = self.work_clock.clone() {
+            return Box::pin(clock.run(self.world.clone(), work));
+        }
         let latency = self.world.lock().begin_blocking(self.process);
         let sleep = Sleep::new(self.world.clone(), latency);
         Box::pin(async {

@@ -179,7 +179,7 @@ impl World {
     }
 
     /// Kills all tasks, so that none still refers to the world.
-    async fn shut_down(&self) {
+    pub(super) async fn shut_down(&self) {
         {
             let state = &mut *self.lock();
             state.tcp.clear();

@@ -1,21 +1,19 @@
 //! The `RangeStream` call, which sends a range in batches so that neither side holds all of it.
 
 use super::{CallContext, header};
-use crate::api::v3::batches::KeyBatches;
+use crate::api::v3::pull::SlicedRead;
 use crate::api::v3::{RpcResponse, Status};
-use crate::proto::ResponseHeader;
-use crate::proto::kv::{RangeRequest, RangeResponse, RangeStreamResponse};
+use crate::proto::kv::{RangeRequest, RangeResponse};
 
 /// The batches of one range, all at the same revision. Merged, they equal the response to `Range`.
 /// As in etcd, only the last batch has the header, `count` and `more`.
 #[derive(Debug)]
-pub struct RangeStream {
-    /// `None` after the last batch.
-    keys: Option<KeyBatches>,
-    header: ResponseHeader,
-    count: i64,
-    /// Whether the response has at most one key.
-    is_short: bool,
+pub struct RangeStream(SlicedRead);
+
+impl From<RangeStream> for SlicedRead {
+    fn from(stream: RangeStream) -> Self {
+        stream.0
+    }
 }
 
 impl RangeStream {
@@ -26,16 +24,10 @@ impl RangeStream {
     pub fn new(request: RangeRequest, context: CallContext<'_>) -> Result<Self, Status> {
         context.permissions()?.may_read(&request.key, &request.range_end)?;
         let keys = context.view.keys.with_prefetch(context.caller.prefetch);
-        let counted = keys.range(&RangeRequest { count_only: true, ..request.clone() })?;
-        let header = header(context.view, keys.revision());
-        let limit = match request.limit {
-            _ if request.count_only => 0,
-            _ if request.range_end.is_empty() => 1,
-            limit => usize::try_from(limit).ok().filter(|limit| *limit > 0).unwrap_or(usize::MAX),
-        };
-        let is_short = request.count_only || request.range_end.is_empty();
-        let keys = Some(KeyBatches { image: keys, request, remaining: limit });
-        Ok(Self { keys, header, count: counted.count, is_short })
+        let header = Some(header(context.view, keys.revision()));
+        let head = RangeResponse { header, ..RangeResponse::default() };
+        let in_key_order = RangeRequest { sort_order: 0, sort_target: 0, ..request };
+        Ok(Self(SlicedRead::of_range(head.into(), in_key_order, keys)?))
     }
 }
 
@@ -43,16 +35,12 @@ impl Iterator for RangeStream {
     type Item = RpcResponse;
 
     fn next(&mut self) -> Option<RpcResponse> {
-        let keys = self.keys.as_mut()?;
-        let kvs = keys.next().unwrap_or_default();
-        let more = !self.is_short && keys.has_more();
-        let batch = if more && keys.remaining > 0 {
-            RangeResponse { kvs, ..RangeResponse::default() }
-        } else {
-            self.keys = None;
-            RangeResponse { header: Some(self.header), kvs, more, count: self.count }
-        };
-        Some(RangeStreamResponse { range_response: Some(batch) }.into())
+        while !self.0.is_exhausted() {
+            if let Some(batch) = self.0.next_batch(usize::MAX) {
+                return Some(batch);
+            }
+        }
+        None
     }
 }
 

@@ -4,11 +4,12 @@ use alloc::boxed::Box;
 
 use bytes::Bytes;
 
-use super::access::{authorize, may_contend};
+use super::access::{authorize, lease_keys, may_contend};
 use super::{
     Awaiting, CallContext, CallStep, ask_node, cluster, done, header, leader_range, unexpected,
 };
 use crate::api::v3::large_range::{LargeRange, is_streamable};
+use crate::api::v3::pull::SlicedRead;
 use crate::api::v3::{RpcResponse, Status};
 use crate::base::thresholds::Threshold;
 use crate::interface::v3::NodeRequest;
@@ -21,8 +22,12 @@ use crate::proto::kv::{
 use crate::proto::lease::{LeaseLeasesResponse, LeaseStatus};
 use crate::proto::lock::LeaderResponse;
 use crate::proto::log::Proposal;
-use crate::state::v3::auth::AuthError;
-use crate::state::v3::keyspace::{Keyspace, KeyspaceImage, Lease, WorkLimit};
+use crate::state::v3::auth::{AuthError, KeyAccess};
+use crate::state::v3::keyspace::scan::SHARED_LEN;
+use crate::state::v3::keyspace::{Keyspace, KeyspaceImage, WorkLimit};
+
+/// The most memory that a key takes in a response which waits for its reader.
+const BUILT_KEY_BYTES: usize = 2 * SHARED_LEN;
 
 #[derive(Debug)]
 pub(super) enum ViewRead {
@@ -45,29 +50,56 @@ impl ViewRead {
     pub(super) fn step(self, context: CallContext<'_>) -> Result<CallStep, Status> {
         let keys = &context.view.keys;
         let is_brief = context.caller.prefetch.is_none_or(|prefetch| {
-            WorkLimit::allows_client(keys, prefetch, |limit| match &self {
-                Self::Range(request) => limit.allows_range(keys, request, true),
-                Self::Txn(request) => limit.allows_txn(keys, request, true),
-                Self::Leader(name) => limit.allows_range(keys, &leader_range(name, 0), true),
-                Self::Leases => limit.allows_keys(keys.lease_count()),
-                _ => true,
+            WorkLimit::allows_client(keys, prefetch, |limit| {
+                limit.restrict(context.caller.allowance() / BUILT_KEY_BYTES);
+                match &self {
+                    Self::Range(request) => limit.allows_range(keys, request, true),
+                    Self::Txn(request) => limit.allows_txn(keys, request, true),
+                    Self::Leader(name) => limit.allows_range(keys, &leader_range(name, 0), true),
+                    Self::Leases => limit.allows_keys(keys.lease_count()),
+                    _ => true,
+                }
             })
         });
-        if is_brief { self.serve(keys, context) } else { Ok(self.into_scan(0)) }
+        if is_brief {
+            self.serve(keys, context)
+        } else if context.caller.pulls && !matches!(self, Self::Leases) {
+            Ok(CallStep::List(Box::new(LargeRange(self.into_slices(context)?))))
+        } else {
+            Ok(self.into_scan(0))
+        }
+    }
+
+    fn into_slices(self, context: CallContext<'_>) -> Result<SlicedRead, Status> {
+        self.authorize(context)?;
+        let keys = context.view.keys.with_prefetch(context.caller.prefetch);
+        let header = Some(header(context.view, keys.revision()));
+        let (head, range) = match self {
+            Self::Txn(request) => return Ok(SlicedRead::of_txn(header, request, keys)),
+            Self::Range(range) => (RangeResponse { header, ..Default::default() }.into(), range),
+            Self::Leader(name) => {
+                (LeaderResponse { header, kv: None }.into(), leader_range(&name, 0))
+            }
+            _ => return Err(unexpected()),
+        };
+        Ok(SlicedRead::of_range(head, range, keys)?)
     }
 
     fn into_scan(self, memory: usize) -> CallStep {
         ask_node(NodeRequest::Latest, Awaiting::Scan(Box::new(self), memory))
     }
 
-    /// Serves the read from the view's `keys`. A range is streamed if it is large or exceeds the
-    /// client's memory budget.
+    /// Serves the read from the view's `keys`. For a driver that does not pull all responses, a range is
+    /// streamed if it is large or exceeds the client's memory budget.
     pub(super) fn serve(
         self,
         keys: &KeyspaceImage,
         context: CallContext<'_>,
     ) -> Result<CallStep, Status> {
         self.authorize(context)?;
+        if context.caller.pulls {
+            return self.build(keys, context).map(done);
+        }
         let (caller, share) = (context.caller, context.caller.share());
         let cost = match &self {
             Self::Range(request) if is_streamable(request) => {
@@ -111,7 +143,9 @@ impl ViewRead {
             Self::Leases => {
                 let permissions = context.permissions()?;
                 permissions.may_list()?;
-                permissions.may_read_each(context.view.keys.leases().flat_map(Lease::raw_keys))
+                let keys_of = |id| lease_keys(id, &permissions, KeyAccess::Read, context.view);
+                permissions
+                    .may_read_each(context.view.keys.leases().flat_map(|it| keys_of(it.id())))
             }
             Self::Leader(name) => may_contend(name, context),
             Self::Users(query) => authorize(query, context).map(drop),

@@ -7,6 +7,7 @@ use prost::Message as _;
 use super::access::authorize;
 use super::migration::{self, ViewAge};
 use super::{Awaiting, CallContext, CallStep, ask_node, unexpected};
+use crate::api::v3::write_reads::WriteReads;
 use crate::api::v3::{GrpcCode, RpcResponse, Status, check};
 use crate::interface::v3::{NodeRequest, WriteOutcome, WriteRequest};
 use crate::proto::ResponseHeader;
@@ -61,12 +62,18 @@ pub(super) fn retry_write(
 }
 
 fn propose(
-    proposal: Proposal,
-    awaiting: Awaiting,
+    mut proposal: Proposal,
+    mut awaiting: Awaiting,
     caller: &RequestHeader,
     age: ViewAge,
     context: CallContext<'_>,
 ) -> Result<CallStep, Status> {
+    if context.caller.pulls
+        && matches!(awaiting, Awaiting::Written(WriteKind::Outcome) | Awaiting::Deleted(_))
+        && let Some(reads) = WriteReads::take(&mut proposal, context.view.users.enabled())
+    {
+        awaiting = Awaiting::WrittenWithoutReads(Box::new(reads));
+    }
     if context.view.mode().is_migrating() {
         return migration::propose(proposal, awaiting, caller, age, context);
     }

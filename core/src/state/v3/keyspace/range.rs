@@ -21,28 +21,6 @@ impl KeyspaceImage {
     pub fn range(&self, request: &RangeRequest) -> Result<RangeResponse, KeyspaceError> {
         self.state().range(request)
     }
-
-    /// Returns the keys of a range in order, up to and including the first for which `keep_going`
-    /// returns false. That gets the length of each key and value. Uses only the range, revision,
-    /// filters and `keys_only` of the request.
-    pub(crate) fn range_while(
-        &self,
-        request: &RangeRequest,
-        mut keep_going: impl FnMut(usize) -> bool,
-    ) -> Vec<KeyValue> {
-        let state = self.state();
-        let revision = if request.revision > 0 { request.revision } else { state.revision };
-        let mut records = Vec::new();
-        state.visit_matching(request, revision, SortOrder::Ascend, |record| {
-            records.push(record);
-            if keep_going(returned_len(request, record)) {
-                ControlFlow::Continue(())
-            } else {
-                ControlFlow::Break(())
-            }
-        });
-        state.to_key_values(request, &records)
-    }
 }
 
 impl KeyspaceState {
@@ -94,6 +72,17 @@ impl KeyspaceState {
         usize::try_from(current as i64 - self.history.key_delta_since(next, span)).unwrap_or(0)
     }
 
+    /// Returns about how many visits [`count`](Self::count) takes.
+    pub(super) fn count_work(&self, span: KeySpan<'_>, revision: i64) -> usize {
+        if span.single().is_some() || revision >= self.revision {
+            return 0;
+        }
+        // The changes before the first block of the index and after the last are scanned.
+        let changes = self.history.len_since(revision + 1) as usize;
+        changes.min(self.thresholds.get(Threshold::CountBlockKeys))
+            + changes / self.thresholds.get(Threshold::ChangesPerKey)
+    }
+
     /// Visits the keys of `span` at `revision` in ascending order, until `visit` breaks.
     pub(super) fn visit<'a>(
         &'a self,
@@ -127,9 +116,9 @@ impl KeyspaceState {
         min_revision: i64,
         mut visit: impl FnMut(&'a KeyRecord) -> ControlFlow<()>,
     ) {
-        let mut visit_record = |latest| match self.history.record_at(latest, revision) {
-            Some(record) => visit(record),
-            None => ControlFlow::Continue(()),
+        let mut visit_record = |latest| {
+            self.thresholds.record_work(1);
+            self.history.record_at(latest, revision).map_or(ControlFlow::Continue(()), &mut visit)
         };
         if let Some(key) = span.single() {
             let _ = self.keys.get(key).map_or(ControlFlow::Continue(()), visit_record);
@@ -206,7 +195,11 @@ impl KeyspaceState {
         records.into_iter().map(|(_, record)| record).collect()
     }
 
-    fn to_key_values(&self, request: &RangeRequest, records: &[&KeyRecord]) -> Vec<KeyValue> {
+    pub(super) fn to_key_values(
+        &self,
+        request: &RangeRequest,
+        records: &[&KeyRecord],
+    ) -> Vec<KeyValue> {
         let records = records.iter().copied();
         if request.keys_only {
             return records.map(KeyRecord::to_kv_without_value).collect();
@@ -226,7 +219,7 @@ pub(super) fn limit_of(request: &RangeRequest) -> usize {
 }
 
 /// The order in which a request walks its range, and the number of matches that end the walk.
-fn candidates(request: &RangeRequest) -> (SortOrder, usize) {
+pub(super) fn candidates(request: &RangeRequest) -> (SortOrder, usize) {
     let first = limit_of(request).saturating_add(1);
     if request.sort_target() == SortTarget::Key {
         return (request.sort_order(), first);
@@ -249,7 +242,7 @@ const fn is_filtered(request: &RangeRequest) -> bool {
         || request.max_create_revision != 0
 }
 
-fn passes_filters(request: &RangeRequest, kv: &RecordMeta) -> bool {
+pub(super) fn passes_filters(request: &RangeRequest, kv: &RecordMeta) -> bool {
     let within =
         |revision, min, max| (min == 0 || revision >= min) && (max == 0 || revision <= max);
     within(kv.mod_revision, request.min_mod_revision, request.max_mod_revision)

@@ -129,7 +129,10 @@ impl TxnOp<'_> {
 }
 
 /// Unlike outside a transaction, a negative revision can count as compacted here.
-fn check_range(state: &KeyspaceState, request: &RangeRequest) -> Result<(), KeyspaceError> {
+pub(super) fn check_range(
+    state: &KeyspaceState,
+    request: &RangeRequest,
+) -> Result<(), KeyspaceError> {
     match request.revision {
         0 => Ok(()),
         revision if revision > state.revision => Err(KeyspaceError::FutureRevision),
@@ -152,12 +155,14 @@ pub(super) fn eval_compare(state: &KeyspaceState, compare: &Compare) -> bool {
         holds = Some(compare_record(compare, Some(record)));
         if holds == Some(true) { ControlFlow::Continue(()) } else { ControlFlow::Break(()) }
     });
-    holds.unwrap_or_else(|| {
-        compare.target() != CompareTarget::Value && compare_record(compare, None)
-    })
+    holds.unwrap_or_else(|| holds_without_keys(compare))
 }
 
-fn compare_record(compare: &Compare, record: Option<&KeyRecord>) -> bool {
+pub(super) fn holds_without_keys(compare: &Compare) -> bool {
+    compare.target() != CompareTarget::Value && compare_record(compare, None)
+}
+
+pub(super) fn compare_record(compare: &Compare, record: Option<&KeyRecord>) -> bool {
     let kv = record.map(|record| **record).unwrap_or_default();
     let value = || record.map_or(Payload::Inline(b""), KeyRecord::value);
     let lease = || record.map_or(0, KeyRecord::lease);

@@ -7,17 +7,20 @@
 //! makes the affected watches *unsynced*, and these read the history in round-robin order.
 
 mod events;
+mod queue;
 mod read;
 
 use alloc::boxed::Box;
 use alloc::collections::{BTreeMap, BTreeSet, VecDeque};
 use alloc::string::{String, ToString as _};
 use alloc::vec::Vec;
+use core::task::Poll;
 
 use prost::Message as _;
 
 pub use self::events::DeferredEvents;
 use self::events::EventFilter;
+use self::queue::WatchQueue;
 use super::range_index::RangeIndex;
 use super::watch_index::watched_range;
 use super::{KeyspaceError, KeyspaceImage, KeyspaceState, Prefetch};
@@ -44,7 +47,9 @@ pub struct WatchStream {
     /// The events that the last response lacks.
     deferred: Option<Box<DeferredEvents>>,
     /// The round-robin queue of unsynced watches.
-    unsynced: VecDeque<i64>,
+    unsynced: WatchQueue,
+    /// The changes that were visited since the stream last gave up its thread.
+    work: usize,
     /// Synced watches have all events up to this revision.
     synced_to: i64,
     /// The minimum revision for the response to a pending progress request.
@@ -61,12 +66,25 @@ struct Watcher {
     start_revision: i64,
     /// The client has all events before this revision.
     next: i64,
-    /// Whether the watch may have unsent events, and so is in the `unsynced` queue.
-    unsynced: bool,
+    /// The ticket in the `unsynced` queue, if the watch may have unsent events.
+    unsynced: Option<u64>,
     fragment: bool,
     progress_notify: bool,
     /// Whether no event was sent since the last progress interval.
     idle: bool,
+}
+
+/// The limits of a reader that shares its thread and its memory.
+#[derive(Clone, Copy)]
+struct Pace {
+    prefetch: Option<Prefetch>,
+    /// The memory that one response may hold.
+    allowance: usize,
+    max_work: usize,
+}
+
+impl Pace {
+    const UNLIMITED: Self = Self { prefetch: None, allowance: usize::MAX, max_work: usize::MAX };
 }
 
 #[derive(Clone, Debug)]
@@ -87,7 +105,8 @@ impl WatchStream {
             responses: VecDeque::new(),
             fragment_rest: None,
             deferred: None,
-            unsynced: VecDeque::new(),
+            unsynced: WatchQueue::default(),
+            work: 0,
             synced_to: 0,
             progress_request: None,
             max_sent: 0,
@@ -155,10 +174,8 @@ impl WatchStream {
             self.responses.push_back(compacted_response(id, image.state()));
             return None;
         }
-        let unsynced = next <= image.revision().max(self.synced_to);
-        if unsynced {
-            self.unsynced.push_back(id);
-        }
+        let unsynced =
+            (next <= image.revision().max(self.synced_to)).then(|| self.unsynced.push_back(id));
         self.index.add(id, key.clone(), range_end.clone());
         let filter = EventFilter {
             key,
@@ -252,7 +269,7 @@ impl WatchStream {
     /// A response with `canceled` is the last of its watch. A watch is canceled if the client is so
     /// slow that a compaction removes events from memory before they are sent.
     pub fn next(&mut self, image: &KeyspaceImage, header: ResponseHeader) -> Option<WatchResponse> {
-        self.next_with(image, header, None)
+        self.next_with(image, header, Pace::UNLIMITED)
     }
 
     /// Like [`next`](Self::next), but does bounded work and does not wait for the disk. If the response
@@ -263,7 +280,25 @@ impl WatchStream {
         header: ResponseHeader,
         prefetch: Prefetch,
     ) -> Option<WatchResponse> {
-        self.next_with(image, header, Some(prefetch))
+        self.next_with(image, header, Pace { prefetch: Some(prefetch), ..Pace::UNLIMITED })
+    }
+
+    /// Like [`next_brief`](Self::next_brief), with responses that hold about `allowance` bytes at most.
+    /// After a slice of work it is pending: the caller must let other tasks run, and call again.
+    #[doc(hidden)]
+    pub fn next_in_slice(
+        &mut self,
+        image: &KeyspaceImage,
+        header: ResponseHeader,
+        prefetch: Prefetch,
+        allowance: usize,
+    ) -> Poll<Option<WatchResponse>> {
+        let max_work = image.thresholds().get(Threshold::SliceKeys);
+        match self.next_with(image, header, Pace { prefetch: Some(prefetch), allowance, max_work })
+        {
+            None if core::mem::take(&mut self.work) >= max_work => Poll::Pending,
+            response => Poll::Ready(response),
+        }
     }
 
     /// Returns the events that [`next_brief`](Self::next_brief) has left out of its last response.
@@ -275,22 +310,18 @@ impl WatchStream {
         &mut self,
         image: &KeyspaceImage,
         header: ResponseHeader,
-        prefetch: Option<Prefetch>,
+        pace: Pace,
     ) -> Option<WatchResponse> {
         let rest = self.fragment_rest.take().map(|rest| self.build_response(image, rest));
         let response = rest.or_else(|| self.responses.pop_front());
-        let mut message = response.or_else(|| self.next_events(image, prefetch))?;
+        let mut message = response.or_else(|| self.next_events(image, pace))?;
         let revision = message.header.map_or(0, |partial| partial.revision);
         self.max_sent = self.max_sent.max(revision);
         message.header = Some(ResponseHeader { revision, ..header });
         Some(message)
     }
 
-    fn next_events(
-        &mut self,
-        image: &KeyspaceImage,
-        prefetch: Option<Prefetch>,
-    ) -> Option<WatchResponse> {
+    fn next_events(&mut self, image: &KeyspaceImage, pace: Pace) -> Option<WatchResponse> {
         let state = image.state();
         if state.revision < self.synced_to {
             return None;
@@ -306,11 +337,16 @@ impl WatchStream {
                 reports_progress = is_requested;
                 until = state.revision;
             }
-            while let Some(id) = self.unsynced.pop_front() {
-                let message = self.read(image, id, until, prefetch);
+            while self.work < pace.max_work
+                && let Some(id) = self.unsynced.pop_front()
+            {
+                let message = self.read(image, id, until, pace);
                 if message.is_some() {
                     return message;
                 }
+            }
+            if self.work >= pace.max_work {
+                return None;
             }
             if self.progress_request.take_if(|_| reports_progress).is_some()
                 && !self.watches.is_empty()
@@ -331,22 +367,23 @@ impl WatchStream {
         image: &KeyspaceImage,
         id: i64,
         until: i64,
-        prefetch: Option<Prefetch>,
+        pace: Pace,
     ) -> Option<WatchResponse> {
         let state = image.state();
         let watch = self.watches.get_mut(&id)?;
-        assert!(watch.unsynced, "only unsynced watches are queued");
+        assert!(watch.unsynced.is_some(), "only unsynced watches are queued");
         if watch.next <= state.swept_revision {
             self.remove_watch(id);
             return Some(compacted_response(id, state));
         }
-        let read::FoundEvents { mut events, is_deferred, positions, revision, .. } =
-            read::next_events(state, watch, until, prefetch);
+        let read::FoundEvents { mut events, is_deferred, positions, revision, work, .. } =
+            read::next_events(state, watch, until, pace);
+        self.work += work;
         if let Some(positions) = positions.filter(|_| is_deferred) {
-            let image = image.with_prefetch(prefetch);
+            let image = image.with_prefetch(pace.prefetch);
             let mut deferred =
                 DeferredEvents::new(image, watch.filter.clone(), positions, watch.fragment);
-            (events, self.deferred) = match prefetch {
+            (events, self.deferred) = match pace.prefetch {
                 Some(_) => (Vec::new(), Some(Box::new(deferred))),
                 None => (deferred.take(usize::MAX), None),
             };
@@ -354,10 +391,7 @@ impl WatchStream {
         // With batches of one revision, the planted bug would otherwise never catch up.
         let repeats = planted!(WatchLastAgain) && revision >= until;
         watch.next = if repeats { revision } else { revision.saturating_add(1) };
-        watch.unsynced = revision < until;
-        if watch.unsynced {
-            self.unsynced.push_back(id);
-        }
+        watch.unsynced = (revision < until).then(|| self.unsynced.push_back(id));
         if events.is_empty() && self.deferred.is_none() {
             return None;
         }
@@ -394,10 +428,9 @@ impl WatchStream {
             self.synced_to.saturating_add(1)
         };
         let mut mark_unsynced = |id: i64, watch: &mut Watcher| {
-            if !watch.unsynced {
-                watch.unsynced = true;
+            if watch.unsynced.is_none() {
+                watch.unsynced = Some(self.unsynced.push_back(id));
                 watch.next = watch.next.max(from);
-                self.unsynced.push_back(id);
             }
         };
         let max_scanned =
@@ -407,16 +440,21 @@ impl WatchStream {
         state
             .thresholds
             .mark_if(Threshold::ChangesPerWatch, has_many_changes && self.synced_to > 0);
-        if !has_many_changes && state.swept_revision < from {
-            for change in state.history.since(from) {
+        // Each change may concern all watches, so the matches have the same limit as the changes.
+        let mut matches = 0;
+        let is_scanned = !has_many_changes
+            && state.swept_revision < from
+            && state.history.since(from).all(|change| {
                 self.index.find(change.raw_key(), |id| {
+                    matches += 1;
                     let watch = self.watches.get_mut(&id);
                     if let Some(watch) = watch.filter(|watch| watch.next <= change.revision()) {
                         mark_unsynced(id, watch);
                     }
                 });
-            }
-        } else {
+                matches <= max_scanned
+            });
+        if !is_scanned {
             for (id, watch) in &mut self.watches {
                 watch.next = watch.next.max(from);
                 if watch.next <= state.swept_revision || read::has_changes(state, watch) {
@@ -441,7 +479,9 @@ impl WatchStream {
     fn remove_watch(&mut self, id: i64) -> bool {
         self.index.remove(id);
         self.progress_ids.remove(&id);
-        self.unsynced.retain(|other| *other != id);
+        if let Some(ticket) = self.watches.get(&id).and_then(|watch| watch.unsynced) {
+            self.unsynced.remove(ticket);
+        }
         self.fragment_rest.take_if(|rest| rest.watch == id);
         self.watches.remove(&id).is_some()
     }

@@ -19,9 +19,14 @@ use crate::state::span::KeySpan;
 /// Reading this many bytes of the values in a range counts like visiting a key.
 const BYTES_PER_KEY: usize = 4096;
 
+/// The size of this many single values in a request does not count: one to compare, and one to return.
+const FREE_VALUES: usize = 2;
+
 /// The work that is left for brief requests. A request for a single key takes none of it.
 pub(crate) struct WorkLimit {
     keys: usize,
+    /// The values of single keys that the current request has read.
+    single_values: usize,
     residency: Residency,
 }
 
@@ -36,7 +41,7 @@ enum Residency {
 impl WorkLimit {
     /// The limit of the node, whose segments have the records up to `saved_revision`.
     pub(crate) const fn for_node(keys: usize, saved_revision: i64) -> Self {
-        Self { keys, residency: Residency::After(saved_revision) }
+        Self { keys, single_values: 0, residency: Residency::After(saved_revision) }
     }
 
     /// Whether a client's task may serve a request by itself. `fits` checks it against the limit.
@@ -46,8 +51,17 @@ impl WorkLimit {
         fits: impl FnOnce(&mut Self) -> bool,
     ) -> bool {
         let keys = image.thresholds().get(Threshold::BriefKeys);
-        let mut limit = Self { keys, residency: Residency::Probed(Prefetcher::new(prefetch)) };
+        let mut limit = Self {
+            keys,
+            single_values: 0,
+            residency: Residency::Probed(Prefetcher::new(prefetch)),
+        };
         !image.thresholds().mark_if(Threshold::BriefKeys, !fits(&mut limit))
+    }
+
+    /// Lowers the limit to at most `keys`.
+    pub(crate) fn restrict(&mut self, keys: usize) {
+        self.keys = self.keys.min(keys);
     }
 
     /// Whether this many more keys may be visited.
@@ -63,6 +77,7 @@ impl WorkLimit {
         responds: bool,
     ) -> bool {
         let state = keys.state();
+        self.single_values = 0;
         match proposal {
             Proposal::Put(put) => self.allows_span(state, &put.key, b"", responds && put.prev_kv),
             Proposal::DeleteRange(it) => {
@@ -167,8 +182,9 @@ impl WorkLimit {
         let mut is_allowed = true;
         state.walk(span, revision, order, i64::MIN, |record| {
             limit -= 1;
+            self.single_values += usize::from(span.single().is_some());
             is_allowed = self.is_resident(record)
-                && (span.single().is_some()
+                && (span.single().is_some() && self.single_values <= FREE_VALUES
                     || self.allows_keys(record.value_len() / BYTES_PER_KEY));
             if is_allowed && limit > 0 { ControlFlow::Continue(()) } else { ControlFlow::Break(()) }
         });

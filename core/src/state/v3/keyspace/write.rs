@@ -14,6 +14,9 @@ use crate::base::thresholds::Threshold;
 use crate::proto::kv::{DeleteRangeRequest, DeleteRangeResponse, PutRequest, PutResponse};
 use crate::state::span::KeySpan;
 
+/// Writing or deleting a key takes about as long as visiting this many.
+pub(super) const VISITS_PER_CHANGE: usize = 16;
+
 impl Keyspace {
     /// Writes a key.
     ///
@@ -191,6 +194,7 @@ impl<'a> WriteTxn<'a> {
     fn add(&mut self, record: KeyRecord, before: Option<KeyRecord>) {
         let state = &mut *self.state;
         state.revision = self.revision;
+        state.thresholds.record_work(VISITS_PER_CHANGE);
         state.size.add(&record, before.as_ref());
         state.attach(&record, before.as_ref().map_or(0, KeyRecord::lease));
         state.history.push(record, before, &state.thresholds);

@@ -5,7 +5,6 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use quorate_core::api::budget::Account;
-use quorate_core::api::fair_queue::ClientKey;
 use quorate_core::api::v3::caller::{Credentials, Identification, StreamGuard};
 use quorate_core::api::v3::renewals::SessionRenewals;
 use quorate_core::api::v3::{Caller, RpcError, RpcMethod, Status};
@@ -61,11 +60,11 @@ impl<P: Platform> ClientPort<P> {
             _ => account.anonymous(),
         };
         let client = if has_auth && !is_anonymous {
-            ClientKey::of_user(caller.name())
+            account.client_key().for_user(caller.name())
         } else {
             account.client_key()
         };
-        let caller = caller.with_account(account.responses()).with_scans(P::prefetch);
+        let caller = caller.with_account(account.responses()).with_pulled_responses(P::prefetch);
         Ok(CallMetadata {
             needs_leader: false,
             deadline: None,

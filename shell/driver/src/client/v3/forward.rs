@@ -79,7 +79,7 @@ impl<P: Platform> ClientPort<P> {
                     let is_gzip = GrpcHeaders::new(&head.headers).announces_gzip();
                     let requests = requests.with_gzip(is_gzip);
                     let thresholds = &self.shared.thresholds;
-                    let reading = pin!(requests.read_unary(&self.platform, thresholds, &mut trace));
+                    let reading = pin!(requests.read_unary(thresholds, &mut trace));
                     let (request, _request_memory) = self.receive_request(reading).await?;
                     check_read_only(&request)?;
                     let reservation = account.reserve(cost::message(request.encoded_len()))?;

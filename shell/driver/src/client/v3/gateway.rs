@@ -4,31 +4,29 @@ use std::future::poll_fn;
 use std::mem;
 use std::pin::pin;
 use std::task::{Context, Poll, ready};
+use std::time::Duration;
 
-use bytes::Bytes;
-use quorate_core::api::budget::Reservation;
+use bytes::{Bytes, BytesMut};
 use quorate_core::api::usage::RequestOutcome;
 use quorate_core::api::v3::caller::{Credentials, strip_bearer};
-use quorate_core::api::v3::gateway::{
-    body_limit, error_line, line, refusal, reply, requests, stream,
-};
+use quorate_core::api::v3::gateway::{body_limit, error_line, refusal, requests, stream};
 use quorate_core::api::v3::method::Streaming;
 use quorate_core::api::v3::{GrpcCode, RpcMethod, RpcRequest, Status, check, cost, timeout};
 use quorate_core::base::http::{Reply, RequestHead, websocket};
+use quorate_core::internal::MessageFormat;
 use quorate_core::state::v2::auth::V2Credentials;
 
 use super::gateway_limit::StreamPermit;
-use super::large_response::{LargeResponse, StoredChunks};
-use super::outbox::Outgoing;
-use super::{CallMetadata, Outbox, RequestStream, UnaryResponse};
+use super::unary_body::UnaryBody;
+use super::{CallMetadata, Outbox, RequestStream};
 use crate::client::auth::common_name;
 use crate::client::trace::RequestTrace;
 use crate::client::{ClientPort, ReadBodyError};
 use crate::http::{BodyError, BodyStream, Incoming, ServerResponse, StreamedBody};
 use crate::platform::{ConnectInfo, Platform};
 
-/// The free memory that collecting the next chunk of a line requires.
-const LINE_HEADROOM_BYTES: usize = 2 << 20;
+/// A client may close its sending side after the request. So that ends only a read that takes longer.
+const HALF_CLOSE_GRACE: Duration = Duration::from_secs(1);
 
 /// The headers that etcd's gateway forwards as gRPC metadata.
 const TOKEN_HEADER: &str = "grpc-metadata-token";
@@ -84,18 +82,10 @@ impl<P: Platform> ClientPort<P> {
             drop(text);
             check::size(&request, &self.shared.options.v3.limits)?;
             let metadata = metadata?;
-            let unary = pin!(self.json_unary(request, &metadata, &mut trace));
+            let unary = pin!(self.json_unary(request, &metadata, body, &mut trace));
             self.with_deadline(metadata.deadline, unary).await
         };
-        let result = if method.waits() {
-            tokio::select! {
-                biased;
-                result = responding => result,
-                () = body.closed() => return None,
-            }
-        } else {
-            responding.await
-        };
+        let result = responding.await.transpose()?;
         let now = self.platform.mono();
         Some(match result {
             Ok(mut response) => {
@@ -188,30 +178,42 @@ impl<P: Platform> ClientPort<P> {
         reserved.map(|()| text).map_err(|exhausted| refusal(&exhausted.into()))
     }
 
+    /// Returns `None` if the client has disconnected.
     async fn json_unary(
         &self,
         request: RpcRequest,
         metadata: &CallMetadata,
+        body: &mut Incoming<'_>,
         trace: &mut RequestTrace<'_, P>,
-    ) -> Result<ServerResponse, Status> {
+    ) -> Result<Option<ServerResponse>, Status> {
         trace.stamp(|record, now| record.received = Some(now));
-        Ok(match self.traced_unary(request, metadata, trace).await? {
-            UnaryResponse::Complete(response) => {
-                self.encode(response, metadata, |_, response| reply(&response)).await?.0.into()
+        let method = request.method();
+        let response = tokio::select! {
+            biased;
+            response = self.traced_unary(request, metadata, trace) => response?,
+            () = body.closed(), if method.waits() => return Ok(None),
+        };
+        let abandoned = async {
+            self.platform.sleep(HALF_CLOSE_GRACE).await;
+            body.closed().await;
+        };
+        let response = tokio::select! {
+            biased;
+            response = self.unary_body(response, MessageFormat::Json, metadata, trace) => response,
+            () = abandoned => return Ok(None),
+        };
+        Ok(Some(match response.map_err(|status| status.for_method(method))? {
+            UnaryBody::Whole(json) => Reply { body: json, ..stream() }.into(),
+            UnaryBody::Pulled(mut chunks) => {
+                chunks.keep_request(Some(mem::replace(
+                    &mut body.reservation,
+                    metadata.account.charge(0),
+                )));
+                let length = chunks.pull.unsent().map(|len| len as u64);
+                let streamed = Some(StreamedBody { chunks, length, long_poll: false });
+                ServerResponse { streamed, ..stream().into() }
             }
-            UnaryResponse::Listing(listing) => {
-                let history = listing.pinned();
-                let chunks = StoredChunks::new(
-                    self,
-                    metadata.client,
-                    &metadata.account,
-                    history,
-                    listing.json(),
-                );
-                let body = LargeResponse::from_store(chunks);
-                ServerResponse::streaming(stream(), body)
-            }
-        })
+        }))
     }
 
     /// Responds with one JSON line per message. The head is held back until the first message, so
@@ -240,18 +242,10 @@ impl<P: Platform> ClientPort<P> {
             Ok(responses) => responses,
             Err(status) => return Some(stream_error_reply(&status).into()),
         };
-        let partial = (Vec::new(), responses.new_batch());
-        let mut lines = JsonLines {
-            first: None,
-            partial,
-            is_in_line: false,
-            responses,
-            ended: false,
-            _permit: permit,
-        };
+        let mut lines = JsonLines { first: None, responses, ended: false, _permit: permit };
         let first = tokio::select! {
             biased;
-            first = poll_fn(|cx| lines.poll_line(cx)) => first,
+            first = poll_fn(|cx| lines.poll_line(cx, metadata.account.allowance())) => first,
             () = body.closed() => return None,
         };
         Some(match first {
@@ -275,56 +269,53 @@ fn stream_error_reply(status: &Status) -> Reply {
 }
 
 /// A streamed response body with one JSON line per chunk, because some clients parse chunk by chunk.
-/// A line is split only if the budget has no room for it.
 struct JsonLines<P: Platform> {
     first: Option<Bytes>,
-    /// The chunks of a long line, and their memory.
-    partial: (Vec<u8>, Reservation),
-    /// Whether only the beginning of a line was sent.
-    is_in_line: bool,
     responses: Outbox<P>,
     ended: bool,
     _permit: StreamPermit,
 }
 
 impl<P: Platform> JsonLines<P> {
-    fn poll_line(&mut self, cx: &mut Context<'_>) -> Poll<Option<Result<Bytes, Status>>> {
-        let mut batch = self.responses.new_batch();
-        let (partial, memory) = &mut self.partial;
-        loop {
-            let chunk = match ready!(self.responses.poll_next(cx, &mut batch)).transpose()? {
-                Some(Outgoing::Message(response)) => return Poll::Ready(Some(Ok(line(&response)))),
-                Some(Outgoing::Chunk(chunk)) => chunk,
-                None => return Poll::Ready(None),
-            };
-            // The buffer doubles when it grows.
-            memory.charge(2 * chunk.len());
-            partial.extend_from_slice(&chunk);
-            let is_complete = chunk.ends_with(b"\n");
-            if is_complete || self.is_in_line || !memory.account().fits(LINE_HEADROOM_BYTES) {
-                self.is_in_line = !is_complete;
-                memory.release(usize::MAX);
-                return Poll::Ready(Some(Ok(mem::take(partial).into())));
-            }
-        }
+    /// Returns a line, or a part of one.
+    fn poll_line(
+        &mut self,
+        cx: &mut Context<'_>,
+        room: usize,
+    ) -> Poll<Option<Result<Bytes, Status>>> {
+        let mut chunk = BytesMut::new();
+        let has_chunk = ready!(self.responses.poll_into(cx, room, &mut chunk))?;
+        Poll::Ready(has_chunk.then(|| Ok(chunk.freeze())))
     }
 }
 
 impl<P: Platform> BodyStream for JsonLines<P> {
-    fn poll_chunk(&mut self, cx: &mut Context<'_>) -> Poll<Option<Result<Bytes, BodyError>>> {
+    fn poll_chunk(
+        &mut self,
+        cx: &mut Context<'_>,
+        room: usize,
+    ) -> Poll<Option<Result<Bytes, BodyError>>> {
         if let Some(first) = self.first.take() {
             return Poll::Ready(Some(Ok(first)));
         }
         if self.ended {
             return Poll::Ready(None);
         }
-        Poll::Ready(ready!(self.poll_line(cx)).map(|line| {
+        Poll::Ready(ready!(self.poll_line(cx, room)).map(|line| {
             self.ended = line.is_err();
-            if self.ended && self.is_in_line {
+            if self.ended && self.responses.unsent() > 0 {
                 return Err(BodyError::truncated());
             }
             Ok(line.unwrap_or_else(|status| error_line(&status)))
         }))
+    }
+
+    fn chunk_rest(&self) -> usize {
+        self.responses.unsent()
+    }
+
+    fn may_stall(&self) -> bool {
+        self.responses.may_stall()
     }
 
     fn check_budget(&mut self) -> Result<(), BodyError> {

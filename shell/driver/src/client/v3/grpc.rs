@@ -8,22 +8,19 @@ use hyper::header::{CONTENT_TYPE, HeaderName, HeaderValue};
 use hyper::{HeaderMap, Response};
 use quorate_core::api::usage::RequestOutcome;
 use quorate_core::api::v3::caller::{Credentials, strip_bearer};
-use quorate_core::api::v3::chunks::FramedResponse;
 use quorate_core::api::v3::client_version::ClientApiVersion;
-use quorate_core::api::v3::large_range::LargeRange;
 use quorate_core::api::v3::method::Streaming;
 use quorate_core::api::v3::status::trailers;
 use quorate_core::api::v3::{GrpcCode, RpcMethod, Status, cost, frame, gzip};
 use quorate_core::base::time::Instant;
-use quorate_core::internal::{Threshold, Thresholds};
+use quorate_core::internal::{MessageFormat, Threshold};
 use quorate_core::proto::health;
 use quorate_core::state::v2::auth::V2Credentials;
 
 use super::headers::GrpcHeaders;
-use super::large_response::{LargeResponse, StoredChunks};
-use super::outbox::Outgoing;
 use super::requests::GrpcRequests;
-use super::{CallMetadata, Outbox, RequestStream, UnaryResponse};
+use super::unary_body::UnaryBody;
+use super::{CallMetadata, Outbox, RequestStream};
 use crate::client::auth::common_name;
 use crate::client::trace::RequestTrace;
 use crate::client::{Audience, ClientPort};
@@ -135,27 +132,8 @@ impl<P: Platform> ClientPort<P> {
         // From here on, the body records the call's metrics.
         let tracker = tracker.take();
         let platform = self.platform.clone();
-        let body = GrpcStreamBody { responses, outcome: None, unsent_bytes: 0, tracker, platform };
+        let body = GrpcStreamBody { responses, outcome: None, tracker, platform };
         Ok(ResponseBody::Stream(Box::new(body)))
-    }
-
-    /// Computes the length of a listing, a few batches in each turn.
-    async fn measure(
-        &self,
-        mut listing: Box<LargeRange>,
-        metadata: &CallMetadata,
-        trace: &mut RequestTrace<'_, P>,
-    ) -> Result<Box<LargeRange>, Status> {
-        let batches = self.shared.thresholds.get(Threshold::MeasuredBatches);
-        loop {
-            let step = move || ((0..batches).all(|_| listing.measure()), listing);
-            let ((has_more, rest), waited) = self.scan(metadata.client, step).await?;
-            trace.update(|record| record.throttled += waited);
-            if !self.shared.thresholds.mark_if(Threshold::MeasuredBatches, has_more) {
-                return Ok(rest);
-            }
-            listing = rest;
-        }
     }
 
     async fn grpc_unary(
@@ -167,9 +145,8 @@ impl<P: Platform> ClientPort<P> {
         trace: &mut RequestTrace<'_, P>,
     ) -> Result<ResponseBody, Status> {
         let thresholds = &self.shared.thresholds;
-        let (request, _request_memory) = self
-            .receive_request(pin!(requests.read_unary(&self.platform, thresholds, trace)))
-            .await?;
+        let (request, [request_memory, _message_memory]) =
+            self.receive_request(pin!(requests.read_unary(thresholds, trace))).await?;
         if !cost::is_brief(&request) {
             body.detach().await;
         }
@@ -178,32 +155,19 @@ impl<P: Platform> ClientPort<P> {
                 tracker.record_sent(1, len);
             }
         };
-        let response = match self.traced_unary(request, metadata, trace).await? {
-            UnaryResponse::Complete(response) => response,
-            UnaryResponse::Listing(listing) => {
-                let listing = Box::pin(self.measure(listing, metadata, trace)).await?;
-                let history = listing.pinned();
-                let (len, chunks) = listing.framed()?;
-                record_sent(len);
-                let body = LargeResponse::from_store(StoredChunks::new(
-                    self,
-                    metadata.client,
-                    &metadata.account,
-                    history,
-                    chunks,
-                ));
-                return Ok(ResponseBody::Stream(Box::new(body.with_trailers(ok_trailers()))));
+        let method = request.method();
+        let response = self.traced_unary(request, metadata, trace).await?;
+        let body = self.unary_body(response, MessageFormat::Grpc, metadata, trace).await;
+        Ok(match body.map_err(|status| status.for_method(method))? {
+            UnaryBody::Whole(message) => {
+                record_sent(message.len());
+                ResponseBody::Full(message, Some(ok_trailers()))
             }
-        };
-        let (framed, reservation) =
-            self.encode(response, metadata, Thresholds::frame_response).await?;
-        let framed = framed?;
-        record_sent(framed.len());
-        Ok(match framed {
-            FramedResponse::Whole(message) => ResponseBody::Full(message, Some(ok_trailers())),
-            FramedResponse::Pieces(chunks) => {
-                let body = LargeResponse::<P>::from_memory(chunks, reservation);
-                ResponseBody::Stream(Box::new(body.with_trailers(ok_trailers())))
+            UnaryBody::Pulled(mut body) => {
+                record_sent(body.pull.unsent().unwrap_or(0));
+                body.keep_request(request_memory);
+                body.trailers = Some(ok_trailers());
+                ResponseBody::Stream(body)
             }
         })
     }
@@ -271,38 +235,28 @@ struct GrpcStreamBody<P: Platform> {
     responses: Outbox<P>,
     /// Set once the call has finished.
     outcome: Option<Result<(), Status>>,
-    /// The rest of the message that is being sent in chunks.
-    unsent_bytes: usize,
     tracker: Option<CallTracker>,
     platform: P,
 }
 
 impl<P: Platform> BodyStream for GrpcStreamBody<P> {
-    fn poll_chunk(&mut self, cx: &mut Context<'_>) -> Poll<Option<Result<Bytes, BodyError>>> {
+    fn poll_chunk(
+        &mut self,
+        cx: &mut Context<'_>,
+        room: usize,
+    ) -> Poll<Option<Result<Bytes, BodyError>>> {
         let mut out = BytesMut::new();
         let mut messages = 0;
-        let mut batch = self.responses.new_batch();
         while self.outcome.is_none()
+            && out.len() < room
             && !self.responses.thresholds().is_reached(Threshold::StreamBatchBytes, out.len())
         {
-            self.outcome = match self.responses.poll_next(cx, &mut batch) {
-                Poll::Ready(Some(Ok(Outgoing::Chunk(chunk)))) => {
-                    if let (0, Some(head @ &[_, a, b, c, d])) =
-                        (self.unsent_bytes, chunk.first_chunk::<5>())
-                    {
-                        messages += 1;
-                        self.unsent_bytes = head.len() + u32::from_be_bytes([a, b, c, d]) as usize;
-                    }
-                    self.unsent_bytes -= chunk.len();
-                    out.extend_from_slice(&chunk);
+            self.outcome = match self.responses.poll_into(cx, room - out.len(), &mut out) {
+                Poll::Ready(Ok(true)) => {
+                    messages += u64::from(self.responses.unsent() == 0);
                     None
                 }
-                Poll::Ready(Some(Ok(Outgoing::Message(response)))) => {
-                    messages += 1;
-                    response.write_frame(&mut out).err().map(Err)
-                }
-                Poll::Ready(Some(Err(status))) => Some(Err(status)),
-                Poll::Ready(None) => Some(Ok(())),
+                Poll::Ready(end) => Some(end.map(drop)),
                 Poll::Pending if out.is_empty() => return Poll::Pending,
                 Poll::Pending => break,
             };
@@ -314,10 +268,14 @@ impl<P: Platform> BodyStream for GrpcStreamBody<P> {
             }
         }
         // Trailers cannot follow half a message. Clients resume a watch after the reset.
-        if self.outcome.is_some() && self.unsent_bytes > 0 {
+        if self.outcome.is_some() && self.responses.unsent() > 0 {
             return Poll::Ready(Some(Err(BodyError::truncated())));
         }
         Poll::Ready((!out.is_empty()).then(|| Ok(out.freeze())))
+    }
+
+    fn may_stall(&self) -> bool {
+        self.responses.may_stall()
     }
 
     fn check_budget(&mut self) -> Result<(), BodyError> {

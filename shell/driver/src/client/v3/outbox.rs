@@ -1,44 +1,34 @@
-//! Applies the client's memory budget and deadline to a stream of v3 responses.
+//! Encodes a stream of v3 responses as its client reads them, and applies the call's deadline.
 
-use std::sync::Arc;
 use std::task::{Context, Poll, ready};
 
-use bytes::Bytes;
-use quorate_core::api::budget::{Account, Reservation};
+use bytes::BytesMut;
+use quorate_core::api::budget::Account;
 use quorate_core::api::fair_queue::ClientKey;
 use quorate_core::api::v3::admission::check_in_service;
-use quorate_core::api::v3::large_events::{EventChunks, StreamFormat};
-use quorate_core::api::v3::{RpcResponse, Status, cost, timeout};
-use quorate_core::internal::Thresholds;
+use quorate_core::api::v3::{RpcMethod, RpcResponse, Status, gateway, timeout};
+use quorate_core::internal::{MessageFormat, PulledResponse, Threshold, Thresholds, has_keys};
 
-use super::large_response::StoredChunks;
+use super::pull::Pull;
 use super::{CallMetadata, ResponseStream};
 use crate::client::ClientPort;
 use crate::client::pinned::HistoryPin;
-use crate::client::throttle::{Throttle, out_of_memory};
 use crate::http::BodyError;
 use crate::platform::Platform;
 use crate::timer::DeadlineTimer;
 
-/// The next part of a stream.
-pub(super) enum Outgoing {
-    Message(RpcResponse),
-    /// A message or a part of one, in the format of the stream.
-    Chunk(Bytes),
-}
-
-/// Releases each message of a stream once the budget has room for its encoding.
+/// Asks its stream for a message only when the last one is sent.
 pub(super) struct Outbox<P: Platform> {
     responses: Box<dyn ResponseStream>,
     port: ClientPort<P>,
     account: Account,
     client: ClientKey,
-    format: StreamFormat,
-    /// The watch response that is being sent in chunks.
-    events: Option<Box<StoredChunks<P, Result<Bytes, Status>>>>,
-    /// A message whose encoding did not fit, with the reservation for the unencoded message.
-    pending: Option<(Box<RpcResponse>, Reservation)>,
-    throttle: Throttle<P>,
+    format: MessageFormat,
+    is_watch: bool,
+    /// The response that is being sent in chunks.
+    current: Option<Pull<P>>,
+    /// The rest of the message whose beginning was returned.
+    unsent: usize,
     pinned: Option<HistoryPin>,
     deadline: DeadlineTimer<P>,
 }
@@ -46,26 +36,29 @@ pub(super) struct Outbox<P: Platform> {
 impl<P: Platform> Outbox<P> {
     pub(super) fn new(
         port: &ClientPort<P>,
+        method: RpcMethod,
         metadata: &CallMetadata,
-        responses: Box<dyn ResponseStream>,
-        format: StreamFormat,
+        mut responses: Box<dyn ResponseStream>,
+        format: MessageFormat,
     ) -> Self {
-        let account = metadata.account.responses();
+        let (account, client) = (metadata.account.responses(), metadata.client);
         let published = &port.shared.published;
         let pinned =
             responses.pinned_history().map(|history| HistoryPin::new(published, history, &account));
+        let batches = responses.take_read().map(|read| PulledResponse::of_batches(read, format));
+        let current = batches.map(|batches| Pull::new(port, client, &account, batches));
         let mut deadline = DeadlineTimer::new();
         deadline.set(metadata.deadline);
-        let throttle = Throttle::new(port);
+        let is_watch = method == RpcMethod::Watch;
         Self {
             responses,
             port: port.clone(),
             account,
-            client: metadata.client,
+            client,
             format,
-            events: None,
-            pending: None,
-            throttle,
+            is_watch,
+            current,
+            unsent: 0,
             pinned,
             deadline,
         }
@@ -75,77 +68,71 @@ impl<P: Platform> Outbox<P> {
         &self.port.shared.thresholds
     }
 
-    /// Returns an empty reservation for [`poll_next`](Self::poll_next).
-    pub(super) fn new_batch(&self) -> Reservation {
-        self.account.charge(0)
+    /// The bytes that are left of the last message. No error can be sent before them.
+    pub(super) const fn unsent(&self) -> usize {
+        self.unsent
     }
 
-    /// Like [`ResponseStream::poll_response`]. Adds the memory for encoding the message to `batch`.
-    pub(super) fn poll_next(
+    /// Appends a message to `out`, or about `room` bytes of one. Returns false at the end.
+    pub(super) fn poll_into(
         &mut self,
         cx: &mut Context<'_>,
-        batch: &mut Reservation,
-    ) -> Poll<Option<Result<Outgoing, Status>>> {
-        if self.deadline.poll(&self.port.platform, cx).is_ready() {
-            return Poll::Ready(Some(Err(timeout::exceeded())));
+        room: usize,
+        out: &mut BytesMut,
+    ) -> Poll<Result<bool, Status>> {
+        if self.unsent == 0 {
+            if self.deadline.poll(&self.port.platform, cx).is_ready() {
+                return Poll::Ready(Err(timeout::exceeded()));
+            }
+            self.responses.check_open(cx)?;
         }
         // A stream with a backlog would send it before it polls its closer.
         self.port.shared.published.with_view(check_in_service).transpose()?;
-        while let Some(events) = &mut self.events {
-            match ready!(events.poll_next(cx)).transpose()?.transpose()? {
-                Some(chunk) if chunk.is_empty() => {}
-                Some(chunk) => return Poll::Ready(Some(Ok(Outgoing::Chunk(chunk)))),
-                None => self.events = None,
+        loop {
+            if let Some(current) = &mut self.current {
+                let has_pulled = ready!(current.poll_into(cx, room, out))?;
+                self.unsent = current.unsent().expect("a message of a stream has a length");
+                self.current.take_if(|current| current.is_done());
+                if has_pulled {
+                    return Poll::Ready(Ok(true));
+                }
             }
-        }
-        if self.pending.is_none() {
-            // Wait first, because a message that was read from the store cannot be put back.
-            ready!(self.throttle.poll(cx, || self.account.has_room().then_some(())))?;
             let Some(response) = ready!(self.responses.poll_response(cx)).transpose()? else {
-                return Poll::Ready(None);
+                return Poll::Ready(Ok(false));
             };
-            if let RpcResponse::Watch(head) = &response
-                && let Some(events) = self.responses.take_deferred()
-            {
-                self.begin_events(EventChunks::new(head.clone(), events, self.format));
-                cx.waker().wake_by_ref();
-                return Poll::Pending;
-            }
-            if batch.grow(cost::encoding(&response)).is_ok() {
-                return Poll::Ready(Some(Ok(Outgoing::Message(response))));
-            }
-            // Fail at once if the message can never fit.
-            if cost::encoding(&response) > self.account.share() {
-                drop(self.account.reserve(cost::encoding(&response)).map_err(Status::from)?);
-            }
-            let reservation =
-                self.account.reserve(cost::unencoded(&response)).map_err(|_| out_of_memory())?;
-            self.pending = Some((Box::new(response), reservation));
+            let pulled = match (response, self.responses.take_deferred()) {
+                (RpcResponse::Watch(head), Some(events)) => {
+                    PulledResponse::of_events(head, events, self.format)
+                }
+                (response, _)
+                    if has_keys(&response)
+                        && response.encoded_len()
+                            > room.max(self.thresholds().get(Threshold::SmallResponseBytes)) =>
+                {
+                    PulledResponse::of_message(response, self.format)?
+                }
+                (response, _) => return Poll::Ready(self.write(&response, out).map(|()| true)),
+            };
+            self.current = Some(Pull::new(&self.port, self.client, &self.account, pulled));
         }
-        let bytes = self.pending.as_ref().map_or(0, |(response, _)| cost::encoding(response));
-        ready!(self.throttle.poll(cx, || self.account.fits(bytes).then(|| batch.charge(bytes))))?;
-        Poll::Ready(self.pending.take().map(|(response, _)| Ok(Outgoing::Message(*response))))
     }
 
-    fn begin_events(&mut self, mut chunks: EventChunks) {
-        let (history, metrics) = (chunks.pinned(), Arc::clone(&self.port.shared.metrics));
-        let counted = std::iter::from_fn(move || {
-            chunks
-                .next()
-                .inspect(|_| metrics.registry.keys.events.inc_by(chunks.take_event_count() as u64))
-        });
-        self.events = Some(Box::new(StoredChunks::new(
-            &self.port,
-            self.client,
-            &self.account,
-            history,
-            counted,
-        )));
+    fn write(&self, response: &RpcResponse, out: &mut BytesMut) -> Result<(), Status> {
+        if self.format == MessageFormat::Grpc {
+            return response.write_frame(out);
+        }
+        out.extend_from_slice(&gateway::line(response));
+        Ok(())
     }
 
     /// See [`BodyStream::check_budget`](crate::http::BodyStream::check_budget).
     pub(super) fn check_budget(&mut self) -> Result<(), BodyError> {
-        let events = self.events.as_mut().map(|events| &mut events.pinned);
-        Ok(self.pinned.as_mut().or(events).map_or(Ok(()), HistoryPin::check_budget)?)
+        self.pinned.as_mut().map_or(Ok(()), HistoryPin::check_budget)?;
+        self.current.as_mut().map_or(Ok(()), Pull::park)
+    }
+
+    /// See [`BodyStream::may_stall`](crate::http::BodyStream::may_stall).
+    pub(super) fn may_stall(&self) -> bool {
+        self.is_watch && !self.current.as_ref().is_some_and(Pull::pins_history)
     }
 }

@@ -14,11 +14,13 @@ use quorate_core::api::v3::{GrpcCode, RpcMethod, RpcRequest, Status, cost};
 use quorate_core::internal::{Threshold, Thresholds};
 use tokio::sync::mpsc;
 
-use crate::client::throttle::reserve_body;
 use crate::client::trace::RequestTrace;
 use crate::http::RequestBody;
 use crate::metrics::NodeMetrics;
 use crate::platform::Platform;
+
+/// The compression flag and the length of a gRPC message.
+const PREFIX_BYTES: usize = 5;
 
 /// A request from a WebSocket, with the reservation for its memory.
 pub(super) type QueuedRequest = (RpcRequest, Reservation);
@@ -113,26 +115,26 @@ impl GrpcRequests {
     /// Reads the request of a unary call. The reservations must be held until the call completes.
     pub(super) async fn read_unary<P: Platform>(
         mut self,
-        platform: &P,
         thresholds: &Thresholds,
         trace: &mut RequestTrace<'_, P>,
     ) -> Result<(RpcRequest, [Option<Reservation>; 2]), Status> {
         let mut polls = 0_u64;
-        let first = poll_fn(|cx| {
-            polls += 1;
-            self.body.poll_data(cx)
-        });
-        self.data = first
-            .await
-            .transpose()
-            .map_err(|error| Status::new(GrpcCode::Canceled, error.to_string()))?
-            .unwrap_or_default();
+        // Flow control may split even the prefix that has the length.
+        while self.data.len() < PREFIX_BYTES {
+            let next = poll_fn(|cx| {
+                polls += 1;
+                self.body.poll_data(cx)
+            });
+            let Some(data) = next.await else { break };
+            let data = data.map_err(|error| Status::new(GrpcCode::Canceled, error.to_string()))?;
+            self.data = if self.data.is_empty() { data } else { [self.data, data].concat().into() };
+        }
         if let Some(len) = self.reader.announced(&self.data)
             && thresholds.is_reached(Threshold::LargeBodyBytes, len)
         {
             self.reservation.grow(self.data.len())?;
-            self.prepaid =
-                Some(Box::pin(reserve_body(platform, self.reservation.account(), len)).await);
+            let account = self.reservation.account().bodies();
+            self.prepaid = Some(Box::pin(account.reserve_in_turn(cost::message(len))).await);
         }
         let reading = poll_fn(|cx| {
             polls += 1;
@@ -171,7 +173,7 @@ impl GrpcRequests {
         loop {
             let announced = self.reader.announced(&self.data).unwrap_or(0);
             let prepaid = self.prepaid.as_ref().map_or(0, Reservation::bytes);
-            let message = cost::message(announced.saturating_sub(prepaid));
+            let message = cost::message(announced).saturating_sub(prepaid);
             self.reservation
                 .resize(message + self.data.len().saturating_sub(prepaid))
                 .map_err(Status::from)?;

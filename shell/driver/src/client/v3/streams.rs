@@ -7,15 +7,14 @@ use std::task::{Context, Poll};
 use quorate_core::api::health::HealthVerdict;
 use quorate_core::api::v3::admission::check_in_service;
 use quorate_core::api::v3::caller::StreamGuard;
-use quorate_core::api::v3::cost::PinnedHistory;
 use quorate_core::api::v3::observe::ElectionObserver;
 use quorate_core::api::v3::{GrpcCode, RpcError, RpcRequest, RpcResponse, Status};
 use quorate_core::interface::View;
+use quorate_core::internal::SlicedRead;
 use quorate_core::proto::health::{HealthCheckResponse, ServingStatus};
 
 use super::{CallMetadata, ResponseStream};
 use crate::client::ClientPort;
-use crate::client::scans::ScannedChunks;
 use crate::platform::Platform;
 use crate::published::{KeyListener, PublishedView};
 
@@ -127,32 +126,22 @@ impl<P: Platform> ResponseStream for ObserveStream<P> {
     }
 }
 
-/// A stream whose responses are read from the store, each when the client is ready for it.
-pub(super) struct IterStream<P: Platform> {
-    responses: ScannedChunks<P, RpcResponse>,
-    history: PinnedHistory,
-    closer: StreamCloser,
+/// The `RangeStream` call, which has no responses besides the batches of its read.
+pub(super) struct RangeCall {
+    pub(super) read: Option<SlicedRead>,
+    pub(super) closer: StreamCloser,
 }
 
-impl<P: Platform> IterStream<P> {
-    pub(super) const fn new(
-        responses: ScannedChunks<P, RpcResponse>,
-        history: PinnedHistory,
-        closer: StreamCloser,
-    ) -> Self {
-        Self { responses, history, closer }
-    }
-}
-
-impl<P: Platform> ResponseStream for IterStream<P> {
-    fn poll_response(&mut self, cx: &mut Context<'_>) -> Poll<Option<Result<RpcResponse, Status>>> {
-        if let Poll::Ready(status) = self.closer.poll(cx) {
-            return Poll::Ready(Some(Err(status)));
-        }
-        self.responses.poll_next(cx)
+impl ResponseStream for RangeCall {
+    fn poll_response(&mut self, _: &mut Context<'_>) -> Poll<Option<Result<RpcResponse, Status>>> {
+        Poll::Ready(None)
     }
 
-    fn pinned_history(&self) -> Option<PinnedHistory> {
-        Some(self.history)
+    fn take_read(&mut self) -> Option<SlicedRead> {
+        self.read.take()
+    }
+
+    fn check_open(&mut self, cx: &mut Context<'_>) -> Result<(), Status> {
+        if let Poll::Ready(status) = self.closer.poll(cx) { Err(status) } else { Ok(()) }
     }
 }

@@ -6,24 +6,21 @@ use std::task::Poll;
 
 use bytes::Bytes;
 use quorate_core::api::audit::{AuditOutcome, AuditedRequest};
-use quorate_core::api::budget::Reservation;
 use quorate_core::api::usage::RequestRecord;
 use quorate_core::api::v3::admission::{
     check_in_service, is_ready, is_v3_support_undecided, not_ready,
 };
 use quorate_core::api::v3::call::{CallContext, CallStep, Continuation, PasswordClaim, begin};
-use quorate_core::api::v3::large_range::LargeRange;
 use quorate_core::api::v3::{GrpcCode, RpcError, RpcMethod, RpcRequest, RpcResponse, Status, cost};
 use quorate_core::interface::v3::NodeRequest;
 use quorate_core::interface::{Request, Response, View};
-use quorate_core::internal::{DamagedValue, Threshold, Thresholds};
+use quorate_core::internal::{DamagedValue, SlicedRead};
 use quorate_core::proto::watch::WatchCreateRequest;
 
 use super::CallMetadata;
 use crate::audit::AuditGuard;
 use crate::client::ClientPort;
 use crate::client::scans::damaged_value;
-use crate::client::throttle::Throttle;
 use crate::client::trace::RequestTrace;
 use crate::client::turns::WriteDemand;
 use crate::platform::Platform;
@@ -32,16 +29,16 @@ use crate::timer::with_timeout;
 
 pub(super) enum UnaryResponse {
     Complete(RpcResponse),
-    /// A range with very many keys, which are read as the client consumes them.
-    Listing(Box<LargeRange>),
+    /// A response whose keys are still to be read.
+    Sliced(Box<SlicedRead>),
 }
 
 impl UnaryResponse {
-    /// Unwraps the response to a request that cannot produce a listing.
+    /// Unwraps the response to a request that returns no keys.
     pub(super) fn into_complete(self) -> Result<RpcResponse, Status> {
         match self {
             Self::Complete(response) => Ok(response),
-            Self::Listing(_) => Err(Status::new(GrpcCode::Internal, "the request reads no range")),
+            Self::Sliced(_) => Err(Status::new(GrpcCode::Internal, "the request reads no range")),
         }
     }
 }
@@ -73,8 +70,8 @@ impl<P: Platform> ClientPort<P> {
             (Some(mut audit), Ok(UnaryResponse::Complete(response))) => {
                 audit.finish(&AuditOutcome::Response(response));
             }
-            (Some(mut audit), Ok(UnaryResponse::Listing(listing))) => {
-                audit.finish(&AuditOutcome::Response(&listing.head()));
+            (Some(mut audit), Ok(UnaryResponse::Sliced(read))) => {
+                audit.finish(&AuditOutcome::Response(read.head()));
             }
             (Some(mut audit), Err(status)) => audit.finish(&AuditOutcome::Failure(status)),
             _ => {}
@@ -85,46 +82,10 @@ impl<P: Platform> ClientPort<P> {
                 metrics.keys.ranges.inc_by(response.ranges());
                 metrics.server.record_response(method, response);
             }
-            Ok(UnaryResponse::Listing(listing)) => {
-                metrics.keys.ranges.inc_by(listing.head().ranges());
-            }
+            Ok(UnaryResponse::Sliced(_)) => {}
             Err(status) => metrics.server.record_refusal(method, status),
         }
         outcome.map_err(|status| status.for_method(method))
-    }
-
-    /// Encodes a response, and returns it with the memory for that. Responses with many keys were
-    /// admitted before they were built, so they do not wait.
-    pub(super) async fn encode<T: Send + 'static>(
-        &self,
-        response: RpcResponse,
-        metadata: &CallMetadata,
-        encode: fn(&Thresholds, RpcResponse) -> T,
-    ) -> Result<(T, Reservation), Status> {
-        let account = metadata.account.responses();
-        let thresholds = &self.shared.thresholds;
-        let bytes = cost::encoding(&response);
-        let reservation = match &response {
-            _ if !thresholds.is_exceeded(Threshold::SmallResponseBytes, bytes) => account.charge(0),
-            // The value is shared with the store, so the response holds no memory while it waits.
-            RpcResponse::Range(range) if range.kvs.len() == 1 && bytes <= account.share() => {
-                Box::pin(Throttle::new(self).wait(|| account.fits(bytes))).await?;
-                account.charge(bytes)
-            }
-            RpcResponse::Range(_)
-            | RpcResponse::Put(_)
-            | RpcResponse::DeleteRange(_)
-            | RpcResponse::Txn(_) => account.charge(bytes),
-            _ => account.reserve(bytes)?,
-        };
-        if !thresholds.is_exceeded(Threshold::InlineEncodingBytes, bytes) {
-            return Ok((encode(thresholds, response), reservation));
-        }
-        let thresholds = thresholds.clone();
-        Ok(self
-            .scan(metadata.client, move || (encode(&thresholds, response), reservation))
-            .await?
-            .0)
     }
 
     async fn execute_call(
@@ -143,13 +104,16 @@ impl<P: Platform> ClientPort<P> {
         loop {
             step = match step {
                 CallStep::Done(outcome) => return outcome.map(UnaryResponse::Complete),
-                CallStep::List(listing) => return Ok(UnaryResponse::Listing(listing)),
+                CallStep::List(list) => {
+                    trace.stamp(RequestRecord::end_wait);
+                    return Ok(UnaryResponse::Sliced(Box::new((*list).into())));
+                }
                 CallStep::Ask(_, next) if next.scan_memory().is_some() => {
                     Box::pin(self.scan_step(next, metadata, trace)).await?
                 }
                 CallStep::Ask(request, next) => {
                     let response = if let Some(len) = cost::queued_len(&request) {
-                        self.write(request, len, is_brief, metadata, trace).await?
+                        self.write(request, len, metadata, trace).await?
                     } else {
                         self.ask_node(Request::V3(request), is_brief, trace).await
                     };
@@ -186,38 +150,21 @@ impl<P: Platform> ClientPort<P> {
         }
     }
 
-    /// Proposes a write of `len` bytes in its turn, unless its response can never fit.
+    /// Proposes a write of `len` bytes in its turn, unless it visits too many keys.
     async fn write(
         &self,
-        mut request: Box<NodeRequest>,
+        request: Box<NodeRequest>,
         len: usize,
-        is_brief: bool,
         metadata: &CallMetadata,
         trace: &mut RequestTrace<'_, P>,
     ) -> Result<Response, Status> {
-        let account = &metadata.account;
-        let share = account.share();
-        let is_quick = |view: &View| is_brief || !cost::needs_scan(&request, view, P::prefetch);
-        let measured = self.with_context(metadata, |it| {
-            is_quick(it.view).then(|| cost::response(&request, it.view, share))
-        })?;
-        let mut memory = measured.unwrap_or(0);
-        if measured.is_none() {
-            let measure =
-                move |it: CallContext<'_>| (cost::response(&request, it.view, share), request);
-            (memory, request) = Box::pin(self.scan_with_context(metadata, trace, measure)).await?;
-        }
-        if memory > share {
-            drop(account.reserve(memory)?);
-        }
-        // The log entry is a copy of the request.
-        let is_large = self.shared.thresholds.is_reached(Threshold::LargeBodyBytes, len);
-        let memory = share.min(memory + if is_large { len } else { 0 });
-        let demand = WriteDemand { client: metadata.client, account, len, memory };
+        let (work, refusal) = self.with_view(|view| cost::work(&request, view))?;
+        refusal.map_or(Ok(()), Err)?;
+        let demand = WriteDemand { client: metadata.client, account: &metadata.account, len, work };
         Ok(self.write_in_turn(self.platform.mono(), Request::V3(request), demand, trace).await)
     }
 
-    /// Runs a read that is not brief, once the memory that it has asked for is free.
+    /// Runs a read that is not brief, and returns no keys.
     async fn scan_step(
         &self,
         next: Continuation,
@@ -225,24 +172,11 @@ impl<P: Platform> ClientPort<P> {
         trace: &mut RequestTrace<'_, P>,
     ) -> Result<CallStep, Status> {
         trace.stamp(RequestRecord::end_wait);
-        if let Some(bytes @ 1..) = next.scan_memory() {
-            let _throttled = trace.throttled();
-            Throttle::new(self).wait(|| metadata.account.responses().fits(bytes)).await?;
-        }
-        self.scan_with_context(metadata, trace, |context| next.scanned(context)).await
-    }
-
-    async fn scan_with_context<T: Send + 'static>(
-        &self,
-        metadata: &CallMetadata,
-        trace: &mut RequestTrace<'_, P>,
-        work: impl FnOnce(CallContext<'_>) -> T + Send + 'static,
-    ) -> Result<T, Status> {
-        let (port, metadata) = (self.clone(), metadata.clone());
-        let (result, waited) =
-            self.scan(metadata.client, move || port.with_context(&metadata, work)).await?;
+        let (port, client, metadata) = (self.clone(), metadata.client, metadata.clone());
+        let read = move || port.with_context(&metadata, |context| next.scanned(context));
+        let (step, waited) = self.scan(client, read).await?;
         trace.update(|record| record.throttled += waited);
-        result
+        step
     }
 
     /// Sends a request to the node, and traces the wait for its response.

@@ -26,6 +26,9 @@ use crate::platform::Platform;
 use crate::published::KeyListener;
 use crate::timer::DeadlineTimer;
 
+/// This fraction of a connection's share holds several flow-control windows.
+const HEADROOM_DIVISOR: usize = 32;
+
 pub(super) struct WatchCall<P: Platform> {
     port: ClientPort<P>,
     /// `None` once the client has closed its side.
@@ -123,9 +126,13 @@ impl<P: Platform> WatchCall<P> {
             return self.stream.refuse(&view.keys, too_many_watches(limit));
         };
         let cost = cost::watch(request);
-        if let Err(exhausted) = self.reservation.grow(cost) {
+        // Watches must leave room for the stream's next requests, or those would end the stream.
+        let headroom =
+            self.reservation.bytes().min(self.reservation.account().share() / HEADROOM_DIVISOR);
+        if let Err(exhausted) = self.reservation.grow(cost + headroom) {
             return self.stream.refuse(&view.keys, Status::from(exhausted).message.into_owned());
         }
+        self.reservation.release(headroom);
         let Some(id) = self.stream.create(&view.keys, request) else {
             return self.reservation.release(cost);
         };
@@ -191,11 +198,19 @@ impl<P: Platform> ResponseStream for WatchCall<P> {
         }
         // Register before reading: a later change wakes the task, an earlier one is in the view.
         self.listener.register_waker(cx.waker());
+        let allowance = self.port.allowance(self.reservation.account());
         let next = |view: &View| {
             self.guard.review(&mut self.stream, view);
-            self.stream.next_brief(&view.keys, header(view, 0), P::prefetch)
+            self.stream.next_in_slice(&view.keys, header(view, 0), P::prefetch, allowance)
         };
-        let message = self.port.shared.published.with_view(next).flatten();
+        let message = match self.port.shared.published.with_view(next) {
+            Some(Poll::Ready(message)) => message,
+            Some(Poll::Pending) => {
+                cx.waker().wake_by_ref();
+                None
+            }
+            None => None,
+        };
         let events = message.as_ref().map_or(0, |message| message.events.len());
         self.pending_events.set(events);
         self.slow_watches.set(self.stream.unsynced().max(events.min(1)));

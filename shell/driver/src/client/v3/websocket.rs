@@ -3,9 +3,9 @@
 use std::pin::{Pin, pin};
 use std::task::{Context, Poll, ready};
 
-use bytes::Bytes;
+use bytes::{Bytes, BytesMut};
 use quorate_core::api::budget::Reservation;
-use quorate_core::api::v3::gateway::{body_limit, error_line, line};
+use quorate_core::api::v3::gateway::{body_limit, error_line};
 use quorate_core::api::v3::json::Splitter;
 use quorate_core::api::v3::{RpcMethod, RpcRequest, Status, cost};
 use quorate_core::base::http::websocket::{self, WebSocketDecoder, WebSocketEvent};
@@ -13,7 +13,6 @@ use quorate_core::base::http::{Reply, RequestHead};
 use tokio::sync::mpsc;
 
 use super::gateway_limit::StreamPermit;
-use super::outbox::Outgoing;
 use super::requests::QueuedRequest;
 use super::{CallMetadata, Outbox, RequestStream};
 use crate::client::ClientPort;
@@ -107,7 +106,11 @@ impl<P: Platform> WebSocket<P> {
     }
 
     /// Returns the next frame, or `None` after the last.
-    fn poll_frame(&mut self, cx: &mut Context<'_>) -> Poll<Option<Result<Bytes, Status>>> {
+    fn poll_frame(
+        &mut self,
+        cx: &mut Context<'_>,
+        room: usize,
+    ) -> Poll<Option<Result<Bytes, Status>>> {
         loop {
             if matches!(self.call, CallState::Starting(_) | CallState::Running(_))
                 && let Some(frame) = self.receive()?
@@ -120,21 +123,17 @@ impl<P: Platform> WebSocket<P> {
                     self.call = CallState::Running(Box::new(ready!(starting.as_mut().poll(cx))?));
                 }
                 CallState::Running(responses) => {
-                    let mut batch = responses.new_batch();
-                    match responses.poll_next(cx, &mut batch)? {
-                        Poll::Ready(Some(Outgoing::Chunk(chunk))) => {
-                            let is_last = chunk.ends_with(b"\n");
+                    let mut chunk = BytesMut::new();
+                    match responses.poll_into(cx, room, &mut chunk)? {
+                        Poll::Ready(true) => {
+                            let is_last = responses.unsent() == 0;
                             let is_first = !std::mem::replace(&mut self.is_in_message, !is_last);
+                            let text = chunk.strip_suffix(b"\n").unwrap_or(&chunk);
                             return Poll::Ready(Some(Ok(websocket::text_fragment(
-                                chunk.trim_ascii_end(),
-                                is_first,
-                                is_last,
+                                text, is_first, is_last,
                             ))));
                         }
-                        Poll::Ready(Some(Outgoing::Message(response))) => {
-                            return Poll::Ready(Some(Ok(text_frame(&line(&response)))));
-                        }
-                        Poll::Ready(None) => self.call = CallState::Closing,
+                        Poll::Ready(false) => self.call = CallState::Closing,
                         // The call consumed a request, so the queue has room for the next one.
                         Poll::Pending if was_full && self.requests.capacity() > 0 => {}
                         Poll::Pending => return Poll::Pending,
@@ -156,8 +155,12 @@ fn text_frame(line: &[u8]) -> Bytes {
 }
 
 impl<P: Platform> BodyStream for WebSocket<P> {
-    fn poll_chunk(&mut self, cx: &mut Context<'_>) -> Poll<Option<Result<Bytes, BodyError>>> {
-        Poll::Ready(ready!(self.poll_frame(cx)).map(|frame| {
+    fn poll_chunk(
+        &mut self,
+        cx: &mut Context<'_>,
+        room: usize,
+    ) -> Poll<Option<Result<Bytes, BodyError>>> {
+        Poll::Ready(ready!(self.poll_frame(cx, room)).map(|frame| {
             if frame.is_err() && self.is_in_message {
                 return Err(BodyError::truncated());
             }
@@ -166,6 +169,10 @@ impl<P: Platform> BodyStream for WebSocket<P> {
                 text_frame(&error_line(&status))
             }))
         }))
+    }
+
+    fn may_stall(&self) -> bool {
+        matches!(&self.call, CallState::Running(responses) if responses.may_stall())
     }
 
     fn check_budget(&mut self) -> Result<(), BodyError> {

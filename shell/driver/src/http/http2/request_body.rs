@@ -20,6 +20,9 @@ struct BodyState {
     stream: RecvStream,
     /// Data that the service has not read. It still counts toward the flow-control window.
     buffer: Vec<u8>,
+    /// The length of the last data that the service has read. The client may send as much again only
+    /// when the service asks for more, so a request that waits for memory holds one window.
+    unreleased: usize,
     /// Set once the body has ended or failed.
     end: Option<Result<(), h2::Error>>,
     /// Covers the stream itself and `buffer`.
@@ -30,8 +33,14 @@ struct BodyState {
 
 impl RequestBody {
     pub(super) fn new(stream: RecvStream, reservation: Reservation) -> Self {
-        let state =
-            BodyState { stream, buffer: Vec::new(), end: None, reservation, is_detached: false };
+        let state = BodyState {
+            stream,
+            buffer: Vec::new(),
+            unreleased: 0,
+            end: None,
+            reservation,
+            is_detached: false,
+        };
         Self(Arc::new(Mutex::new(state)))
     }
 
@@ -70,6 +79,10 @@ impl RequestBody {
     /// Returns the next data, or `None` at the end.
     pub(crate) fn poll_data(&self, cx: &mut Context<'_>) -> Poll<Option<Result<Bytes, BodyError>>> {
         let state = &mut *lock(&self.0);
+        if let len @ 1.. = std::mem::take(&mut state.unreleased) {
+            // This fails only if the stream is gone, which the poll reports.
+            let _ = state.stream.flow_control().release_capacity(len);
+        }
         let data = if state.buffer.is_empty() {
             ready!(state.poll_stream(cx))
         } else {
@@ -80,8 +93,7 @@ impl RequestBody {
             let end = state.end.replace(Ok(()));
             return Poll::Ready(end.and_then(Result::err).map(|error| Err(error.into())));
         };
-        // This fails only if the stream is gone, which the next poll reports.
-        let _ = state.stream.flow_control().release_capacity(data.len());
+        state.unreleased = data.len();
         Poll::Ready(Some(Ok(data)))
     }
 

@@ -15,7 +15,7 @@ use quorate_core::api::v3::frame;
 use quorate_core::api::v3::status::trailers;
 use tracing::debug;
 
-use super::outgoing::ReservedChunk;
+use super::outgoing::{Backlog, BufferMemory, ReservedChunk};
 use super::tasks::StreamFuture;
 use super::{Http2Request, RequestBody, ResponseBody, non_grpc};
 use crate::http::stall::StallTimer;
@@ -30,6 +30,13 @@ const HEADER_BYTES: usize = 96;
 
 /// Memory that h2 needs to queue a buffer.
 const QUEUED_BYTES: usize = 512;
+
+/// A chunk of up to this size is built without asking flow control. An idle stream must not reserve
+/// a part of the connection's window, and most messages are shorter.
+const FIRST_CHUNK_BYTES: usize = 16 << 10;
+
+/// The smallest chunk that flow control can ask for.
+const MIN_CHUNK_BYTES: usize = 1 << 10;
 
 /// Returns the future that serves a stream, and the body of its request. Refuses the stream if the
 /// client's budget is exhausted.
@@ -132,6 +139,7 @@ async fn serve<P: Platform, S: Service>(
         stream,
         account: request.account().responses(),
         request,
+        backlog: None,
         stall: StallTimer::new(server.admission.limits.send_timeout()),
     };
     // etcd's clients resume a watch after INTERNAL_ERROR, but abandon it after most other resets.
@@ -149,6 +157,8 @@ struct ResponseSender<'a, P: Platform> {
     stream: SendStream<ReservedChunk>,
     account: Account,
     request: RequestBody,
+    /// Set for a streamed body.
+    backlog: Option<Arc<Backlog>>,
     stall: StallTimer<P>,
 }
 
@@ -160,29 +170,60 @@ impl<P: Platform> ResponseSender<'_, P> {
                 trailers
             }
             ResponseBody::Stream(mut chunks) => {
-                while let Some(data) = poll_fn(|cx| self.poll_chunk(cx, &mut *chunks)).await? {
-                    self.send(data, Some(&mut *chunks)).await?;
-                }
+                self.send_chunks(&mut *chunks).await?;
                 chunks.trailers()
             }
         };
         match trailers {
             Some(trailers) => self.stream.send_trailers(trailers)?,
             None => {
-                let end = ReservedChunk { data: Bytes::new(), _reservation: None };
+                let end = ReservedChunk { data: Bytes::new(), _memory: None };
                 self.stream.send_data(end, true)?;
             }
         }
         Ok(())
     }
 
+    /// Asks for each chunk only when the socket and flow control have room for it.
+    async fn send_chunks(
+        &mut self,
+        chunks: &mut (dyn BodyStream + 'static),
+    ) -> Result<(), BodyError> {
+        let backlog = Arc::clone(self.backlog.insert(Arc::default()));
+        let mut expects_more = false;
+        loop {
+            poll_fn(|cx| match backlog.poll_below(cx, self.account.allowance()) {
+                true => Poll::Ready(Ok(())),
+                false => self.poll_stalled(cx, Some(&mut *chunks)),
+            })
+            .await?;
+            let mut window = None;
+            if expects_more {
+                self.stream.reserve_capacity(self.account.allowance());
+                window = Some(poll_fn(|cx| self.poll_capacity(cx, Some(&mut *chunks))).await?);
+            }
+            self.stall.record_progress();
+            let Some(data) = poll_fn(|cx| self.poll_chunk(cx, chunks, window.take())).await? else {
+                return Ok(());
+            };
+            expects_more = data.len() >= FIRST_CHUNK_BYTES;
+            self.send(data, Some(&mut *chunks)).await?;
+        }
+    }
+
+    /// `window` is the capacity that is reserved for the chunk.
     fn poll_chunk(
         &mut self,
         cx: &mut Context<'_>,
         chunks: &mut dyn BodyStream,
+        window: Option<usize>,
     ) -> Poll<Result<Option<Bytes>, BodyError>> {
-        if let Poll::Ready(chunk) = chunks.poll_chunk(cx) {
+        let room = window.unwrap_or(FIRST_CHUNK_BYTES).max(MIN_CHUNK_BYTES);
+        if let Poll::Ready(chunk) = chunks.poll_chunk(cx, room.min(self.account.allowance())) {
             return Poll::Ready(chunk.transpose());
+        }
+        if window.is_some() {
+            self.stream.reserve_capacity(0);
         }
         self.poll_client(cx)
     }
@@ -201,14 +242,15 @@ impl<P: Platform> ResponseSender<'_, P> {
     ) -> Result<(), BodyError> {
         let is_shared = chunks.as_ref().is_some_and(|chunks| chunks.is_shared());
         let unshared_bytes = if is_shared { 0 } else { data.len() };
-        let mut reservation = Some(self.account.charge(QUEUED_BYTES + unshared_bytes));
+        let reservation = self.account.charge(QUEUED_BYTES + unshared_bytes);
+        let mut memory = Some(BufferMemory::new(reservation, self.backlog.clone()));
         while !data.is_empty() {
             self.stream.reserve_capacity(data.len());
             let capacity = poll_fn(|cx| self.poll_capacity(cx, chunks.as_deref_mut())).await?;
             self.stall.record_progress();
             let chunk = data.split_to(capacity.min(data.len()));
-            let _reservation = reservation.take_if(|_| data.is_empty());
-            self.stream.send_data(ReservedChunk { data: chunk, _reservation }, false)?;
+            let _memory = memory.take_if(|_| data.is_empty());
+            self.stream.send_data(ReservedChunk { data: chunk, _memory }, false)?;
         }
         Ok(())
     }
@@ -225,6 +267,15 @@ impl<P: Platform> ResponseSender<'_, P> {
         if let Poll::Ready(capacity) = self.stream.poll_capacity(cx) {
             return Poll::Ready(Ok(capacity.ok_or_else(BodyError::truncated)??));
         }
+        self.poll_stalled(cx, chunks)
+    }
+
+    /// Polled while the client is not reading. Resolves only with an error.
+    fn poll_stalled<T>(
+        &mut self,
+        cx: &mut Context<'_>,
+        chunks: Option<&mut (dyn BodyStream + 'static)>,
+    ) -> Poll<Result<T, BodyError>> {
         if let Poll::Ready(ended) = self.poll_client(cx) {
             return Poll::Ready(ended);
         }

@@ -167,13 +167,13 @@ async fn unread_responses_are_dropped_with_their_memory() {
 
     sleep(Resources::default().send_timeout.unwrap() / 2).await;
     let held = reserved_bytes(&running).await - idle;
-    assert!((1 << 20..4 << 20).contains(&held), "each response holds one chunk: {held}");
+    assert!((1..1 << 20).contains(&held), "no response holds a copy of a value: {held}");
     sleep(Resources::default().send_timeout.unwrap()).await;
     assert_eq!(reserved_bytes(&running).await, idle);
 }
 
 #[tokio::test(start_paused = true)]
-async fn events_wait_for_memory_and_none_is_lost() {
+async fn events_beyond_the_budget_reach_all_their_watchers() {
     let mut resources = Resources::default();
     resources.memory_bytes = 16 << 20;
     let running = start(&Network::default(), Script { resources, ..Script::default() });

@@ -19,7 +19,7 @@ use quorate_core::state::v3::keyspace::{KvHash, Lease};
 use super::state::grows;
 use super::users::{login_index, operations, require};
 use super::{Admission, Entry, NAME, Published, Violation};
-use crate::environment::requests::v3::{Outcome, V3Op};
+use crate::environment::requests::v3::{Outcome, V3Op, is_logged_without_reads};
 use crate::report::Subject;
 
 /// The errors that depend on the member's role or load, or that other oracles check.
@@ -184,8 +184,7 @@ impl Call<'_> {
                 && callers.iter().any(|it| self.respond(view, it).as_ref() == Some(&self.result))
         };
         let by_entry = |entry: &Entry| {
-            self.is_logged_as(entry)
-                && entry.result == self.result
+            self.has_result_of(entry)
                 && self.has_revision(entry.after.keys.as_image().revision())
                 && self.may_propose(entry, callers)
                 && views.iter().any(|view| self.fits(view))
@@ -225,6 +224,16 @@ impl Call<'_> {
                     | RpcRequest::Defragment(_)
                     | RpcRequest::MoveLeader(_)
             ),
+        }
+    }
+
+    /// If the entry lacks the reads of the call, the result must be that of the whole call in its place.
+    fn has_result_of(&self, entry: &Entry) -> bool {
+        match &self.proposal {
+            Some(whole) if is_logged_without_reads(whole, &entry.proposal) => {
+                entry.before.clone().apply(entry.index, &entry.caller, whole) == self.result
+            }
+            _ => self.is_logged_as(entry) && entry.result == self.result,
         }
     }
 

@@ -12,7 +12,7 @@ use quorate_core::proto::log::Proposal;
 use quorate_core::state::v3::keyspace::KeyspaceError;
 
 use super::{KeyspaceOracle, NAME, State, Violation, Write, at_revision};
-use crate::environment::requests::v3::{Outcome, V3Op};
+use crate::environment::requests::v3::{Outcome, V3Op, is_logged_without_reads};
 use crate::models::keyspace::{MAX_TTL, Moment};
 use crate::models::validation::validate;
 use crate::report::Subject;
@@ -130,12 +130,23 @@ impl KeyspaceOracle {
         called: u64,
         reply: &Reply,
     ) -> Result<(), String> {
-        let has_response = |write: &Write| match (&write.result, reply) {
+        let lacks_reads = |write: &Write| is_logged_without_reads(request, &write.proposal);
+        // The response must be that of the whole request, in the place of its entry.
+        let result = |write: &Write| {
+            if !lacks_reads(write) {
+                return write.result.clone();
+            }
+            let mut model = self.model.rewound(&write.before);
+            let result = model.apply(request).expect("the request is a write");
+            result.map(|outcome| (outcome, model.now().revision))
+        };
+        let has_response = |write: &Write| match (&result(write), reply) {
             (Ok((logged, at)), Ok((Body::Write(got), revision))) => logged == got && at == revision,
             (Err(logged), Err(got)) => logged == got,
             _ => false,
         };
-        let has_request = |write: &Write| is_logged_as(request, &write.proposal);
+        let has_request =
+            |write: &Write| is_logged_as(request, &write.proposal) || lacks_reads(write);
         let claimed = self.writes.claim(called, has_request, has_response);
         claimed.map_err(|writes| format!("the log has {writes:?}"))
     }

@@ -3,6 +3,7 @@
 use quorate_core::api::v3::{GrpcCode, RpcError, RpcMethod, Status, timeout};
 use quorate_core::interface::RequestFailure;
 use quorate_core::interface::v3::NodeError;
+use quorate_core::internal::lost_response;
 use quorate_core::state::v3::keyspace::KeyspaceError;
 
 use crate::workloads::v3::{Outcome, V3Op};
@@ -23,7 +24,9 @@ pub(super) fn parse(method: RpcMethod, code: u64, message: &str) -> RpcFailure {
     let at_follower = |status| Status { code: GrpcCode::Unavailable, ..status };
     let others =
         [Status::NO_ELECTED_LEADER, Status::NOT_ELECTED, Status::LOST_LOCK, Status::NO_LEADER_KEY];
-    let others = others.into_iter().chain([Status::new(GrpcCode::Unavailable, DAMAGED_VALUE)]);
+    let others = others
+        .into_iter()
+        .chain([Status::new(GrpcCode::Unavailable, DAMAGED_VALUE), lost_response()]);
     let known = RpcError::ALL.iter().map(|error| Status::from(*error)).chain(others);
     let known = known.chain(disk_errors()).chain(disk_errors().map(at_follower));
     let known = known.filter(|status| status.message == message);

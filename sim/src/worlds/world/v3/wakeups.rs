@@ -44,10 +44,6 @@ impl Silence {
 impl WorldState {
     /// Whether a process serves its clients, and nothing is on its way to or from them.
     pub(super) fn is_idle_for_clients(&self, process: Process) -> bool {
-        // Events may wait for the memory that a stalled reader holds, and then for their next attempt.
-        if self.options().tight_budget > 0 {
-            return false;
-        }
         let running = self.hosts[process.host].running.as_ref();
         let since = self.now().saturating_sub(SETTLE_TIME);
         running.is_some_and(|it| !it.paused && !it.halted && it.downtime_after_stop_us.is_none())

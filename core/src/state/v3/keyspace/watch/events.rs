@@ -12,6 +12,7 @@ use crate::state::span::KeySpan;
 use crate::state::tree::Direction;
 use crate::state::v3::keyspace::prefetch::request_all;
 use crate::state::v3::keyspace::record::KeyRecord;
+use crate::state::v3::keyspace::scan::{BYTES_PER_VISIT, Slice, held_bytes};
 use crate::state::v3::keyspace::{KeyChange, KeyspaceImage, KeyspaceState};
 
 /// An upper bound on the encoded size of a record in an event, besides its key and value.
@@ -51,6 +52,11 @@ impl EventFilter {
     /// Returns an upper bound on the encoded size of an event, without reading its values.
     pub(super) fn size(&self, change: &KeyChange) -> usize {
         self.records(change).map(|it| it.key().len() + it.value_len() + RECORD_OVERHEAD).sum()
+    }
+
+    /// Returns about how much memory an event takes while it waits for its reader.
+    pub(super) fn held_bytes(&self, change: &KeyChange) -> usize {
+        self.records(change).map(|it| held_bytes(it.key().len(), it.value_len())).sum()
     }
 
     pub(super) fn event(&self, change: &KeyChange) -> Event {
@@ -114,35 +120,83 @@ impl DeferredEvents {
         Self { image, may_fragment, filter, unread: [positions].into(), is_looked_up: false }
     }
 
-    /// Whether the last call of [`take`](Self::take) has returned the last event.
+    /// Whether all events were taken.
     pub(crate) fn is_done(&self) -> bool {
         self.unread.is_empty()
     }
 
-    /// Builds the next events: at most `max_bytes` of them, but at least one if any is left.
+    /// Continues in the `current` image if that has the same events, so that no old one stays in
+    /// memory. Returns whether it has.
+    pub(crate) fn follow(&mut self, current: &KeyspaceImage) -> bool {
+        // A snapshot may have renumbered the history.
+        let is_same = |positions: &Range<u64>| {
+            let [old, new] =
+                [&self.image, current].map(|it| it.state().history.get(positions.start));
+            old.zip(new).is_some_and(|(old, new)| {
+                old.after().id() == new.after().id() && new.revision() > current.compacted()
+            })
+        };
+        let follows =
+            current.revision() >= self.image.revision() && self.unread.front().is_none_or(is_same);
+        if follows {
+            self.image = current.with_prefetch(self.image.state().prefetch);
+        }
+        follows
+    }
+
+    /// The memory of the positions.
+    pub(crate) fn memory_bytes(&self) -> usize {
+        self.unread.capacity() * size_of::<Range<u64>>()
+    }
+
+    /// Builds the next events: about `max_bytes` of them, but at least one if any is left.
     pub(crate) fn take(&mut self, max_bytes: usize) -> Vec<Event> {
-        let Self { image, filter, unread, is_looked_up, .. } = self;
-        let state = image.state();
+        self.narrow(max_bytes);
+        self.take_while(&mut { Slice::UNLIMITED }, max_bytes, |_| true)
+    }
+
+    /// Finds the events through the tree, if they are few and their positions fit in `max_bytes`.
+    pub(crate) fn narrow(&mut self, max_bytes: usize) {
+        let state = self.image.state();
         let per_lookup = state.thresholds.get(Threshold::ChangesPerLookup) as u64;
-        if !core::mem::replace(is_looked_up, true)
-            && let Some(all) = unread.front()
-            && let Some(found) = filter.look_up(state, all, (all.end - all.start) / per_lookup)
+        let max_steps = (max_bytes / size_of::<Range<u64>>()) as u64;
+        if !core::mem::replace(&mut self.is_looked_up, true)
+            && let Some(all) = self.unread.front()
+            && let steps = max_steps.min((all.end - all.start) / per_lookup)
+            && let Some(found) = self.filter.look_up(state, all, steps)
         {
             state.thresholds.mark_if(Threshold::ChangesPerLookup, !found.is_empty());
-            *unread = found.into_iter().map(|at| at..at + 1).collect();
+            self.unread = found.into_iter().map(|at| at..at + 1).collect();
         }
+    }
+
+    /// Builds events until the slice is spent, they hold `max_bytes`, or `accepts` refuses the
+    /// encoded size of the next.
+    pub(crate) fn take_while(
+        &mut self,
+        slice: &mut Slice,
+        max_bytes: usize,
+        mut accepts: impl FnMut(usize) -> bool,
+    ) -> Vec<Event> {
+        let Self { image, filter, unread, .. } = self;
+        let state = image.state();
         let mut changes = Vec::new();
         let mut bytes = 0;
         'scan: while let Some(positions) = unread.pop_front() {
-            let scanned = positions.clone().zip(state.history.iter_from(positions.start));
-            for (at, change) in scanned.filter(|(_, change)| filter.matches(change)) {
-                bytes += filter.size(change);
-                if bytes > max_bytes && !changes.is_empty() {
+            for (at, change) in positions.clone().zip(state.history.iter_from(positions.start)) {
+                let size = filter.matches(change).then(|| filter.size(change));
+                if slice.is_spent() || size.is_some_and(|size| bytes >= max_bytes || !accepts(size))
+                {
                     let next = if planted!(SkipEventAfterChunk) { at + 1 } else { at };
                     unread.push_front(next..positions.end);
                     break 'scan;
                 }
-                changes.push(change);
+                state.thresholds.record_work(1);
+                slice.spend(1 + size.unwrap_or(0) / BYTES_PER_VISIT);
+                if size.is_some() {
+                    bytes += filter.held_bytes(change);
+                    changes.push(change);
+                }
             }
         }
         request_all(state.prefetch, changes.iter().flat_map(|change| filter.records(change)));

@@ -3,12 +3,12 @@
 use alloc::vec::Vec;
 use core::ops::{ControlFlow, Range};
 
-use super::Watcher;
 use super::events::EventFilter;
+use super::{Pace, Watcher};
 use crate::base::thresholds::Threshold;
 use crate::proto::kv::Event;
 use crate::state::tree::Direction;
-use crate::state::v3::keyspace::prefetch::{Prefetch, Prefetcher};
+use crate::state::v3::keyspace::prefetch::Prefetcher;
 use crate::state::v3::keyspace::record::KeyRecord;
 use crate::state::v3::keyspace::{KeyChange, KeyspaceState};
 
@@ -20,7 +20,12 @@ pub(super) struct FoundEvents {
     pub(super) positions: Option<Range<u64>>,
     /// The revision up to which the events are complete.
     pub(super) revision: i64,
+    /// The changes and keys that were visited.
+    pub(super) work: usize,
     bytes: usize,
+    /// The memory that the events take while they wait for their reader, and its limit.
+    held_bytes: usize,
+    allowance: usize,
     prefetcher: Option<Prefetcher>,
 }
 
@@ -34,11 +39,13 @@ impl FoundEvents {
             |it: &mut Prefetcher| !filter.records(change).all(|record| it.request(record));
         self.is_deferred = self.is_deferred
             || state.thresholds.is_reached(Threshold::WatchResponseBytes, self.bytes)
+            || self.held_bytes >= self.allowance
             || self.prefetcher.as_mut().is_some_and(is_cold);
         if !self.is_deferred {
             self.events.push(filter.event(change));
         }
         self.bytes += filter.size(change);
+        self.held_bytes += filter.held_bytes(change);
         self.cover(change.after().position..change.after().position + 1);
         true
     }
@@ -68,20 +75,23 @@ pub(super) fn next_events(
     state: &KeyspaceState,
     watch: &Watcher,
     until: i64,
-    prefetch: Option<Prefetch>,
+    Pace { prefetch, allowance, .. }: Pace,
 ) -> FoundEvents {
     let mut found = FoundEvents {
         events: Vec::new(),
         is_deferred: false,
         positions: None,
         revision: until,
+        work: 1,
         bytes: 0,
+        held_bytes: 0,
+        allowance,
         prefetcher: prefetch.map(Prefetcher::new),
     };
     let thresholds = &state.thresholds;
     let unread = state.history.len_since(watch.next) as usize;
     let is_far = thresholds.is_exceeded(Threshold::RecentChanges, unread);
-    let first = if is_far { first_change(state, watch) } else { Some(watch.next) };
+    let first = if is_far { first_change(state, watch, &mut found.work) } else { Some(watch.next) };
     let Some(mut revision) = first else { return found };
     let (mut last, mut revisions, mut in_revision) = (0, 0, 0);
     let changes = state.history.since(revision).take_while(|change| change.revision() <= until);
@@ -91,14 +101,17 @@ pub(super) fn next_events(
                 thresholds.is_reached(Threshold::ScannedChanges, scanned)
                     || thresholds.is_reached(Threshold::WatchRevisions, revisions)
                     || found.bytes >= thresholds.get(Threshold::WatchResponseBytes)
+                    || found.held_bytes >= allowance / 2
             };
-            if revisions > 0 && is_full() {
+            if scanned > 0 && is_full() {
                 found.revision = revision;
                 break;
             }
             (revision, in_revision) = (change.revision(), 0);
         }
         in_revision += 1;
+        found.work += 1;
+        thresholds.record_work(1);
         if thresholds.is_exceeded(Threshold::RevisionChanges, in_revision) {
             found.add_rest(state, &watch.filter, change);
             break;
@@ -115,8 +128,8 @@ pub(super) fn has_changes(state: &KeyspaceState, watch: &Watcher) -> bool {
     visit_next_changes(state, watch, |_| ControlFlow::Break(())).is_break()
 }
 
-/// Returns the revision of the next change in the watched range.
-fn first_change(state: &KeyspaceState, watch: &Watcher) -> Option<i64> {
+/// Returns a revision that is not after the next change in the watched range, if there is one.
+fn first_change(state: &KeyspaceState, watch: &Watcher, work: &mut usize) -> Option<i64> {
     let span = watch.filter.span();
     if !has_changes(state, watch) {
         return None;
@@ -124,16 +137,21 @@ fn first_change(state: &KeyspaceState, watch: &Watcher) -> Option<i64> {
     // In a busy range, a short scan finds the next change. In a quiet one, few keys have changed.
     let max_scanned = state.thresholds.get(Threshold::ScannedChanges);
     let near = state.history.since(watch.next).take(span.single().map_or(max_scanned, |_| 0));
-    let near =
-        near.filter(|change| span.contains(change.raw_key())).map(KeyChange::revision).next();
-    near.or_else(|| {
-        let mut first = None;
-        let _ = visit_next_changes(state, watch, |revision| {
-            first = Some(first.map_or(revision, |first: i64| first.min(revision)));
-            ControlFlow::Continue(())
-        });
-        first
-    })
+    let mut scanned_to = watch.next;
+    for change in near {
+        *work += 1;
+        scanned_to = change.revision();
+        if span.contains(change.raw_key()) {
+            return Some(scanned_to);
+        }
+    }
+    let (mut first, mut keys) = (i64::MAX, 0);
+    let visited = visit_next_changes(state, watch, |revision| {
+        (first, keys) = (first.min(revision), keys + 1);
+        if keys > max_scanned { ControlFlow::Break(()) } else { ControlFlow::Continue(()) }
+    });
+    *work += keys;
+    Some(if visited.is_continue() { first } else { scanned_to })
 }
 
 /// Visits the revision of the next change of each key in the watched range.
