@@ -275,7 +275,7 @@ impl PulledResponse {
                 (Part::Close, _) => encoder.close(),
                 (Part::Fields(message), _) => encoder.write_encoded(message),
                 (Part::Keys(field, kvs), _) => {
-                    kvs.iter().for_each(|kv| encoder.write_kv(*field, kv))
+                    kvs.iter().for_each(|kv| encoder.write_kv(*field, kv));
                 }
                 (Part::Events(events), _) => encoder.write_events(events),
                 (_, Some((_, slice))) if slice.is_spent() || held >= allowance => return,

@@ -77,10 +77,10 @@ impl KeyspaceState {
                 Operation::Range(range) => work.reads += self.range_work(range),
                 Operation::Put(_) => work.puts += 1,
                 Operation::DeleteRange(it) => {
-                    work.deletions += self.keys_in(&it.key, &it.range_end)
+                    work.deletions += self.keys_in(&it.key, &it.range_end);
                 }
                 Operation::Txn(txn) => {
-                    work = work.combine(self.txn_work(txn), usize::saturating_add)
+                    work = work.combine(self.txn_work(txn), usize::saturating_add);
                 }
             }
         }
