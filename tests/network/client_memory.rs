@@ -321,6 +321,28 @@ fn member_with_1_gib_holds_200_000_watches_and_renews_100_000_leases() {
 }
 
 #[test]
+#[ignore = "slow"]
+fn member_with_1_gib_holds_200_000_watches_of_one_stream() {
+    let cluster = member_with_1_gib(&[]);
+    block_on(async {
+        let client = GrpcClient::connect(&cluster.url(0, ""), "").await.unwrap();
+        let mut call = client.open(RpcMethod::Watch).await.unwrap();
+        for batch in 0..200 {
+            for key in (0..1000).map(|key| format!("{batch:016}{key:016}")) {
+                call.send(&watch(WatchCreateRequest { key: key.into(), ..Default::default() }));
+            }
+            for _ in 0..1000 {
+                let created = call.next().await.unwrap();
+                assert!(
+                    matches!(&created, RpcResponse::Watch(watch) if !watch.canceled),
+                    "batch {batch}: {created:?}"
+                );
+            }
+        }
+    });
+}
+
+#[test]
 fn responses_beyond_the_budget_are_served() {
     let cluster = member_with_1_gib(&["-max-client-memory-bytes", "20000000"]);
     block_on(async {

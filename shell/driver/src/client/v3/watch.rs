@@ -26,8 +26,9 @@ use crate::platform::Platform;
 use crate::published::KeyListener;
 use crate::timer::DeadlineTimer;
 
-/// This fraction of a connection's share holds several flow-control windows.
-const HEADROOM_DIVISOR: usize = 32;
+/// This fraction of a connection's share, or else the minimum, holds several flow-control windows.
+const HEADROOM_DIVISOR: usize = 128;
+const MIN_HEADROOM_BYTES: usize = 256 << 10;
 
 pub(super) struct WatchCall<P: Platform> {
     port: ClientPort<P>,
@@ -127,8 +128,8 @@ impl<P: Platform> WatchCall<P> {
         };
         let cost = cost::watch(request);
         // Watches must leave room for the stream's next requests, or those would end the stream.
-        let headroom =
-            self.reservation.bytes().min(self.reservation.account().share() / HEADROOM_DIVISOR);
+        let headroom = self.reservation.account().share() / HEADROOM_DIVISOR;
+        let headroom = headroom.max(MIN_HEADROOM_BYTES).min(self.reservation.bytes());
         if let Err(exhausted) = self.reservation.grow(cost + headroom) {
             return self.stream.refuse(&view.keys, Status::from(exhausted).message.into_owned());
         }
