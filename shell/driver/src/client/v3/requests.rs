@@ -134,7 +134,7 @@ impl GrpcRequests {
         {
             self.reservation.grow(self.data.len())?;
             let account = self.reservation.account().bodies();
-            self.prepaid = Some(Box::pin(account.reserve_in_turn(cost::message(len))).await);
+            self.prepaid = Some(Box::pin(account.reserve_in_turn(len)).await);
         }
         let reading = poll_fn(|cx| {
             polls += 1;
@@ -173,7 +173,7 @@ impl GrpcRequests {
         loop {
             let announced = self.reader.announced(&self.data).unwrap_or(0);
             let prepaid = self.prepaid.as_ref().map_or(0, Reservation::bytes);
-            let message = cost::message(announced).saturating_sub(prepaid);
+            let message = cost::message(announced.saturating_sub(prepaid));
             self.reservation
                 .resize(message + self.data.len().saturating_sub(prepaid))
                 .map_err(Status::from)?;
