@@ -2,7 +2,7 @@
 //!
 //! - A wake applies committed entries if there are any, but no more than one batch, or a task does.
 //! - A wake changes and sweeps a bounded number of keys. A task applies larger writes, and brings
-//!   no swept record back.
+//!   no swept record back. Each new change lets the next sweep free three more records.
 //! - Compaction retains the last applied entries for lagging followers, unless they are too large.
 //!   A member that has never led retains no more than those, and compacts at each `-snapshot-count`.
 //! - While snapshots are small, a member saves one at each `-snapshot-count`.
@@ -34,6 +34,9 @@ pub(super) struct Housekeeping {
     has_results: bool,
     /// The oldest revision in the history and the latest one, after the last wake.
     revisions: Option<(i64, i64)>,
+    /// The changes since the sweep last had a turn, and the revision up to which they are counted.
+    new_changes: usize,
+    counted_revision: i64,
     /// The size of the last snapshot that was encoded, unless another kind of job has followed.
     encoded: Option<u64>,
     /// The index of the last snapshot, if that is known to be small.
@@ -87,6 +90,13 @@ impl Housekeeping {
         let (keys, settings) = (step.member.keys, &step.settings);
         let entries = (step.after.applied - step.before.applied) as usize;
         let has_adopted = entries > 0 && std::mem::take(&mut self.has_results);
+        self.new_changes += keys.changes(self.counted_revision + 1).count();
+        self.counted_revision = keys.revision();
+        let sweep_limit = settings.sweep_records + 3 * self.new_changes;
+        // The sweep has no turn while a task applies entries.
+        if self.applying.is_none() && !self.has_results {
+            self.new_changes = 0;
+        }
         let oldest = keys.changes(0).next().map_or(i64::MAX, KeyChange::revision);
         let Some((was_oldest, revision)) = self.revisions.replace((oldest, keys.revision())) else {
             return Ok(());
@@ -95,7 +105,7 @@ impl Housekeeping {
         ensure!(step, !has_returned, "has the swept revision {oldest} again");
         // Each revision has at least one record.
         let swept = oldest.min(keys.compacted()).saturating_sub(was_oldest);
-        ensure!(step, swept <= settings.sweep_records as i64, "sweeps {swept} revisions at once");
+        ensure!(step, swept <= sweep_limit as i64, "sweeps {swept} revisions at once");
         if entries > 0 && !has_adopted {
             // One key of each entry is free. A transaction may also delete the keys that it has put.
             let limit = 2 * (settings.apply_keys + entries);
