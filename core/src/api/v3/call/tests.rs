@@ -5,6 +5,7 @@ use alloc::vec::Vec;
 use super::*;
 use crate::api::v2::fixture::{self, MEMBER, with_cluster};
 use crate::api::v3::RpcError;
+use crate::api::v3::caller::Credentials;
 use crate::api::v3::observe::ElectionObserver;
 use crate::base::id::MemberId;
 use crate::base::member::Member;
@@ -12,7 +13,8 @@ use crate::base::url::Url;
 use crate::interface::v3::{NodeError, WriteOutcome, WriteRequest};
 use crate::proto::cluster::{MemberPromoteRequest, MemberUpdateRequest};
 use crate::proto::kv::{
-    CompactionRequest, Operation, PutRequest, RangeRequest, RequestOp, TxnRequest,
+    CompactionRequest, DeleteRangeRequest, Operation, PutRequest, RangeRequest, RequestOp,
+    TxnRequest,
 };
 use crate::proto::lease::{LeaseGrantRequest, LeaseKeepAliveRequest};
 use crate::proto::lock::{
@@ -452,4 +454,19 @@ fn member_update_response_shows_learner_as_learner() {
         panic!("expected a member list");
     };
     assert!(response.members.iter().any(|member| member.id == 9 && member.is_learner));
+}
+
+#[test]
+fn entry_of_a_user_needs_the_permission_for_prev_kv_although_the_view_has_no_auth() {
+    let mut server = TestServer::new();
+    let credentials = Credentials { common_name: Some("writer"), ..Credentials::default() };
+    let user = credentials.identify(&server.view, Default::default(), Default::default()).caller;
+    server.caller = user.with_pulled_responses(|_| true);
+    let delete = DeleteRangeRequest { key: "a".into(), range_end: "z".into(), prev_kv: true };
+    let step = begin(RpcRequest::DeleteRange(delete), server.call_context());
+    let CallStep::Ask(request, _) = step else { panic!("nothing is proposed") };
+    let NodeRequest::Write(WriteRequest { proposal: Proposal::Txn(txn), .. }) = *request else {
+        panic!("the entry has no branch that reads");
+    };
+    assert!(matches!(txn.failure[..], [RequestOp { request: Some(Operation::Range(_)) }]));
 }

@@ -68,9 +68,11 @@ fn propose(
     age: ViewAge,
     context: CallContext<'_>,
 ) -> Result<CallStep, Status> {
+    // Auth may be on by the time that the entry is applied. An entry without a user then fails.
+    let has_auth = context.view.users.enabled() || !caller.username.is_empty();
     if context.caller.pulls
         && matches!(awaiting, Awaiting::Written(WriteKind::Outcome) | Awaiting::Deleted(_))
-        && let Some(reads) = WriteReads::take(&mut proposal, context.view.users.enabled())
+        && let Some(reads) = WriteReads::take(&mut proposal, has_auth)
     {
         awaiting = Awaiting::WrittenWithoutReads(Box::new(reads));
     }
