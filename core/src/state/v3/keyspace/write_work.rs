@@ -1,5 +1,6 @@
 //! Counts the keys that applying a write visits, without visiting them.
 
+use alloc::vec::Vec;
 use core::ops::Bound;
 
 use super::range::visit_limit;
@@ -102,7 +103,11 @@ impl KeyspaceState {
         let first = self.keys.count(KeySpan { from: b"", to: Bound::Excluded(&compare.key) });
         let samples = keys.min(SAMPLES);
         let records = (0..samples).filter_map(|at| self.keys.nth_live(first + at * keys / samples));
-        keys + records.map(KeyRecord::value_len).sum::<usize>() / samples * keys / BYTES_PER_VISIT
+        let mut lens: Vec<_> = records.map(KeyRecord::value_len).collect();
+        lens.sort_unstable();
+        // One large value among the samples says nothing about the other keys.
+        let median = lens.get((samples - 1) / 2).copied().unwrap_or(0);
+        keys + (lens.iter().sum::<usize>() + median * (keys - samples)) / BYTES_PER_VISIT
     }
 
     fn keys_in(&self, key: &[u8], range_end: &[u8]) -> usize {
