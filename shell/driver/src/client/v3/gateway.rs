@@ -193,6 +193,8 @@ impl<P: Platform> ClientPort<P> {
             response = self.traced_unary(request, metadata, trace) => response?,
             () = body.closed(), if method.waits() => return Ok(None),
         };
+        let is_write =
+            matches!(&response, super::unary::UnaryResponse::Sliced(read) if read.is_write());
         let abandoned = async {
             self.platform.sleep(HALF_CLOSE_GRACE).await;
             body.closed().await;
@@ -200,7 +202,7 @@ impl<P: Platform> ClientPort<P> {
         let response = tokio::select! {
             biased;
             response = self.unary_body(response, MessageFormat::Json, metadata, trace) => response,
-            () = abandoned => return Ok(None),
+            () = abandoned, if !is_write => return Ok(None),
         };
         Ok(Some(match response.map_err(|status| status.for_method(method))? {
             UnaryBody::Whole(json) => Reply { body: json, ..stream() }.into(),

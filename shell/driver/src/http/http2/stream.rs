@@ -184,7 +184,7 @@ impl<P: Platform> ResponseSender<'_, P> {
         Ok(())
     }
 
-    /// Asks for each chunk only when the socket and flow control have room for it.
+    /// Asks for each chunk only when the socket has room, and sizes it by the window.
     async fn send_chunks(
         &mut self,
         chunks: &mut (dyn BodyStream + 'static),
@@ -200,7 +200,8 @@ impl<P: Platform> ResponseSender<'_, P> {
             let mut window = None;
             if expects_more {
                 self.stream.reserve_capacity(self.account.allowance());
-                window = Some(poll_fn(|cx| self.poll_capacity(cx, Some(&mut *chunks))).await?);
+                // The body may have ended, and trailers need no window.
+                window = Some(self.stream.capacity());
             }
             self.stall.record_progress();
             let Some(data) = poll_fn(|cx| self.poll_chunk(cx, chunks, window.take())).await? else {
