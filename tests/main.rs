@@ -145,6 +145,7 @@ mod storage {
     pub(crate) mod backup;
     mod corruption;
     mod crash;
+    mod damaged_logs;
     mod data_dir;
     mod full_disk;
     mod layout;

@@ -41,7 +41,7 @@ mod sanitize;
 pub mod security;
 mod settings;
 mod static_pod;
-mod storage;
+pub(crate) mod storage;
 mod suggest;
 mod v3;
 mod validate;

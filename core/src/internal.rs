@@ -8,6 +8,7 @@
 //! so that the compiler names each place that a new variant concerns.
 
 mod audit_quota;
+mod defragment;
 mod effects;
 mod exit;
 mod host;
@@ -26,10 +27,14 @@ pub use crate::base::http::call_error::{CallError, CallErrorKind};
 pub use crate::base::links::StreamDirection;
 pub use crate::base::thresholds::{Threshold, Thresholds};
 pub use crate::compat::internal::*;
+pub use crate::config::storage::wal_segment_bytes;
 pub use crate::peer::report::PEER_REPORT_PATH;
-pub use crate::state::v3::keyspace::damage::{DamagedValue, set_copy_source, set_damage_handler};
+pub use crate::state::v3::keyspace::damage::{
+    DamagedValue, lost_pages, record_lost_page, set_copy_source, set_damage_handler,
+};
 pub use crate::state::v3::keyspace::remap::{first_damaged_value, remap_segment};
 pub use audit_quota::{AuditClass, AuditQuota};
+pub use defragment::is_defragmented;
 pub(crate) use effects::Effects;
 pub use exit::{Exit, FailureKind, StopCause};
 pub use host::{DiskSpace, HostSyscalls, detect_provenance, locate_data, probe_host};

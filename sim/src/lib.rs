@@ -23,14 +23,15 @@
 //! - **Network**: delay, loss, partitions, one-way cuts, isolated members. In `lockstep`, proxies that
 //!   forbid the streams to a stopped member.
 //! - **Disks**: data is durable after a sync of its file, names after a sync of their directory. A
-//!   power loss keeps any subset of the rest and may tear one write; a kill keeps all writes. Bits
-//!   flip, and sectors are zeroed or misplaced, but only where the files prove that the data was
-//!   durable: corruption of the newest writes looks like a torn tail. Slow operations, full disks.
+//!   power loss keeps any subset of the rest and may tear one write by sectors; a kill keeps all
+//!   writes. Bits flip, sectors are zeroed or misplaced, and pages are lost or garbled, anywhere in the
+//!   written part of a file. Slow operations, full disks.
 //!   Failed syncs of files and directories, after which the machine loses power, or the next
 //!   process reads data that never reaches the disk.
 //! - **Damage** to the files and the mapped values of running and stopped members, which they must
-//!   repair. It hits any file of a member that the cluster can spare, and the segments of all members
-//!   as long as each record keeps a copy. `verify` and `salvage` read the directories before starts.
+//!   repair. It hits any file of a member that the cluster can spare, and the files of all members as
+//!   long as each record and entry keeps a copy. A zeroed end of the log that nothing proves durable
+//!   counts as an older copy. `verify` and `salvage` read the directories before starts.
 //! - **Processes**: kills and power losses at any moment, of one member or all; graceful stops,
 //!   pauses, late timers, slow encoding of snapshots, background tasks that panic.
 //! - **Hosts**: each process gets flags, and probes its host with the daemon's code. Memory and disk
@@ -106,10 +107,6 @@
 //!   It then counts as lost.
 //!
 //! # Known faults
-//! - `known_strict_verdicts`: `verify` calls a directory unusable if a compacted value, or an entry
-//!   that a snapshot covers, is damaged. But the member starts without its peers.
-//! - `known_unmarked_log_ends`: a member acknowledges entries in a log file whose end marker it could
-//!   not create, or has lost with the power. No start would miss that file, so no fault deletes it.
 //! - `known_late_changes`: a continuous backup gives a change the time at which the followed member
 //!   applied it. If that member was catching up, a restore to a time silently lacks older changes.
 //!
@@ -131,7 +128,7 @@
 //!   older copies of a majority among other faults, or before the newest copy has started.
 //! - The operator looks for no newer data with `salvage` or `backup -local` before a forced start, and
 //!   reads no exit message: if no member responds, it starts them all.
-//! - Damage to the files of a single member; the signal at a read beyond the end of a truncated file.
+//! - Damage to the files of a single member; the daemon's code that turns unreadable pages into zeros.
 //! - Backups with a login, with `-local` or with `-keep`; errors of the backup's own disk; a restore
 //!   while the follower writes; a restore on several members.
 //! - Media errors; `quorate join`, a `-wal-dir` that is lost alone, and

@@ -300,6 +300,11 @@ impl Oracles {
                 self.bootstrap.on_replace(node);
                 self.durability.on_replace(node);
             }
+            Note::CorruptionCheck(CheckEvent::Repair(RepairEvent::Damaged { path }))
+                if path.ends_with("/peers") =>
+            {
+                self.incarnations.on_replace(node);
+            }
             Note::DiskRecovered => self.repetition.on_disk_recovered(node),
             Note::Forced { .. } => {
                 self.durability.on_forced(node);

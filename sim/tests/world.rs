@@ -41,7 +41,6 @@ const RARE_COUNTERS: &[&str] = &[
     "shrunk_to_one",
     "unknown_dropped",
     "snapshots_given_up",
-    "task_restarts",
     "loop_restarts",
     "restarts_for_peers",
     "damaged_reads",

@@ -313,16 +313,30 @@ fn torn_wal_tail_is_truncated_and_reported() {
     assert_eq!(cluster.get_quorum(0, "/key").ok().at("/node/value"), "20");
 }
 
-/// With its tail missing, nothing proves that the last batch was ever complete.
+/// A crash leaves whole sectors unwritten, and no marker of the write that it has interrupted.
 #[test]
 fn incomplete_last_wal_batch_is_truncated_and_reported() {
-    let (mut cluster, log) = killed_member();
-    overwrite(&log, written_len(&log) - 3, &[0; 3]);
+    let mut cluster = Cluster::started(1);
+    cluster.put(0, "/key", "19");
+    cluster.put(0, "/key", &"x".repeat(4096));
+    cluster.kill(0);
+    let log = last_segment(&cluster.data_dir(0));
+    overwrite(&log, (written_len(&log) - 2048).next_multiple_of(512), &[0; 2048]);
+    for entry in fs::read_dir(cluster.data_dir(0).join("member")).expect("the directory is listed")
+    {
+        let path = entry.expect("the entry is read").path();
+        if path.to_string_lossy().ends_with(".durable.wal-end") {
+            fs::remove_file(path).expect("the marker is removed");
+        }
+    }
     cluster.start(0);
     cluster.await_ready();
     truncation_warning(&mut cluster, &log).expect("the truncation is logged");
-    let value = cluster.get_quorum(0, "/key").ok().at("/node/value");
-    assert!(value == "18" || value == "19", "earlier writes are retained: {value}");
+    assert_eq!(
+        cluster.get_quorum(0, "/key").ok().at("/node/value"),
+        "19",
+        "earlier writes are retained"
+    );
     cluster.put(0, "/key", "20");
 }
 

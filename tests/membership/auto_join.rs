@@ -82,7 +82,10 @@ fn damaged_member_is_replaced_and_keeps_one_copy() {
     await_voter(&mut cluster, 3);
     for garbage in ["first", "second"] {
         cluster.kill(3);
-        fs::write(cluster.member_file(3, "identity"), garbage).unwrap();
+        // The roster alone could restore the identity.
+        for name in ["identity", "roster"] {
+            fs::write(cluster.member_file(3, name), garbage).unwrap();
+        }
         let explanation = run_explain(&command(&cluster, 3, &[&flag])).unwrap();
         assert!(explanation["reason"].to_string().contains("aside"), "{explanation}");
         cluster.start_with(3, command(&cluster, 3, &[&flag]));

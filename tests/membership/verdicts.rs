@@ -20,12 +20,13 @@ fn roll_back_a_majority() -> Cluster {
     let mut cluster = Cluster::started(3);
     cluster.put(0, "/key", "old");
     let copy = |cluster: &Cluster, member| cluster.dir().join(format!("copy-{member}"));
+    // Neither copy may have a record of the other member's next start.
     for member in [1, 2] {
         cluster.terminate(member);
         copy_dir(&cluster.data_dir(member), &copy(&cluster, member));
-        cluster.start(member);
-        cluster.await_member(member);
     }
+    (1..3).for_each(|member| cluster.start(member));
+    (0..3).for_each(|member| cluster.await_member(member));
     cluster.put(0, "/key", "newest");
     // A member writes its records of the peers lazily.
     let records = || fs::read(cluster.member_file(0, "peers")).expect("the file exists");

@@ -115,10 +115,6 @@ fn running_member_that_loses_its_files_refuses_writes_and_serves_a_backup() {
         (false, r#"mv "$DATA" moved"#),
         (false, r#"truncate -s 0 "$WAL"/*.wal"#),
         (false, r#"cp "$WAL"/*.wal copy; mv copy "$WAL"/*.wal"#),
-        (
-            false,
-            r#"cd "$WAL"; dd if=/dev/zero of=$(ls *.wal) bs=1M count=1 conv=notrunc status=none"#,
-        ),
         (true, r#"rm "$WAL"/*.wal"#),
         (true, r#"cp -a "$DATA" copy; mv "$DATA" moved; mv copy "$DATA""#),
     ] {

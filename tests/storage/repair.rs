@@ -74,7 +74,7 @@ fn assert_repaired(mut cluster: Cluster, keys: &[&str]) {
 
 #[test]
 fn three_members_that_cannot_start_repair_each_other() {
-    // The longer damage reaches the checksum, so that no member can verify its index.
+    // The longer damage reaches the checksum too.
     for len in [1, VALUE_LEN + 2] {
         let mut cluster = stopped_cluster(3, &[]);
         for (member, key) in KEYS.iter().enumerate() {
@@ -102,7 +102,7 @@ fn running_members_repair_the_values_that_clients_read() {
 }
 
 #[test]
-fn entry_waits_for_a_repair_and_a_failed_page_fault_restarts_the_member() {
+fn entry_and_failed_page_fault_are_repaired_without_a_restart() {
     let mut cluster = stopped_cluster(3, &["-corrupt-check=false"]);
     start_and_repair(&mut cluster);
     let leader = cluster.leader();
@@ -128,7 +128,7 @@ fn entry_waits_for_a_repair_and_a_failed_page_fault_restarts_the_member() {
     let response = cluster.client.post_json(&cluster.url(follower, "/v3/kv/range"), &range);
     assert!(!response.is_ok_and(|it| it.status == 200));
     await_repaired(&cluster);
-    assert!(cluster.process(follower).is_running());
+    assert!(!cluster.process(follower).log().contains("restarting for a repair"));
     assert_repaired(cluster, &KEYS);
 }
 
@@ -162,12 +162,29 @@ fn single_member_names_a_lost_key_and_recovers_once_it_is_compacted() {
 }
 
 #[test]
+fn single_member_reads_its_values_again_after_failed_page_faults() {
+    let mut cluster = stopped_cluster(1, &[]);
+    start_and_repair(&mut cluster);
+    let read = |path| (fs::read(&path).expect("the segment is read"), path);
+    let segments: Vec<_> = files_in(&cluster, 0, "segments").into_iter().map(read).collect();
+    for (_, path) in &segments {
+        fs::write(path, "").expect("the segment is truncated");
+    }
+    assert_eq!(cluster.post_v3(0, "kv/range", &json!({"key": base64("a")})).status, 503);
+    cluster.put(0, "/other", "keys are served");
+    for (content, path) in &segments {
+        fs::write(path, content).expect("the segment is restored");
+    }
+    assert_repaired(cluster, &KEYS);
+}
+
+#[test]
 fn start_without_an_intact_copy_is_refused_with_the_key() {
     let cluster = stopped_cluster(1, &[]);
     damage(&cluster, 0, "segments", "b", 1);
     let exit = run(cluster.command(0));
     assert_eq!(exit.status, Some(1), "{exit:?}");
-    for text in [r#"an intact value of "b""#, "quorate salvage"] {
+    for text in [r#"the damaged value of "b""#, "quorate salvage"] {
         assert!(exit.output.contains(text), "{text}: {exit:?}");
     }
 }

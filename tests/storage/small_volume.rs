@@ -56,6 +56,27 @@ fn default_quota_fits_the_volume_but_spares_a_larger_store() {
     assert!((130..=500).contains(&(reported_quota(&cluster) >> 20)));
 }
 
+#[test]
+#[ignore = "needs root"]
+fn member_works_on_128_mib_and_defrag_reports_the_freed_space() {
+    if !sandbox::enter(&["--mount"], &["mount"]) {
+        return;
+    }
+    let cluster = cluster_on(&[128], &[]).launch();
+    wait_until("a write is accepted", || put(&cluster, 0, 0).status == 200);
+    for _ in 0..8 {
+        let revisions: Vec<_> =
+            (0..20).map(|key| put(&cluster, 0, key % 2).ok().at("/header/revision")).collect();
+        cluster.post_v3(0, "kv/compaction", &json!({"revision": revisions.last()})).ok();
+        cluster.post_v3(0, "maintenance/defragment", &json!({})).ok();
+        let size = cluster.post_v3(0, "maintenance/status", &json!({})).ok().at("/dbSize");
+        assert!(
+            size.as_str().and_then(|it| it.parse().ok()).is_some_and(|it: u64| it < 3 << 20),
+            "{size}"
+        );
+    }
+}
+
 /// Fills the volumes, and restarts all members. Then deleting the older keys must free space.
 fn check_recovery(volumes: &[u64]) {
     if !sandbox::enter(&["--mount"], &["mount"]) {

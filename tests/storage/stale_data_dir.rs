@@ -10,7 +10,7 @@ use crate::support::corruption::{last_segment, overwrite, written_len};
 use crate::support::membership::{add, id_of, join, remove};
 use crate::support::wait::{wait_for, wait_until};
 
-const DATA_LOST: &str = "the data directory is an older copy, or was truncated";
+const DATA_LOST: &str = "this member has lost data";
 const RECOVERED: &str = "the leader has restored this member's data";
 
 /// Copies the directory of a member as it is now.

@@ -4,12 +4,14 @@ use std::fs::{self, File, OpenOptions};
 use std::os::unix::fs::FileExt as _;
 use std::path::{Path, PathBuf};
 
+use quorate_core::state::cluster::identity::Identity;
+
 use super::binary;
 use super::cluster::dir_contents;
 use super::cluster::{Cluster, clean_command};
 use super::layout::member_dir;
 use super::refusal::run;
-use super::wait::{WAIT_TIMEOUT, wait_within};
+use super::wait::{WAIT_TIMEOUT, wait_until, wait_within};
 
 /// The last segment of the log in a data directory.
 pub(crate) fn last_segment(data_dir: &Path) -> PathBuf {
@@ -56,6 +58,12 @@ pub(crate) fn await_repaired(cluster: &Cluster) {
 
 /// Stops all members, and checks that `quorate verify` finds no damage.
 pub(crate) fn assert_verified(cluster: &mut Cluster) {
+    for member in cluster.running() {
+        wait_until("the member has recorded that it has all its data", || {
+            let file = fs::read(cluster.member_file(member, "identity")).ok();
+            Identity::next(file.as_deref(), &[1; 32]).is_ok_and(|identity| !identity.behind)
+        });
+    }
     cluster.kill_all();
     for member in 0..cluster.size() {
         let mut verify = clean_command(binary());

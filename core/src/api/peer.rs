@@ -14,6 +14,7 @@ use alloc::vec::Vec;
 
 use crate::base::http::{Method, Reply, RequestHead, reply};
 use crate::base::json::JsonWriter;
+use crate::base::log_summary::LogSummary;
 use crate::base::member::Member;
 use crate::base::time::WallTime;
 use crate::base::time::rfc3339::Rfc3339;
@@ -21,6 +22,7 @@ pub use crate::compat::api::peer::*;
 use crate::interface::response::failure_message;
 use crate::interface::{MembershipConfirmation, Response, View};
 use crate::peer::hash::HASH_MATCHED_HEADER;
+use crate::peer::intro::NONCE;
 use crate::peer::members as headers;
 use crate::peer::records::STATE_REPAIRING;
 use crate::peer::transfer::{FILE_PREFIX, STATUS_PATH};
@@ -91,6 +93,11 @@ pub fn members(view: &View) -> Reply {
         let mut reply =
             reply::text_error(503, "this member has damaged files, and waits for a repair\n");
         reply.headers.push(("X-Quorate-State", STATE_REPAIRING.into()));
+        if let Some(offer) = view.status().and_then(|status| status.offered_entries.as_ref()) {
+            let summary = LogSummary { last: offer.last, ..LogSummary::default() };
+            reply.headers.extend(serde_json::to_string(&summary).map(|it| ("X-Quorate-Log", it)));
+            reply.headers.push((NONCE, offer.nonce.clone()));
+        }
         return reply;
     }
     if let Some(owner) = view.status().and_then(|status| status.forcing) {

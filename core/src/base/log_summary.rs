@@ -24,8 +24,11 @@ pub(crate) struct LogSummary {
     pub(crate) term_starts: Vec<LogId>,
     /// Whether the member has acknowledged or voted more than it remembers.
     pub(crate) has_lost_data: bool,
-    /// Whether a repair has discarded the log. The damaged files may have any later entry.
+    /// Whether a repair has discarded damaged data, so that the member lists those of its roster.
     pub(crate) is_discarded: bool,
+    /// The index of an entry after which the members were those that this one lists.
+    #[serde(default)]
+    pub(crate) members_index: u64,
 }
 
 impl LogSummary {
@@ -54,9 +57,9 @@ impl LogSummary {
     /// Whether this log, the newest of all, may replace the `other` without undoing a commit.
     ///
     /// A member that has lost data may have continued from an older copy, and compacted the entries
-    /// that would show that. So its log needs proof.
+    /// that would show that. So its log needs proof, unless damage explains the loss.
     pub(crate) fn supersedes(&self, other: &Self) -> bool {
-        self.contains(other.committed).unwrap_or(!self.has_lost_data)
+        self.contains(other.committed).unwrap_or(!self.has_lost_data || self.is_discarded)
     }
 
     /// A committed log with these terms, from index 1 on.

@@ -1,4 +1,4 @@
-//! The events of a member that repairs its damaged files.
+//! The events of a member that repairs its damaged files, and the copies that it offers to its peers.
 
 use alloc::collections::BTreeMap;
 use alloc::string::String;
@@ -6,6 +6,8 @@ use alloc::vec::Vec;
 use core::num::NonZeroU64;
 
 use bytes::Bytes;
+
+use super::id::LogId;
 
 /// An event of a repair, for the log.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -38,7 +40,8 @@ pub enum RepairEvent {
         /// The damage.
         cause: String,
     },
-    /// The member discards its log. It does not vote until the leader has restored its data.
+    /// The member discards its log, or has lost its end or the record of its starts. It does not vote
+    /// until the leader has restored its data.
     Reset {
         /// The damage.
         cause: String,
@@ -55,4 +58,51 @@ pub(crate) struct StoredRecords {
     pub(crate) snapshot: Bytes,
     /// All segment files by their IDs, whether intact or not.
     pub(crate) segments: BTreeMap<NonZeroU64, Bytes>,
+}
+
+/// An intact log entry. In one cluster, its index and term determine it, and all entries before it.
+#[derive(Clone, PartialEq, prost::Message)]
+pub(crate) struct EntryCopy {
+    #[prost(uint64, tag = "1")]
+    pub(crate) index: u64,
+    #[prost(uint64, tag = "2")]
+    pub(crate) term: u64,
+    /// The term of the entry before it, unless that was lost.
+    #[prost(uint64, optional, tag = "3")]
+    pub(crate) previous_term: Option<u64>,
+    #[prost(bool, tag = "4")]
+    pub(crate) is_conf_change: bool,
+    #[prost(bytes = "bytes", tag = "5")]
+    pub(crate) data: Bytes,
+}
+
+/// Copies of log entries by index and term, even of those that a later leader has replaced.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct EntryCopies(BTreeMap<(u64, u64), EntryCopy>);
+
+impl EntryCopies {
+    pub(crate) fn insert(&mut self, copy: EntryCopy) {
+        let previous_term = copy.previous_term;
+        let known = self.0.entry((copy.index, copy.term)).or_insert(copy);
+        known.previous_term = known.previous_term.or(previous_term);
+    }
+
+    pub(crate) fn get(&self, id: LogId) -> Option<&EntryCopy> {
+        self.0.get(&(id.index, id.term))
+    }
+
+    /// Yields the copies up to the index `last`, the newest first.
+    pub(crate) fn down_from(&self, last: u64) -> impl Iterator<Item = &EntryCopy> {
+        self.0.range(..=(last, u64::MAX)).rev().map(|(_, copy)| copy)
+    }
+}
+
+/// The entries that a member serves to peers with damaged logs.
+#[derive(Debug)]
+pub(crate) struct OfferedEntries {
+    /// The nonce of their cluster.
+    pub(crate) nonce: String,
+    /// The last intact entry of its log.
+    pub(crate) last: LogId,
+    pub(crate) copies: EntryCopies,
 }

@@ -11,7 +11,7 @@ use super::id::{LogId, LogOwner};
 use super::links::LinkStatus;
 use super::log_summary::LogSummary;
 use super::migration::MigrationStatus;
-use super::repair::StoredRecords;
+use super::repair::{OfferedEntries, StoredRecords};
 use super::transfer::{EtcdSnapshotOrder, Transfers};
 
 /// What a member reports about itself. `View` has an accessor for each field.
@@ -43,6 +43,8 @@ pub(crate) struct MemberStatus {
     pub(crate) is_survivor: bool,
     /// `None` unless the member cannot start, and waits for a repair.
     pub(crate) stored_records: Option<Arc<StoredRecords>>,
+    /// The log of such a member, or of one without a leader.
+    pub(crate) offered_entries: Option<Arc<OfferedEntries>>,
     /// The member's IDs, while a start with `-force-new-cluster` has not removed its peers yet.
     pub(crate) forcing: Option<LogOwner>,
     /// Only `compat` writes and reads this.

@@ -55,12 +55,14 @@ impl Default for Bounds {
 impl Bounds {
     /// The limits of a process that may use `memory` bytes. The recent log, the values since the
     /// last checkpoint and the segment being built are all on the heap, so they scale with memory.
-    pub(super) fn for_memory(memory: Option<u64>) -> Self {
+    /// The log since the last two checkpoints must also fit on a `disk` of this size.
+    pub(super) fn for_host(memory: Option<u64>, disk: Option<u64>) -> Self {
         let default = Self::default();
         let share = memory.map_or(u64::MAX, |memory| (memory / 16).max(1 << 20));
         let log_bytes = default.log_bytes.min(share);
+        let disk_share = disk.map_or(u64::MAX, |disk| (disk / 32).max(1 << 20));
         Self {
-            log_bytes,
+            log_bytes: log_bytes.min(disk_share),
             catch_up_bytes: default.catch_up_bytes.min(log_bytes as usize),
             ..default
         }

@@ -40,6 +40,8 @@ pub struct Settings {
     disk: Option<u64>,
     #[serde(skip)]
     free_disk: Option<u64>,
+    /// The size of the file system with `-wal-dir`.
+    wal_disk: Option<u64>,
     pub(super) literal_dir: Option<String>,
     #[serde(skip)]
     provenance: Option<Provenance>,
@@ -117,6 +119,7 @@ impl Settings {
             memory: None,
             disk: None,
             free_disk: None,
+            wal_disk: None,
             provenance: None,
             layout: DirLayout::Legacy,
             uses_etcd_dir: false,
@@ -291,6 +294,15 @@ impl Settings {
     /// follows it. Pass no more than the process can map.
     pub fn disk_found(&mut self, bytes: u64) {
         self.disk = Some(bytes);
+    }
+
+    pub(crate) const fn wal_disk_found(&mut self, bytes: u64) {
+        self.wal_disk = Some(bytes);
+    }
+
+    /// The size of the smaller file system, of those with the data directory and with the log.
+    pub(super) fn smallest_disk(&self) -> Option<u64> {
+        self.disk.into_iter().chain(self.wal_disk).filter(|size| *size > 0).min()
     }
 
     pub(super) const fn disk(&self) -> Option<u64> {

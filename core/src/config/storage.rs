@@ -78,6 +78,17 @@ fn quota_bytes(given: i64, memory: Option<u64>, disk: Option<u64>) -> Option<u64
     }
 }
 
+/// The size in bytes of new log files, given the usable `memory` and the size of their file system.
+///
+/// A start has one file and the entries of several on the heap, and the disk must hold four beside the
+/// store. So they are smaller below 1 GiB of either.
+pub fn wal_segment_bytes(memory: Option<u64>, disk: Option<u64>) -> u64 {
+    const MIB: u64 = 1 << 20;
+    let share = |bytes: Option<u64>| bytes.map_or(u64::MAX, |bytes| bytes / 16 / MIB * MIB);
+    let by_disk = share(disk.filter(|size| *size > 0)).max(MIB);
+    share(memory).clamp(16 * MIB, wal::SEGMENT_BYTES).min(by_disk)
+}
+
 /// The default quota of 0.2.0, which may exceed the disk.
 fn machine_quota(memory: Option<u64>, disk: Option<u64>) -> u64 {
     let disk_quota = (disk.unwrap_or(0) / QUOTA_DIVISOR).min(MAX_DISK_QUOTA);

@@ -9,6 +9,7 @@ use super::environment_proxy::EnvironmentProxy;
 use super::refusals::{
     ambiguous_data_dir, check_conflict, check_supported, check_value, flag_error, removed_flag,
 };
+use super::storage::wal_segment_bytes;
 use super::{
     Bounds, ClientLimits, Config, GivenValue, JwtConfig, ProxyConfig, Scope, Security, Settings,
     StorageConfig, V3Config, ValueSource, exposure, flags, grammar,
@@ -17,7 +18,6 @@ use crate::base::error::Refusal;
 use crate::base::http::gate::OriginPolicy;
 use crate::base::time::Duration;
 use crate::base::url::Url;
-use crate::storage::wal;
 
 const MAX_ELECTION_MS: u64 = 50_000;
 const DEFAULT_SNAPSHOT_COUNT: u64 = 10_000;
@@ -80,7 +80,7 @@ impl Config {
             storage: StorageConfig::read(&settings),
             v3: V3Config::read(&settings),
             signed_tokens: JwtConfig::parse(&settings.value("auth-token")).unwrap_or_default(),
-            bounds: Bounds::for_memory(settings.memory()),
+            bounds: Bounds::for_host(settings.memory(), settings.smallest_disk()),
             gate: OriginPolicy {
                 origins: texts(&settings, "cors"),
                 hosts: texts(&settings, "host-whitelist"),
@@ -89,7 +89,7 @@ impl Config {
             election_timeout: Duration::from_millis(election_ms),
             snapshot_count,
             snapshot_catch_up_entries: settings.number("snapshot-catchup-entries"),
-            wal_segment_bytes: wal_segment_bytes(settings.memory()),
+            wal_segment_bytes: wal_segment_bytes(settings.memory(), settings.smallest_disk()),
             first_start: settings.only(flags::is_kept),
             entropy,
         })
@@ -102,14 +102,6 @@ impl Settings {
         let invalid = self.iter().filter_map(|(name, given)| refusal_for(self, name, given));
         invalid.chain(check_supported(self).err()).collect()
     }
-}
-
-/// The size of new WAL segments. At startup, one segment and the entries of several are on the
-/// heap, so segments are smaller below 1 GiB of memory.
-fn wal_segment_bytes(memory: Option<u64>) -> u64 {
-    const MIB: u64 = 1 << 20;
-    let share = memory.map_or(u64::MAX, |memory| memory / 16 / MIB * MIB);
-    share.clamp(16 * MIB, wal::SEGMENT_BYTES)
 }
 
 /// Checks the syntax of each value. An error on the command line is reported first. Otherwise, as

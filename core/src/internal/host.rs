@@ -57,6 +57,9 @@ pub fn probe_host(settings: &mut Settings, host: &impl HostSyscalls) {
         let mappable = if host.is_address_space_limited() { memory } else { None };
         settings.disk_found(disk.size.min(mappable.unwrap_or(u64::MAX)));
     }
+    if let Some(disk) = settings.non_empty("wal-dir").and_then(|dir| host.disk_space(dir)) {
+        settings.wal_disk_found(disk.size);
+    }
     detect_provenance(settings, host);
     // The data directory as it was typed, before typographic quotes and the like were removed.
     // Earlier releases did not remove them, and may have stored the data there.

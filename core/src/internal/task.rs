@@ -8,7 +8,7 @@ use crate::base::disk::DiskError;
 use crate::interface::{Task, TaskResult};
 use crate::state::machine::{KeyWriteResults, KeyWrites};
 use crate::state::v3::keyspace::Prefetch;
-use crate::storage::checkpoint::{ResultKind, StorageTask, StorageTaskResult};
+use crate::storage::checkpoint::{ResultKind, StorageTask, StorageTaskResult, TaskKind};
 
 /// Work that would block the event loop for too long. A task may run again after it has failed.
 #[derive(Clone, Debug)]
@@ -81,10 +81,14 @@ impl NodeTask {
     }
 
     /// Describes a panic of this task, for [`Input::TaskFailed`](super::Input::TaskFailed).
-    pub const fn failure(&self, cause: PanicCause) -> TaskFailure {
+    pub fn failure(&self, cause: PanicCause) -> TaskFailure {
         let necessity = match self {
             // The comparison with etcd is repeated later.
             Self::Pure(Task::HashKeys { .. }) => Necessity::Optional,
+            // So is a corruption check.
+            Self::Storage(task) if matches!(*task.0, TaskKind::Hash(_)) => Necessity::Optional,
+            // Only a response may need the value. The entries are applied again once it has timed out.
+            Self::Apply(writes) if writes.has_responses() => Necessity::Optional,
             // A part of the node waits for each of these, without a timeout.
             Self::Apply(_) | Self::Pure(_) | Self::Storage(_) => Necessity::Essential,
         };

@@ -48,8 +48,9 @@ pub enum TaskRemedy<'a> {
     Retry(Duration),
     /// Drop the task.
     GiveUp,
-    /// Restart the process. A start verifies every file, and rebuilds or discards the damaged ones.
-    Restart(DamagedValue),
+    /// Keep retrying after this delay, and restart the process once its peers can restore the member.
+    /// Without them, the start would be refused.
+    AwaitRestart(DamagedValue, Duration),
     /// End the process with status 70, and this message of the panic.
     Exit(&'a str),
 }
@@ -75,7 +76,9 @@ impl TaskFailure {
             (PanicCause::Bug(message), _) => TaskRemedy::Exit(message),
             (PanicCause::Damage(_), _) if waited < REPAIR_TIMEOUT => TaskRemedy::Retry(RETRY_DELAY),
             (PanicCause::Damage(_), Necessity::Optional) => TaskRemedy::GiveUp,
-            (PanicCause::Damage(value), Necessity::Essential) => TaskRemedy::Restart(*value),
+            (PanicCause::Damage(value), Necessity::Essential) => {
+                TaskRemedy::AwaitRestart(*value, RETRY_DELAY)
+            }
         }
     }
 }

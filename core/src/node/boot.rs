@@ -16,6 +16,7 @@
 
 mod auto_join;
 mod discovering;
+pub(crate) mod dry_run;
 mod enroll;
 mod first_log;
 mod force;
@@ -23,6 +24,7 @@ pub mod forming;
 mod join;
 mod list_check;
 pub(crate) mod lost_files;
+mod lost_identity;
 pub(crate) mod members_response;
 mod moved;
 mod new_cluster;
@@ -63,7 +65,7 @@ use crate::base::http::call_error::CallError;
 use crate::base::id::{CallId, LogOwner, MemberId};
 use crate::base::member::Member;
 use crate::base::note::Note;
-use crate::base::repair::StoredRecords;
+use crate::base::repair::{OfferedEntries, StoredRecords};
 use crate::base::time::Instant;
 use crate::base::url::Url;
 use crate::config::{Config, MemberSource, RejoinCause};
@@ -71,13 +73,14 @@ use crate::interface::ListenError;
 use crate::internal::{Effects, NodeTaskResult, Notice, Output};
 use crate::state::cluster::identity::{Identity, Incarnation};
 use crate::state::cluster::version::Version;
-use crate::storage::checkpoint::Completion;
+use crate::storage::checkpoint::{Completion, StoredFile};
 use crate::storage::origin::{self, MemberFlags, Origin, OriginKind};
 use auto_join::PlaceSearch;
 use discovering::DiscoveryDecision;
 use first_log::InitialWal;
 use force::ForceNewCluster;
 use forming::FormDecision;
+use lost_identity::IdentityRepair;
 pub(crate) use outcome::{BootOutcome, BootRepairs, BootResult, RestoredSnapshot};
 use probe::{DirProbe, ProbeResult};
 use recovery::Recovery;
@@ -111,6 +114,8 @@ pub(crate) struct Boot {
     is_marked_migrating: bool,
     /// The origin file that a restart has read.
     origin: Option<Origin>,
+    is_origin_damaged: bool,
+    has_lost_identity: bool,
     result: Option<BootResult>,
 }
 
@@ -130,6 +135,8 @@ impl Boot {
             join_version: None,
             is_marked_migrating: false,
             origin: None,
+            is_origin_damaged: false,
+            has_lost_identity: false,
             result: None,
         }
     }
@@ -140,6 +147,9 @@ impl Boot {
             booted.is_marked_migrating = self.is_marked_migrating;
             if let Some(origin) = self.origin.take() {
                 booted.origin = origin;
+            }
+            if self.is_origin_damaged {
+                booted.repairs.damaged.push(StoredFile::Small(origin::PATH.into()));
             }
         }
         self.result.take()
@@ -262,6 +272,14 @@ impl Boot {
         }
     }
 
+    /// The log entries that it serves meanwhile.
+    pub(crate) fn offered_entries(&self) -> Option<Arc<OfferedEntries>> {
+        match &self.stage {
+            BootStage::Loading(recovery) => recovery.entries(),
+            _ => None,
+        }
+    }
+
     /// The IDs of this member, while it is about to remove its peers.
     pub(crate) fn forcing(&self) -> Option<LogOwner> {
         match &self.stage {
@@ -348,13 +366,27 @@ impl Boot {
             BootStage::ReadingIdentity(ticket, path) if ticket == done.ticket => {
                 self.handle_identity(now, path, done.result, fx)?;
             }
+            BootStage::RepairingIdentity(mut repair) => {
+                match repair.handle_disk(&self.config, done, fx)? {
+                    Some((identity, is_marked_migrating)) => {
+                        self.has_lost_identity = repair.is_lost;
+                        (self.identity, self.is_marked_migrating) =
+                            (Some(identity), is_marked_migrating);
+                        self.advance(now, BootPath::Restart, fx)?;
+                    }
+                    None => self.stage = BootStage::RepairingIdentity(repair),
+                }
+            }
             BootStage::ReadingOldId(ticket) if ticket == done.ticket => {
                 self.handle_old_id(now, done, fx)?;
             }
             BootStage::ReadingOrigin(ticket, identity) if ticket == done.ticket => {
-                let origin = self.origin.insert(check_origin(&self.config, done.result)?);
+                let origin = check_origin(&self.config, done.result)?;
+                self.is_origin_damaged = origin.is_none();
+                let origin = self.origin.insert(origin.unwrap_or_default());
                 let mut loader =
                     Recovery::begin(&self.config, identity, self.is_marked_migrating, fx);
+                loader.has_lost_identity = self.has_lost_identity;
                 loader.first_urls = origin.first_flags.as_ref().map(|it| it.peer_urls.clone());
                 self.stage = BootStage::Loading(Box::new(loader));
             }
@@ -432,7 +464,12 @@ impl Boot {
         match loader.handle(now, completion, self.should_force(), fx)? {
             None => self.stage = BootStage::Loading(loader),
             Some(LoadResult::Member(loaded)) if self.should_force() => {
-                let mut forcing = ForceNewCluster::begin(&self.config, *loaded, now)?;
+                let mut forcing = ForceNewCluster::begin(
+                    &self.config,
+                    *loaded,
+                    loader.forced_roster.as_ref(),
+                    now,
+                )?;
                 let kind = self.origin.as_ref().map(|origin| &origin.kind);
                 forcing.may_restart =
                     loader.may_drop_force && !matches!(kind, Some(OriginKind::Duplicate(_)));
@@ -614,8 +651,16 @@ impl Boot {
     ) -> Result<(), Failure> {
         let mut stored = optional_file(&self.config, result)?;
         let is_restart = matches!(path, BootPath::Restart);
-        if is_restart && stored.is_none() {
-            return Err(refusals::no_identity(&self.config));
+        let loss = match &stored {
+            None => Some(refusals::no_identity(&self.config)),
+            Some(file) => Identity::try_next(Some(file), &self.config.entropy)
+                .err()
+                .filter(Failure::is_damage),
+        };
+        if is_restart && let Some(cause) = loss {
+            self.stage =
+                BootStage::RepairingIdentity(Box::new(IdentityRepair::begin(cause, fx.ops)));
+            return Ok(());
         }
         // An earlier attempt may have written the identity. The directory is still the same, so it
         // keeps its incarnation.
@@ -712,14 +757,26 @@ impl Boot {
 }
 
 /// Decodes the origin file, and refuses a directory whose cluster duplicates an earlier one.
-fn check_origin(config: &Config, result: Result<OpOutput, DiskError>) -> Result<Origin, Failure> {
-    let Some(file) = optional_file(config, result)? else { return Ok(Origin::default()) };
-    let origin = Origin::decode(&file, &config.real_path(origin::PATH))?;
+/// Returns `None` if the file is damaged, so that it counts as missing.
+fn check_origin(
+    config: &Config,
+    result: Result<OpOutput, DiskError>,
+) -> Result<Option<Origin>, Failure> {
+    let Some(file) = optional_file(config, result)? else { return Ok(Some(Origin::default())) };
+    let origin = match Origin::decode(&file) {
+        // Only this file knows whether the flag is left over. The data is intact, so this must not count
+        // as damage: that would make `-auto-join` replace the member.
+        Err(failure) if failure.is_damage() && config.force_new_cluster => {
+            return Err(Failure::new(failure.message).hint("remove -force-new-cluster"));
+        }
+        Err(failure) if failure.is_damage() => return Ok(None),
+        origin => origin?,
+    };
     match &origin.kind {
         OriginKind::Duplicate(clusters) if !config.force_new_cluster => {
             Err(refusals::duplicate_cluster(clusters, config).into())
         }
-        _ => Ok(origin),
+        _ => Ok(Some(origin)),
     }
 }
 

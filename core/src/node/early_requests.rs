@@ -138,6 +138,7 @@ fn view_before_start(boot: &Boot) -> View {
     }
     .with_status(MemberStatus {
         stored_records: boot.stored_records(),
+        offered_entries: boot.offered_entries(),
         forcing: boot.forcing(),
         ..MemberStatus::default()
     })

@@ -8,11 +8,15 @@ use serde::{Deserialize, Serialize};
 use crate::base::error::Refusal;
 use crate::base::id::CallId;
 use crate::base::time::Instant;
-use crate::internal::{Effects, Exit, Output, RestartCause, TaskFailure, TaskRemedy};
+use crate::internal::{DamagedValue, Effects, Exit, Output, TaskFailure, TaskRemedy};
 
 /// The tasks that wait for a repair, and when each has failed first.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
-pub(super) struct FailedTasks(BTreeMap<CallId, Instant>);
+pub(super) struct FailedTasks {
+    since: BTreeMap<CallId, Instant>,
+    /// The essential ones that have waited too long, and for which value.
+    overdue: BTreeMap<CallId, DamagedValue>,
+}
 
 impl FailedTasks {
     /// Tells the driver what to do with a failed task. Returns an exit if the node must halt.
@@ -25,20 +29,20 @@ impl FailedTasks {
         on_dropped: impl FnOnce(),
         fx: &mut Effects<'_>,
     ) -> Option<Exit> {
-        let since = self.0.remove(&call).unwrap_or(now);
+        let since = self.since.remove(&call).unwrap_or(now);
         match failure.remedy(now.since(since)) {
             TaskRemedy::Retry(delay) => {
-                self.0.insert(call, since);
+                self.since.insert(call, since);
                 fx.out.push(Output::RetryTask { call, delay });
             }
             TaskRemedy::GiveUp => {
                 fx.out.push(Output::DropTask { call });
                 on_dropped();
             }
-            TaskRemedy::Restart(value) => {
-                fx.out.push(Output::Restart(RestartCause::DamagedValue(value)));
-                // If the driver cannot restart, the task must not be lost, so it waits anew.
-                return self.handle_failure(now, call, failure, on_dropped, fx);
+            TaskRemedy::AwaitRestart(value, delay) => {
+                self.since.insert(call, since);
+                self.overdue.insert(call, value);
+                fx.out.push(Output::RetryTask { call, delay });
             }
             TaskRemedy::Exit(message) => {
                 let refusal = Refusal::new(format!("a background task has panicked: {message}"));
@@ -49,7 +53,13 @@ impl FailedTasks {
     }
 
     pub(super) fn handle_success(&mut self, call: CallId) {
-        self.0.remove(&call);
+        self.since.remove(&call);
+        self.overdue.remove(&call);
+    }
+
+    /// A value without which the member cannot continue, and which no repair has brought.
+    pub(super) fn blocking_value(&self) -> Option<DamagedValue> {
+        self.overdue.values().next().copied()
     }
 }
 
@@ -82,21 +92,24 @@ mod tests {
         let name = |output: &Output| match output {
             Output::RetryTask { call: id, .. } if id.0 == call => "retry",
             Output::DropTask { call: id } if id.0 == call => "drop",
-            Output::Restart(RestartCause::DamagedValue(_)) => "restart",
+
             other => panic!("{other:?}"),
         };
         Ok(out.iter().map(name).collect())
     }
 
     #[test]
-    fn essential_task_waits_for_a_repair_and_then_restarts_the_member() {
+    fn essential_task_keeps_waiting_and_then_names_the_value_that_blocks_it() {
         let tasks = &mut FailedTasks::default();
-        let mut fail = |second, call| fail(tasks, second, call, DAMAGE, Necessity::Essential);
-        assert_eq!(fail(100, 1).unwrap(), ["retry"]);
-        assert_eq!(fail(129, 1).unwrap(), ["retry"]);
-        assert_eq!(fail(130, 2).unwrap(), ["retry"], "each task has its own timeout");
-        assert_eq!(fail(130, 1).unwrap(), ["restart", "retry"]);
-        assert_eq!(fail(131, 1).unwrap(), ["retry"]);
+        // Each task has its own timeout.
+        for (second, call, is_blocked) in
+            [(100, 1, false), (129, 1, false), (130, 2, false), (130, 1, true), (131, 1, true)]
+        {
+            assert_eq!(fail(tasks, second, call, DAMAGE, Necessity::Essential).unwrap(), ["retry"]);
+            assert_eq!(tasks.blocking_value().is_some(), is_blocked, "at {second} s");
+        }
+        tasks.handle_success(CallId(1));
+        assert_eq!(tasks.blocking_value(), None);
     }
 
     #[test]
@@ -104,7 +117,7 @@ mod tests {
         let tasks = &mut FailedTasks::default();
         assert_eq!(fail(tasks, 0, 1, DAMAGE, Necessity::Optional).unwrap(), ["retry"]);
         assert_eq!(fail(tasks, 30, 1, DAMAGE, Necessity::Optional).unwrap(), ["drop"]);
-        assert!(tasks.0.is_empty());
+        assert!(tasks.since.is_empty());
     }
 
     #[test]

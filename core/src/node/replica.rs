@@ -164,6 +164,7 @@ impl Replica {
         let mut cx =
             Context::new(config, owner, now, raft, state, join_members, booted.join_version);
         cx.is_restoring = booted.repairs.is_restoring;
+        cx.roster_index = booted.repairs.roster_index;
         cx.activity.repairs = booted.repairs.resets;
         booted.repairs.damaged.into_iter().for_each(|file| cx.damage.report(file));
         let config = &cx.config;
@@ -201,6 +202,10 @@ impl Replica {
         };
         if planted!(ReadTooEarly) {
             replica.cx.ready = true;
+        }
+        replica.repair.entry_offer.loaded = booted.repairs.entries;
+        if let Some(roster) = &booted.repairs.unsaved_roster {
+            replica.repair.roster.write(roster, fx.ops);
         }
         if booted.repairs.is_adopted {
             replica.corruption.origin.record_snapshot(last.index, fx.ops);
@@ -252,6 +257,9 @@ impl Replica {
         fx.out.append(&mut self.cx.replies);
         // Last, so that only requests that are still waiting get rejected.
         if self.lifecycle.stop.advance(&mut self.cx) {
+            if self.lifecycle.stop.is_stopping() {
+                self.directory.record_stop(self.log.wal(), fx.ops);
+            }
             self.clients.reject_all(&mut self.cx, self.leases.take_clients());
             fx.out.append(&mut self.cx.replies);
         }
@@ -384,7 +392,7 @@ impl Replica {
         cx.raft.flush();
         if let Some(batch) = cx.raft.take_batch() {
             self.expiry.record_arrival(cx, &batch.entries);
-            self.log.write(cx.now, &batch, fx.ops);
+            self.log.write(cx, &batch, fx.ops);
         }
         let may_send = self.data_loss.may_send();
         for mut outgoing in cx.raft.take_messages().collect::<Vec<_>>() {
@@ -454,6 +462,7 @@ impl Replica {
             corruption: self.corruption.status(),
             migration: cx.migration_status(self.corruption.comparison.last_match()),
             is_survivor: cx.is_survivor(),
+            offered_entries: self.repair.entry_offer.entries.clone(),
             ..MemberStatus::default()
         };
         let view = View {

@@ -43,7 +43,10 @@ impl Node {
             (None, NodePhase::Booting(boot, early)) => {
                 handle_booting(boot, early, &self.config, self.seed, now, input, &mut fx)
             }
-            (None, NodePhase::Running(replica)) => handle_running(replica, now, input, &mut fx),
+            (None, NodePhase::Running(replica)) => {
+                replica.set_blocking_value(self.failed_tasks.blocking_value());
+                handle_running(replica, now, input, &mut fx)
+            }
             (None, NodePhase::Proxying(proxy)) => handle_proxying(proxy, now.mono, input, &mut fx),
             (None, NodePhase::Halted(_)) => Transition::Stay,
         };

@@ -7,18 +7,25 @@
 //! The peers may have compacted the records, or not applied them yet. If they have no quorum,
 //! `?state` returns a snapshot file of the peer's applied state. Its segments do not exist, so the
 //! member rebuilds them from the peer's records.
+//!
+//! `?entries=FIRST-LAST` returns a page of the peer's intact log entries, the newest first. Only a peer
+//! without a leader has any, because a leader restores a log by itself. Entries of two clusters can have
+//! the same index and term, so these responses carry the nonce.
 
 use alloc::format;
 use alloc::string::String;
 use alloc::vec::Vec;
+use core::ops::RangeInclusive;
 
+use bytes::Bytes;
 use prost::Message as _;
 
 use crate::base::http::{CallResponse, Reply};
+use crate::base::repair::EntryCopies;
 use crate::base::thresholds::{Threshold, Thresholds};
 use crate::state::v3::keyspace::RecordId;
 use crate::state::v3::keyspace::copies::{RecordCopy, RecordQuery};
-use crate::storage::checkpoint::records::encode_page;
+use crate::storage::checkpoint::records::{CopyPage, encode_page};
 
 /// The path of the requests. A driver should serve it where blocking on the disk does no harm.
 pub const RECORDS_PATH: &str = "/quorate/checkpoint/records";
@@ -54,9 +61,39 @@ pub(crate) fn reply(copies: impl Iterator<Item = RecordCopy>, thresholds: &Thres
         bytes += copy.encoded_len();
         page.push(copy);
     }
-    let next = copies.peek().map_or_else(|| "none".into(), |next| format_id(next.id()));
+    let next = copies.peek().map(RecordCopy::id);
+    data_reply(encode_page(page), next)
+}
+
+pub(crate) fn data_reply(body: Bytes, next: Option<RecordId>) -> Reply {
+    let next = next.map_or_else(|| "none".into(), format_id);
     let headers = [("Content-Type", "application/octet-stream".into()), (NEXT_RECORD_HEADER, next)];
-    Reply { status: 200, headers: headers.into(), body: encode_page(page) }
+    Reply { status: 200, headers: headers.into(), body }
+}
+
+pub(crate) fn entries_query(indexes: &RangeInclusive<u64>) -> String {
+    format!("entries={}-{}", indexes.start(), indexes.end())
+}
+
+pub(crate) fn parse_entries_query(query: &str) -> Option<RangeInclusive<u64>> {
+    let (first, last) = query.strip_prefix("entries=")?.split_once('-')?;
+    Some(first.parse().ok()?..=last.parse().ok()?)
+}
+
+pub(crate) fn entries_reply(
+    copies: &EntryCopies,
+    indexes: &RangeInclusive<u64>,
+    thresholds: &Thresholds,
+) -> Reply {
+    let mut bytes = 0;
+    let page = copies.down_from(*indexes.end()).take_while(|copy| {
+        bytes += copy.encoded_len();
+        // The member may have the last entry, and need only its link to the one before.
+        let is_needed = indexes.end() - copy.index <= 1;
+        indexes.contains(&copy.index)
+            && (is_needed || !thresholds.is_exceeded(Threshold::RecordPageBytes, bytes))
+    });
+    data_reply(CopyPage { records: Vec::new(), entries: page.cloned().collect() }.to_bytes(), None)
 }
 
 pub(crate) fn next_record(response: &CallResponse) -> Option<RecordId> {

@@ -359,6 +359,14 @@ bugs! {
     RebuildWithoutAllRecords,
     /// A member that has discarded its damaged log does not record the loss.
     VoteAfterReset,
+    /// A start takes any bad batch after the durable offset for a torn write.
+    TakeDamageForCrash,
+    /// A start ignores the marker that says how far the log is durable.
+    IgnoreDurableMarker,
+    /// A member that has cut the damaged end of its log does not record the loss.
+    VoteWithLostEnd,
+    /// A member with a gap in its log asks its peers for neither entries nor states.
+    FetchNoEntries,
     /// The scrubber ignores a missing or shortened file.
     IgnoreMissingFile,
     /// A follower keeps fetching a checkpoint from a leader that was replaced.
@@ -521,6 +529,8 @@ bugs! {
     IgnoreFullFollowers,
     /// A leader without space for the checkpoint that a follower needs stays leader.
     LeadWithoutCheckpoint,
+    /// The leader drops the writes of a follower until its report of a full disk has expired.
+    KeepOutdatedFullReport,
 }
 
 /// 0 for none, else one more than the position of the bug in [`Bug`].

@@ -44,7 +44,7 @@ pub fn load_checkpoint(data: &Bytes, segments: &[Bytes]) -> Option<StateSnapshot
 pub fn decode_small_file(file: &[u8]) -> [Option<Refusal>; 4] {
     join_members::version(file);
     [
-        Origin::decode(file, "dir").err(),
+        Origin::decode(file).err(),
         join_members::decode(file).err(),
         wal::location::decode(file).err(),
         new_root::decode(file).err(),

@@ -3,7 +3,6 @@
 //! The log cannot hold these facts, because they differ between members. The file is optional:
 //! earlier releases, restores and imports write none.
 
-use alloc::format;
 use alloc::string::String;
 
 use serde::{Deserialize, Serialize};
@@ -53,16 +52,8 @@ pub(crate) struct DuplicateCluster {
 }
 
 impl Origin {
-    /// Decodes the file at the real `path`.
-    pub(crate) fn decode(file: &[u8], path: &str) -> Result<Self, Failure> {
-        let parse = |content| serde_json::from_slice(content).map_err(|_| FILE.damage());
-        FILE.try_decode(file).and_then(parse).map_err(|failure| {
-            // The member's data is not affected, so this must not count as damage: that would
-            // make `-auto-join` replace the member.
-            Failure::new(failure.message).hint(format!(
-                "delete {path}, which holds no data, and start without -force-new-cluster"
-            ))
-        })
+    pub(crate) fn decode(file: &[u8]) -> Result<Self, Failure> {
+        serde_json::from_slice(FILE.try_decode(file)?).map_err(|_| FILE.damage())
     }
 
     pub(crate) fn write(&self, ops: &mut DiskOps) -> AtomicWrite {
@@ -75,14 +66,13 @@ mod tests {
     use super::*;
 
     #[test]
-    fn version_1_is_read_and_damage_is_refused() {
+    fn version_1_is_read_and_damage_is_detected() {
         let file = FILE.encode(
             br#"{"kind":{"Formed":{"founders":1}},"first_flags":{"name":"a","peer_urls":"u"}}"#,
         );
         let first_flags = Some(MemberFlags { name: "a".into(), peer_urls: "u".into() });
         let expected = Origin { kind: OriginKind::Formed { founders: 1 }, first_flags };
-        assert_eq!(Origin::decode(&file, "d"), Ok(expected));
-        let refusal = Origin::decode(&file[1..], "d/quorate/origin").unwrap_err().into_refusal();
-        assert!(refusal.hints[0].starts_with("delete d/quorate/origin"), "{refusal:?}");
+        assert_eq!(Origin::decode(&file), Ok(expected));
+        assert!(Origin::decode(&file[1..]).unwrap_err().is_damage());
     }
 }

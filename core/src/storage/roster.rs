@@ -10,12 +10,12 @@ use serde::{Deserialize, Serialize};
 use crate::base::disk::{AtomicWrite, DiskOps, SmallFile};
 use crate::base::id::LogOwner;
 use crate::base::member::Member;
-use crate::state::cluster::identity::Nonce;
+use crate::state::cluster::identity::{Incarnation, Nonce};
 use crate::state::cluster::json;
 
 pub(crate) const PATH: &str = "quorate/roster";
 
-const FILE: SmallFile = SmallFile { path: PATH, magic: b"QUORRSTR", version: 1 };
+pub(crate) const FILE: SmallFile = SmallFile { path: PATH, magic: b"QUORRSTR", version: 1 };
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Roster {
@@ -23,10 +23,18 @@ pub(crate) struct Roster {
     pub(crate) nonce: Nonce,
     /// The value of `-wal-dir`. A reset must not delete the log in another directory.
     pub(crate) wal_dir: Option<String>,
-    /// Whether the log was discarded, and the leader has not restored it yet.
+    /// Whether damaged data was discarded, and the leader has not restored it yet.
     pub(crate) is_reset: bool,
     /// The members, in the JSON of `GET /members`.
     pub(crate) members: String,
+    /// The index of an entry after which these were the members. Releases before 0.4.0 write none.
+    #[serde(default)]
+    pub(crate) members_index: u64,
+    /// The part of the identity file that no peer can restore. Releases before 0.4.0 write none.
+    #[serde(default)]
+    pub(crate) incarnation: Option<Incarnation>,
+    #[serde(default)]
+    pub(crate) is_marked_migrating: bool,
 }
 
 impl Roster {

@@ -7,18 +7,20 @@
 //! This module does no I/O. [`Wal`] emits [`Op`](crate::base::disk::Op)s and handles their
 //! [results](crate::base::disk::OpResult). [`WalReader`] requests files and is fed their content.
 //!
-//! Every batch carries a *durable offset*: the offset up to which its segment was known to be
-//! durable. These offsets distinguish a torn tail from corruption. Damage at or after the last one
-//! can result from a crash, and is truncated. Earlier damage cannot. It costs the log, unless a
-//! snapshot covers the damaged entries.
+//! A crash and damage are told apart by two rules. Each batch, and a marker outside the log, record
+//! a *durable offset*: a crash changes nothing before it. Beyond it, a crash can only leave sectors
+//! unwritten. Such a *torn* end is truncated. Anything else is damage, and may have cost acknowledged
+//! entries. A start then rebuilds the log, unless a snapshot covers the damage.
 
 mod batch;
+
 pub(crate) mod cursor;
 pub(crate) mod end_marker;
 mod header;
 pub mod location;
 mod log_state;
 pub(crate) mod name;
+pub(crate) mod rebuild;
 mod recovered;
 mod repair;
 mod replay;
@@ -43,6 +45,7 @@ pub(crate) use header::{has_later_format, segment_owner};
 pub use recovered::{RecoveredWal, TornTail};
 pub use replay::WalReader;
 pub(crate) use segment::is_intact;
+pub(crate) use spare::allocation_chunk;
 pub use writer::Wal;
 
 /// The directory of the log, relative to the data directory. The platform maps it to `-wal-dir`.

@@ -7,7 +7,6 @@ use quorate_core::internal::{DiskSpace, HostSyscalls};
 use rustix::fs::statvfs;
 
 use crate::memory;
-use crate::new_dir::nearest_dir;
 use crate::platform::list_dir;
 
 /// The machine on which this process runs.
@@ -39,4 +38,9 @@ impl HostSyscalls for LocalHost {
         let size = disk.f_blocks.saturating_mul(disk.f_frsize);
         Some(DiskSpace { size, free: disk.f_bavail.saturating_mul(disk.f_frsize) })
     }
+}
+
+/// Returns `path` if it is a directory, or else its nearest existing ancestor.
+pub(crate) fn nearest_dir(path: &Path) -> &Path {
+    path.ancestors().find(|path| path.is_dir()).unwrap_or_else(|| Path::new("."))
 }

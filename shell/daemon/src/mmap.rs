@@ -4,19 +4,24 @@
 //! the only module with unsafe code.
 #![allow(unsafe_code)]
 
+use std::collections::BTreeMap;
 use std::fs::File;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{LazyLock, Once, OnceLock, mpsc};
-use std::time::Duration;
+use std::sync::{LazyLock, Mutex, MutexGuard, Once, OnceLock, PoisonError, mpsc};
 use std::{io, thread};
 
 use bytes::Bytes;
-use memmap2::{Advice, Mmap, MmapOptions};
+use memmap2::{Mmap, MmapOptions};
+use quorate_core::internal::{lost_pages, record_lost_page};
 
 use crate::{EXIT_FAULT, repair};
 
-/// How long a thread with a failed page fault waits for the process to be replaced.
-const RESTART_TIMEOUT: Duration = Duration::from_secs(10);
+/// The first address and the length of each mapping whose unreadable pages read as zeros.
+static CHECKSUMMED: Mutex<BTreeMap<usize, usize>> = Mutex::new(BTreeMap::new());
+
+fn checksummed() -> MutexGuard<'static, BTreeMap<usize, usize>> {
+    CHECKSUMMED.lock().unwrap_or_else(PoisonError::into_inner)
+}
 
 /// How many more bytes of mapped files may be locked in RAM. Unset without `-memory-mlock`.
 static LOCKABLE_BYTES: OnceLock<AtomicU64> = OnceLock::new();
@@ -73,16 +78,36 @@ pub(crate) fn map(file: &File) -> io::Result<Bytes> {
     // written once, under a temporary name, and the data directory's lock keeps other members out.
     // Files to restore or import are documented to be at rest. If another process writes to one
     // anyway, readers see different bytes, which they treat as untrusted: they check bounds and
-    // checksums. If it truncates one, `handle_unreadable_pages` ends the process.
+    // checksums. If it truncates one, `handle_unreadable_pages` takes over.
     let mapping = unsafe { MmapOptions::new().map_copy_read_only(file) }?;
     let locked = lock(&mapping);
     Ok(Bytes::from_owner(MappedFile(Some((mapping, locked)))))
 }
 
+/// Like [`map`], for a file whose readers verify checksums. An unreadable page of it reads as zeros,
+/// and so is ordinary damage. In any other file, zeros could pass for data.
+pub(crate) fn map_checksummed(file: &File) -> io::Result<Bytes> {
+    let bytes = map(file)?;
+    checksummed().insert(bytes.as_ptr().addr(), bytes.len());
+    Ok(bytes)
+}
+
+/// Runs `work` again if a page was lost meanwhile, because it may have copied the zeros after it had
+/// verified the page. The second run verifies the zeros.
+pub(crate) fn without_lost_pages<T>(work: impl Fn() -> T) -> T {
+    let before = lost_pages();
+    let result = work();
+    if lost_pages() == before { result } else { work() }
+}
+
+pub(crate) fn page_bytes() -> usize {
+    // SAFETY: `sysconf` has no preconditions.
+    unsafe { libc::sysconf(libc::_SC_PAGESIZE) as usize }
+}
+
 /// Returns whether mapped bytes are in memory. Otherwise starts reading just their pages.
 pub(crate) fn prefetch(bytes: &[u8]) -> bool {
-    // SAFETY: `sysconf` has no preconditions.
-    let page = unsafe { libc::sysconf(libc::_SC_PAGESIZE) } as usize;
+    let page = page_bytes();
     let offset = bytes.as_ptr().addr() % page;
     let (start, len) =
         (bytes.as_ptr().wrapping_sub(offset).cast_mut().cast(), offset + bytes.len());
@@ -97,31 +122,44 @@ pub(crate) fn prefetch(bytes: &[u8]) -> bool {
     is_resident
 }
 
-/// Whether the device fails to read a part of a file. Kernels before 5.14 cannot tell.
-pub(crate) fn is_unreadable(file: &File) -> bool {
-    // SAFETY: the mapped bytes are never accessed.
-    let mapping = unsafe { MmapOptions::new().map_copy_read_only(file) };
-    let populated = mapping.and_then(|mapping| mapping.advise(Advice::PopulateRead));
-    populated.is_err_and(|error| error.raw_os_error() == Some(libc::EFAULT))
-}
-
-/// Makes the process restart, or else exit with a message, if a mapped page is unreadable.
+/// Replaces an unreadable page of a [checksummed](map_checksummed) file by zeros. Any other ends the
+/// process with a message.
 pub(crate) fn handle_unreadable_pages() {
-    let on_sigbus = || {
-        if repair::request_restart() {
-            thread::sleep(RESTART_TIMEOUT);
-        }
-        repair::print_fatal(repair::UNREADABLE_PAGE);
-        signal_exit();
-    };
-    // SAFETY: the handler only wakes a thread, sleeps, writes and exits, which is async-signal-safe.
-    // If registration fails, SIGBUS still terminates the process, only without a message.
-    let _ = unsafe { signal_hook_registry::register(libc::SIGBUS, on_sigbus) };
+    // SAFETY: zeros are a valid `sigaction`, and the handler has the signature for `SA_SIGINFO`. It
+    // replaces that of std, which would restore the default action after the first signal.
+    unsafe {
+        let mut action: libc::sigaction = std::mem::zeroed();
+        action.sa_sigaction = on_bus_error as *const () as usize;
+        action.sa_flags = libc::SA_SIGINFO;
+        libc::sigaction(libc::SIGBUS, &raw const action, std::ptr::null_mut());
+    }
 }
 
-fn signal_exit() {
-    // SAFETY: `_exit` has no preconditions.
-    unsafe { libc::_exit(EXIT_FAULT.into()) }
+/// The signal interrupts a read of mapped bytes. No thread does that while it holds [`CHECKSUMMED`], so
+/// the handler may take the lock.
+extern "C" fn on_bus_error(_: libc::c_int, info: &libc::siginfo_t, _: *mut libc::c_void) {
+    // SAFETY: this code says that the signal has an address.
+    let is_replaced = info.si_code == libc::BUS_ADRERR && map_zeros(unsafe { info.si_addr() });
+    if !is_replaced {
+        repair::print_fatal("cannot read a mapped file: an I/O error, or the file was truncated");
+        // SAFETY: `_exit` has no preconditions.
+        unsafe { libc::_exit(EXIT_FAULT.into()) }
+    }
+}
+
+fn map_zeros(address: *mut libc::c_void) -> bool {
+    let mappings = checksummed();
+    let before = mappings.range(..=address.addr()).next_back();
+    if before
+        .is_none_or(|(start, len)| address.addr() - start >= len.next_multiple_of(page_bytes()))
+    {
+        return false;
+    }
+    record_lost_page();
+    let page = address.map_addr(|address| address - address % page_bytes());
+    let flags = libc::MAP_FIXED | libc::MAP_PRIVATE | libc::MAP_ANONYMOUS;
+    // SAFETY: the page is part of a live mapping, and is unmapped with it. See `map` for its content.
+    unsafe { libc::mmap(page, page_bytes(), libc::PROT_READ, flags, -1, 0) == page }
 }
 
 /// Drops a value on a background thread. Releasing the last reference to a removed file frees its
@@ -147,6 +185,7 @@ impl AsRef<[u8]> for MappedFile {
 
 impl Drop for MappedFile {
     fn drop(&mut self) {
+        checksummed().remove(&self.as_ref().as_ptr().addr());
         drop_in_background(self.0.take());
     }
 }

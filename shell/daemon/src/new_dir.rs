@@ -14,15 +14,16 @@ use std::path::{self, Path, PathBuf};
 
 use quorate_core::base::disk::{DiskOps, Op};
 use quorate_core::base::error::Refusal;
+use quorate_core::internal::{HostSyscalls as _, wal_segment_bytes};
 use quorate_core::storage::directory::{DataDirContent, DataDirWriter};
 use quorate_core::storage::disk_state::{LOCK, ROOT, is_vacant};
 use quorate_core::storage::dump::StateSnapshot;
 use quorate_core::storage::layout::DirLayout;
 use quorate_core::storage::provenance::Provenance;
-use quorate_core::storage::wal::SEGMENT_BYTES;
 use quorate_ctl::progress::{Progress, Unit};
 use quorate_shell::{DiskExecutor, FileOps as _};
 
+use crate::host::{LocalHost, nearest_dir};
 use crate::platform::{DataDir, TokioPlatform, layout_of, parent_dir, sync_dir};
 
 /// A data directory to create.
@@ -118,8 +119,10 @@ impl<'a> DataDirBuilder<'a> {
         let files = DataDir::with_layout(self.layout, self.staging.clone()).with_wal_dir(wal_dir);
         let mut executor = DiskExecutor::new(files);
         let mut pending = DiskOps::default();
+        let disk = LocalHost.disk_space(wal_dir.unwrap_or(self.dir)).map(|disk| disk.size);
+        let segment_bytes = wal_segment_bytes(LocalHost.memory(), disk);
         let mut writer =
-            DataDirWriter::begin(content, TokioPlatform::random(), SEGMENT_BYTES, &mut pending)
+            DataDirWriter::begin(content, TokioPlatform::random(), segment_bytes, &mut pending)
                 .with_log_in(self.wal_dir)
                 .with_provenance(provenance)
                 .with_state(state);
@@ -186,11 +189,6 @@ fn require_empty(
     }
     Err(Refusal::new(format!("the {label} {dir} is not empty"))
         .hint(format!("nothing was changed; use a {flag} that is empty or does not exist")))
-}
-
-/// Returns `path` if it is a directory, or else its nearest existing ancestor.
-pub(crate) fn nearest_dir(path: &Path) -> &Path {
-    path.ancestors().find(|path| path.is_dir()).unwrap_or_else(|| Path::new("."))
 }
 
 /// Creates a progress bar for a total of `bytes`.

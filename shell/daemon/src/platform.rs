@@ -1,5 +1,6 @@
 //! The production [`Platform`]: tokio's sockets and timers, the system clocks and a disk thread.
 
+pub(crate) mod bad_blocks;
 mod blocking;
 mod disk;
 mod files;
@@ -294,7 +295,7 @@ impl Platform for TokioPlatform {
         let mut failed_at = None;
         loop {
             let attempt = task.clone();
-            let run = || panics::catch(|| attempt.run());
+            let run = || panics::catch(move || mmap::without_lost_pages(|| attempt.clone().run()));
             let panic = match blocking::run(&self.workers, run).await {
                 Ok(result) => {
                     // It may hold the last reference to a large state.
@@ -308,8 +309,8 @@ impl Platform for TokioPlatform {
             match (TaskFailure { cause, necessity: Necessity::Optional }).remedy(waited) {
                 TaskRemedy::Retry(delay) => self.sleep(delay).await,
                 // This ends the caller's task, and so fails its request.
-                TaskRemedy::GiveUp => resume_unwind(panic),
-                TaskRemedy::Restart(value) => repair::restart(&value.to_string()),
+                TaskRemedy::GiveUp | TaskRemedy::AwaitRestart(..) => resume_unwind(panic),
+
                 TaskRemedy::Exit(_) => panics::exit_for_bug(),
             }
         }
@@ -322,7 +323,10 @@ impl Platform for TokioPlatform {
         let dir = DataDir::with_layout(self.layout, self.data_dir.to_path_buf())
             .with_wal_dir(self.wal_dir.as_deref());
         let attempt = task.clone();
-        let run = move || panics::catch(|| attempt.run(|path, len| dir.read_uncached(path, len)));
+        let run = move || {
+            let read = |path: &str, len| dir.read_uncached(path, len);
+            panics::catch(|| mmap::without_lost_pages(|| attempt.clone().run(read)))
+        };
         match blocking::run(&self.workers, run).await {
             Ok(result) => {
                 // It may hold the last reference to a large state.

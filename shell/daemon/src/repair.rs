@@ -1,68 +1,37 @@
 //! The daemon's share of a repair: it reports damaged values to the node, and restarts in place.
 //!
-//! The event loop cannot wait in the middle of an entry, and no thread can resume after a page
-//! fault has failed. The process then executes itself again, and the start repairs the files. It
-//! keeps its process ID, so it needs no supervisor.
+//! The event loop cannot wait in the middle of an entry, and only a start can discard a member's data.
+//! The process then executes itself again. It keeps its process ID, so it needs no supervisor.
 
 use std::env;
 use std::os::unix::process::CommandExt as _;
 use std::process::{self, Command};
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Mutex, MutexGuard, OnceLock, PoisonError};
-use std::thread::{self, Thread};
+use std::sync::{Mutex, MutexGuard, PoisonError};
 
 use quorate_core::internal::{DamagedValue, PanicCause, PanicRemedy, RestartCause};
 use quorate_shell::DamageReporter;
 
 use crate::EXIT_FAULT;
 
-pub(crate) const UNREADABLE_PAGE: &str =
-    "cannot read a mapped file: an I/O error, or the file was truncated";
-
 /// The only member of this process.
 static MEMBER: Mutex<Option<DamageReporter>> = Mutex::new(None);
-
-/// The thread that restarts the process on behalf of a signal handler.
-static RESTARTER: OnceLock<Thread> = OnceLock::new();
 
 /// Whether the member has verified its files. An earlier restart would only repeat itself.
 static HAS_LOADED: AtomicBool = AtomicBool::new(false);
 
-static HAS_UNREADABLE_PAGE: AtomicBool = AtomicBool::new(false);
-
 /// Turns repairs on. Without that, as in the offline commands, damage ends the process.
 pub(crate) fn enable(reporter: DamageReporter) {
-    if member().replace(reporter).is_some() {
-        return;
-    }
-    let restarter = thread::Builder::new().spawn(|| {
-        while !HAS_UNREADABLE_PAGE.load(Ordering::SeqCst) {
-            thread::park();
-        }
-        restart(UNREADABLE_PAGE)
-    });
-    if let Ok(restarter) = restarter {
-        let _ = RESTARTER.set(restarter.thread().clone());
-    }
+    *member() = Some(reporter);
 }
 
 fn member() -> MutexGuard<'static, Option<DamageReporter>> {
     MEMBER.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
-/// `None` unless a member runs.
-fn restarter() -> Option<&'static Thread> {
-    RESTARTER.get().filter(|_| HAS_LOADED.load(Ordering::SeqCst))
-}
-
 /// Whether a member runs, so that a restart can repair it.
 pub(crate) fn has_loaded() -> bool {
-    restarter().is_some()
-}
-
-/// Whether a member is about to verify the files that are read now.
-pub(crate) fn is_loading() -> bool {
-    RESTARTER.get().is_some() && restarter().is_none()
+    HAS_LOADED.load(Ordering::SeqCst) && member().is_some()
 }
 
 /// Records that the member has verified its files.
@@ -93,13 +62,6 @@ pub(crate) fn restart_for(cause: RestartCause) {
         }
         RestartCause::DamagedValue(value) => restart(&value.to_string()),
     }
-}
-
-/// Asks another thread to restart the process. Returns false if there is none. It takes no lock
-/// and does not allocate, so a signal handler may call it.
-pub(crate) fn request_restart() -> bool {
-    HAS_UNREADABLE_PAGE.store(true, Ordering::SeqCst);
-    restarter().map(Thread::unpark).is_some()
 }
 
 /// Replaces the process by a new one with the same arguments. For the files, that is like a kill.

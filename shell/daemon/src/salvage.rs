@@ -36,7 +36,7 @@ pub(crate) fn verify(cli: &CommandLine, dir: &str) -> Result<ExitCode, Refusal> 
             console::line(format_args!("{dir} is intact"));
             Ok(ExitCode::SUCCESS)
         }
-        (DirHealth::Degraded, None | Some(true)) => {
+        (DirHealth::Degraded, _) => {
             console::line("the member starts with all its data; check the disk");
             Ok(ExitCode::from(EXIT_DEGRADED))
         }
@@ -48,7 +48,8 @@ pub(crate) fn verify(cli: &CommandLine, dir: &str) -> Result<ExitCode, Refusal> 
                 None => " -keep-unverified' may save some data, if you have no backup",
             };
             Err(Refusal::new(format!("{dir} is damaged, and its member cannot serve from it"))
-                .hint(REPLACE_HINT)
+.hint("if the cluster has other members, start them all: they repair this one if they can")
+.hint(REPLACE_HINT)
                 .hint(format!("otherwise, 'quorate salvage {dir}{flags}{result}")))
         }
     }

@@ -49,8 +49,13 @@ pub trait FileOps {
     fn remove(&mut self, path: &str) -> Result<(), DiskError>;
     /// Makes the entries of a directory durable.
     fn sync_dir(&mut self, path: &str) -> Result<(), DiskError>;
-    /// Whether another program has replaced or overwritten the open `file`, whose path is `path`.
+    /// Whether another program has replaced the open `file`, whose path is `path`.
     fn is_replaced(&mut self, _file: &mut Self::File, _path: &str) -> bool {
+        false
+    }
+    /// Whether the latest writes to the open `file` read back differently. A listing of its directory
+    /// then fails, which makes the member verify its log.
+    fn has_lost_writes(&mut self, _file: &mut Self::File) -> bool {
         false
     }
 }
@@ -228,14 +233,13 @@ impl<F: FileOps> DiskExecutor<F> {
         for (file, path) in &self.paths {
             let (parent, name) = path.rsplit_once('/').unwrap_or(("", path));
             // After a failure, the content of a file is unknown.
-            if parent == dir
-                && self.poison.file_error(*file).is_none()
-                && self
-                    .open
-                    .get_mut(file)
-                    .is_some_and(|handle| self.files.is_replaced(handle, path))
-            {
+            let is_checked = parent == dir && self.poison.file_error(*file).is_none();
+            let Some(handle) = self.open.get_mut(file).filter(|_| is_checked) else { continue };
+            if self.files.is_replaced(handle, path) {
                 entries.retain(|entry| entry.name != name);
+            } else if self.files.has_lost_writes(handle) {
+                let message = format!("{path} has lost its latest writes");
+                return Err(DiskError { kind: DiskErrorKind::Other, message });
             }
         }
         Ok(entries)

@@ -378,7 +378,7 @@ pub(crate) fn note_with_names(note: &Note, names: MemberNames<'_>) {
             warn!(
                 event = "data_lost",
                 cause,
-                "the data directory is an older copy, or was truncated: {cause}; this member does \
+                "this member has lost data, by damage or an older copy of its directory: {cause}; it does \
                  not vote until the leader has restored its data"
             );
         }

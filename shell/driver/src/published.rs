@@ -13,6 +13,7 @@ use quorate_core::api::v3::admission::is_v3_support_undecided;
 use quorate_core::api::v3::caller::AuthVersion;
 use quorate_core::api::v3::compaction_hashes::CompactionHashes;
 use quorate_core::interface::{Routes, Task, TaskResult, View};
+use quorate_core::internal::is_defragmented;
 use tokio::sync::Semaphore;
 
 use crate::platform::Platform;
@@ -47,6 +48,8 @@ struct MemberState {
     has_leader: bool,
     is_v3_support_undecided: bool,
     is_proxy: bool,
+    /// The compacted revision, and whether the history before it has been freed.
+    compaction: (i64, bool),
 }
 
 impl PublishedView {
@@ -74,6 +77,7 @@ impl PublishedView {
             has_leader,
             is_v3_support_undecided: is_v3_support_undecided(RpcMethod::Put, &view),
             is_proxy,
+            compaction: (view.keys.compacted(), is_defragmented(&view, view.keys.compacted())),
         };
         let auth_version = AuthVersion::of(&view);
         let revisions = |view: &View| (view.keys.revision(), view.keys.compacted());

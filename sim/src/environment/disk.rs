@@ -11,6 +11,8 @@ mod crash;
 pub mod damage;
 mod file;
 mod layout;
+pub(crate) mod log_damage;
+mod log_format;
 pub mod loss;
 mod real_path;
 mod rot;
@@ -283,6 +285,10 @@ pub enum FileKind {
     Snapshot,
     /// The identity file.
     Identity,
+    /// The roster.
+    Roster,
+    /// The files `origin` and `peers`, without which a member starts too.
+    Advisory,
     /// A segment of a checkpoint. Segment names do not indicate age.
     Segment,
 }
@@ -297,4 +303,8 @@ pub enum Corruption {
     Zero,
     /// A sector has the content of its neighbour.
     Misplaced,
+    /// A page of 4 KiB is zero, or unreadable, which the daemon turns into zeros.
+    LostPage,
+    /// A page has random bytes.
+    Garbage,
 }

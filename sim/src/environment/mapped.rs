@@ -26,12 +26,12 @@ pub(crate) fn begin_run() {
         // Unlike `panic_any`, this prints nothing.
         resume_unwind(Box::new(value))
     });
-    set_copy_source(|mapped, crc| {
+    set_copy_source(|_, crc| {
         if IS_MEMBER.get() {
             return None;
         }
-        // A value beyond the end of a truncated file is still intact in the simulator's memory.
-        TRUE_VALUES.with_borrow(|values| values.get(&crc).cloned()).or(Some(mapped))
+
+        TRUE_VALUES.with_borrow(|values| values.get(&crc).cloned())
     });
     IS_MEMBER.set(false);
     TRUE_VALUES.take();

@@ -24,6 +24,11 @@ impl Options {
                 }
             }
         }
+        // Damage to the logs of all members needs no segments, but each member with its data.
+        let keeps_members = self.wipe_mean_ms + self.grows == 0 && !self.auto_joins();
+        if !has_segments && keeps_members && self.members == 3 && rng.coin() {
+            (self.damaged_files, self.careless_changes) = (4, 0);
+        }
         let has_damage = self.damaged_files + self.rot_mean_ms + self.file_losses > 0;
         self.verifies = u64::from(has_damage || rng.coin());
     }
@@ -36,6 +41,12 @@ impl Options {
         (self.auto_join, self.change_mean_ms, self.file_losses) = (0, 0, 0);
         self.rot_mean_ms *= self.segment_rot;
         self.keys = 30;
+    }
+
+    /// Whether a fault of this run can be detected only with the files `peers` and `origin`.
+    pub(crate) const fn needs_advisory_files(&self) -> bool {
+        let losses = self.wipe_mean_ms + self.old_copy_mean_ms + self.auto_join + self.outage;
+        losses + self.twin_mean_ms + self.swap_mean_ms + self.forced_starts > 0
     }
 
     /// A restart or a compaction also ends damage, and would hide a repair that is wrong or missing. So
@@ -51,11 +62,5 @@ impl Options {
             (self.v3_historians, self.v3_compaction_odds) = (0, 0);
             (self.compaction_ms, self.compaction_revisions) = (0, 0);
         }
-    }
-
-    /// Whether a client or a leader may compact the history.
-    pub(crate) const fn compacts(&self) -> bool {
-        let clients = self.v3_historians + self.v3_compaction_odds + self.v3_tenants;
-        clients + self.compaction_ms + self.compaction_revisions > 0
     }
 }

@@ -9,6 +9,8 @@ use bytes::Bytes;
 use quorate_core::base::id::LogId;
 use quorate_core::base::time::WallTime;
 use quorate_core::interface::View;
+use quorate_core::state::cluster::identity::Identity;
+use quorate_core::storage::disk_state::IDENTITY;
 use quorate_core::storage::dump::StateSnapshot;
 use quorate_core::storage::wal;
 use quorate_core::tools::backup::{self, BackupReader};
@@ -66,9 +68,13 @@ pub(crate) fn verify(
     if let Some(path) = files.needed_damaged_file(true).filter(|_| lines.is_empty()) {
         return Err(fail(format!("{path} is missing, but the directory counts as intact")));
     }
+    if awaits_restore(files) && health != DirHealth::Unusable {
+        return Err(fail(format!("the member knows of lost data, but counts as {health:?}")));
+    }
     let is_true = |line: &&String| {
         let is_unused_download = line.starts_with("damaged, not needed") && names_download(line);
         files.corrupt_files().any(|path| names(line, path))
+            || awaits_restore(files) && line.ends_with("no leader has restored them")
             || is_unused_download && promises.may_have_bad_downloads
             || files.has_lost_files() && (line.ends_with("is missing") || line.contains(wal::DIR))
     };
@@ -76,6 +82,11 @@ pub(crate) fn verify(
         Some(line) if promises.is_whole => Err(fail(format!("no fault explains this: {line}"))),
         _ => Ok((found, health)),
     }
+}
+
+/// Whether the member has recorded a loss of data. It then loads its files, but does not serve from them.
+pub(crate) fn awaits_restore(files: &FileSystem) -> bool {
+    Identity::next(files.peek(IDENTITY).as_deref(), &[1; 32]).is_ok_and(|identity| identity.behind)
 }
 
 /// Whether a text names a kind of file that followers download.

@@ -307,24 +307,22 @@ counters! {
     members_repaired,
     /// Damage to members that the cluster could not spare.
     shared_damage,
+    /// The part of it that has hit their logs.
+    shared_log_damage,
     /// Damaged members that had to be replaced, because their rosters led to no quorum.
     outdated_rosters,
     /// Reads of clients that met a damaged value.
     damaged_reads,
     /// Restarts of members whose event loop met a damaged value.
     loop_restarts,
-    /// Restarts of members that had lost their log file, once the peers could restore it.
+    /// Restarts of members that had lost their log file or a value, once the peers could restore it.
     restarts_for_peers,
-    /// Losses of the newest log file that were omitted, because no marker recorded that file.
-    known_unmarked_log_ends,
     /// Directories that `verify` has read.
     verified,
     /// Those with damage that a start does not need.
     verified_degraded,
     /// Those from which the member cannot serve.
     verified_unusable,
-    /// Those of them from which the member did start without its peers.
-    known_strict_verdicts,
     /// Directories that `salvage` has read.
     salvages,
     /// Results of it that were compared with the state of a member.
@@ -335,8 +333,6 @@ counters! {
     values_damaged,
     /// Tasks that met a damaged value, and ran again.
     task_retries,
-    /// Restarts of members whose task had waited for a repair in vain.
-    task_restarts,
     /// Tasks that panicked as if they had a bug.
     task_panics,
     /// Lost snapshots whose senders learned of the loss late.
@@ -556,8 +552,6 @@ pub const CEILINGS: &[(&str, u64)] = &[
     // No member can tell unreachable peers from lost ones.
     ("foundings_interrupted", 4),
     ("outdated_rosters", 3),
-    ("known_unmarked_log_ends", 5),
-    ("known_strict_verdicts", 10),
     ("operations_disturbed", 1),
     ("requests_overtaken", 1),
     ("divergences_copied", 6),

@@ -114,9 +114,10 @@ pub(crate) enum HostAction {
     Restore,
     Wipe,
     DropOrigin,
+    DropRoster,
     /// The next read of the newest snapshot returns a flipped bit.
     Misread,
-    /// The same for the identity file.
+    /// The same for the next two reads of the identity file.
     MisreadIdentity,
     /// A bit of the identity file flips.
     DamageIdentity,

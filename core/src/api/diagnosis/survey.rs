@@ -189,8 +189,10 @@ impl Survey {
         let best = listing.max_by_key(|state| {
             let term = if state.has_leader() { state.vars.raft.term } else { 0 };
             // A member whose log is being restored lists the members from before its repair.
-            let is_restoring = state.log_summary().is_some_and(|log| log.is_discarded);
-            (state.has_leader(), term, !is_restoring, state.vars.raft.applied, state.vars.raft.term)
+            let roster_index =
+                state.log_summary().filter(|log| log.is_discarded).map(|log| log.members_index);
+            let members_index = roster_index.unwrap_or(state.vars.raft.applied);
+            (state.has_leader(), term, members_index, roster_index.is_none(), state.vars.raft.term)
         });
         let newest = responded().filter(|state| state.has_leader()).map(|state| &state.vars.raft);
         let newest = newest.max_by_key(|raft| raft.term);

@@ -2,11 +2,12 @@
 
 use alloc::string::ToString as _;
 use alloc::vec;
+use core::ops::RangeInclusive;
 
-use crate::base::fitness::Impairment;
 use crate::base::http::{Reply, RequestHead, reply};
 use crate::base::id::{LogId, LogOwner};
 use crate::interface::View;
+use crate::peer::intro::NONCE;
 use crate::peer::records;
 use crate::peer::transfer::{APPLIED_BYTES_HEADER, TransferReport, requested_range};
 use crate::raft::ConfState;
@@ -25,22 +26,28 @@ pub(super) fn status(view: &View) -> Reply {
 
 /// Describes the applied state. That is of use only without a leader, while it does not change.
 fn state(view: &View) -> Option<Reply> {
-    if view.leader.is_some()
-        || !view.has_v3
-        || view.keys.needs_sweep()
-        || view.fitness().has(Impairment::DataLost)
-    {
+    if view.leader.is_some() || view.keys.needs_sweep() {
         return None;
     }
     let owner = LogOwner { member: view.member?, cluster: view.cluster_id? };
     let last = LogId { term: view.stamp.raft_term, index: view.applied };
-    let ids = |learner| view.cluster.iter().filter(move |it| it.learner == learner).map(|it| it.id);
+    // While a member is being restored, its view lists the members of its roster.
+    let cluster = view.state_snapshot().into_state(last.term).cluster;
+    let ids = |learner| cluster.iter().filter(move |it| it.learner == learner).map(|it| it.id);
     let conf = ConfState { voters: ids(false).collect(), learners: ids(true).collect() };
-    let catalog = Catalog::unwritten(&view.keys, records::STATE_SEGMENT_BYTES);
-    let encoder =
-        SnapshotEncoder::new(owner, last, conf, view.state_snapshot(), Some(catalog.into()));
-    let headers = vec![("Content-Type", "application/octet-stream".into())];
-    Some(Reply { status: 200, headers, body: encoder.into_file() })
+    let catalog =
+        view.has_v3.then(|| Catalog::unwritten(&view.keys, records::STATE_SEGMENT_BYTES).into());
+    let encoder = SnapshotEncoder::new(owner, last, conf, view.state_snapshot(), catalog);
+    let mut reply = records::data_reply(encoder.into_file(), None);
+    reply.headers.push((NONCE, cluster.nonce?.to_string()));
+    Some(reply)
+}
+
+fn entries(view: &View, indexes: &RangeInclusive<u64>) -> Option<Reply> {
+    let offer = view.status()?.offered_entries.as_ref()?;
+    let mut reply = records::entries_reply(&offer.copies, indexes, view.keys.thresholds());
+    reply.headers.push((NONCE, offer.nonce.clone()));
+    Some(reply)
 }
 
 /// Serves a chunk of the file `name`, but only to a follower to which the file was offered.
@@ -51,6 +58,9 @@ pub(super) fn chunk(head: &RequestHead, name: &str, view: &View) -> Result<Reply
     if head.path == records::RECORDS_PATH && !view.is_out_of_service() {
         if head.query == records::STATE_QUERY {
             return state(view).ok_or_else(not_offered);
+        }
+        if let Some(indexes) = records::parse_entries_query(&head.query) {
+            return entries(view, &indexes).ok_or_else(not_offered);
         }
         let query = records::parse_query(&head.query);
         let query = query.ok_or_else(|| reply::text(400, "the range of records is malformed\n"))?;

@@ -69,7 +69,7 @@ macro_rules! for_each_method {
             /// Returns the state of a member.
             Status(StatusRequest) -> StatusResponse,
                 "/etcdserverpb.Maintenance/Status", None, ["maintenance/status"];
-            /// Defragments a member's storage; a no-op here.
+            /// Defragments a member's storage. Here, it only waits until compacted history is freed.
             Defragment(DefragmentRequest) -> HeaderResponse,
                 "/etcdserverpb.Maintenance/Defragment", None, ["maintenance/defragment"];
             /// Returns a checksum of the whole database.

@@ -306,18 +306,22 @@ impl MockDisk {
         self.kill_process();
         let keep_all = rng.below(4);
         for file in &mut self.files {
+            // A sector reaches the disk as a whole, with all that the cache has of it at that time.
+            let mut cached = file.durable.clone();
             for change in core::mem::take(&mut file.pending) {
+                change.apply(&mut cached);
                 let FileChange::Write(at, bytes) = &change else {
                     if rng.below(2) == 0 {
                         change.apply(&mut file.durable);
                     }
                     continue;
                 };
-                let chunk_len = [1, 8, 100, 512, 4096, usize::MAX][rng.below(6)];
-                for (n, chunk) in bytes.chunks(chunk_len).enumerate() {
+                let unit = [512, 512, 4096, 1 << 30][rng.below(4)];
+                for start in (at / unit * unit..at + bytes.len()).step_by(unit) {
                     if keep_all == 0 || rng.below(3) > 0 {
-                        let chunk = FileChange::Write(at + n * chunk_len, bytes.slice_ref(chunk));
-                        chunk.apply(&mut file.durable);
+                        let content =
+                            Bytes::copy_from_slice(&cached[start..cached.len().min(start + unit)]);
+                        FileChange::Write(start, content).apply(&mut file.durable);
                     }
                 }
             }

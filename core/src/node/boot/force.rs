@@ -18,7 +18,7 @@ use super::{BootOutcome, refusals};
 use crate::base::disk::{DiskOps, OpResult, Ticket};
 use crate::base::error::Refusal;
 use crate::base::http::CallResponse;
-use crate::base::id::{CallId, MemberId};
+use crate::base::id::{CallId, LogId, MemberId};
 use crate::base::member::Member;
 use crate::base::time::Instant;
 use crate::config::Config;
@@ -29,6 +29,7 @@ use crate::state::cluster::identity::Identity;
 use crate::state::cluster::json::ConfChangeContext;
 use crate::state::entry::conf_change::{ConfChange, ConfChangeKind};
 use crate::state::v2::store::{Command, Store, StoreImage, Verb};
+use crate::storage::roster::Roster;
 use crate::storage::wal;
 use survey::QuorumSurvey;
 
@@ -55,28 +56,67 @@ pub(super) struct LogRewrite {
     pub(super) removed: Vec<MemberId>,
     /// The membership before the removals.
     cluster: Cluster,
+    /// The term and the index of the next entry.
+    next: LogId,
+}
+
+impl LogRewrite {
+    fn push(&mut self, change: &ConfChange) {
+        let LogId { term, index } = self.next;
+        self.tail.push(Entry { term, index, kind: EntryKind::ConfChange, data: change.encode() });
+        self.next.index += 1;
+    }
+
+    fn remove(&mut self, node: MemberId) {
+        self.push(&ConfChange {
+            id: 0,
+            kind: ConfChangeKind::RemoveNode,
+            node,
+            context: Bytes::new(),
+        });
+        self.removed.push(node);
+    }
+
+    /// Removes the members whose additions the log has lost. Only a member can be removed, so each is added first.
+    fn remove_unknown(&mut self, members: &[Member]) {
+        for member in members {
+            if !self.cluster.members.contains_key(&member.id)
+                && !self.cluster.removed.contains(&member.id)
+            {
+                let context =
+                    ConfChangeContext { member: member.clone(), promote: false }.encode().into();
+                self.push(&ConfChange { context, ..promotion(member) });
+                self.remove(member.id);
+            }
+        }
+    }
 }
 
 impl ForceNewCluster {
-    /// Prepares the new log. It is written only if the peers show no quorum.
+    /// Prepares the new log. It is written only if the peers show no quorum. The `roster` has
+    /// the peers that a damaged log has lost.
     ///
     /// # Errors
     /// According to its own log, this member is not in the cluster.
     pub(super) fn begin(
         config: &Config,
         loaded: LoadedMember,
+        roster: Option<&Roster>,
         now: Instant,
     ) -> Result<Self, Refusal> {
         let local = loaded.owner.member;
         let image = loaded.snapshot.as_ref().map(|snapshot| &snapshot.content.state.store);
-        let rewrite = rewrite_log(local, image, loaded.hard, &loaded.log)
+        let listed = roster.map(Roster::members).unwrap_or_default();
+        let mut rewrite = rewrite_log(local, image, loaded.hard, &loaded.log)
             .map_err(|cluster| refusals::not_a_member(local, &cluster, &config.data_dir))?;
+        rewrite.remove_unknown(&listed);
         // The commit index on disk lags, so an addition after it may have been committed.
         let hard = HardState { commit: loaded.log.last().index, ..loaded.hard };
         let latest = rewrite_log(local, image, hard, &loaded.log)
             .map_or_else(|cluster| cluster, |it| it.cluster);
-        let mut survey = QuorumSurvey::new(loaded.owner, rewrite.cluster.nonce, now);
-        survey.add_peers(rewrite.cluster.iter().chain(latest.iter()));
+        let nonce = rewrite.cluster.nonce.or_else(|| roster.map(|it| it.nonce));
+        let mut survey = QuorumSurvey::new(loaded.owner, nonce, now);
+        survey.add_peers(rewrite.cluster.iter().chain(latest.iter()).chain(&listed));
         Ok(Self { loaded, rewrite, may_restart: false, step: ForceStep::Asking(Box::new(survey)) })
     }
 
@@ -192,21 +232,15 @@ fn rewrite_log(
     let removed: Vec<MemberId> =
         cluster.members.keys().copied().filter(|id| *id != local).collect();
     let promotion = member.learner.then(|| promotion(member));
-    let removals = removed.iter().map(|id| ConfChange {
-        id: 0,
-        kind: ConfChangeKind::RemoveNode,
-        node: *id,
-        context: Bytes::new(),
-    });
-    let term = hard.term.max(log.last().term).max(1);
-    let from = log.last().index + 1;
-    tail.extend((from..).zip(promotion.into_iter().chain(removals)).map(|(index, change)| Entry {
-        term,
-        index,
-        kind: EntryKind::ConfChange,
-        data: change.encode(),
-    }));
-    Ok(LogRewrite { tail, removed, cluster })
+    let next = LogId { term: hard.term.max(log.last().term).max(1), index: log.last().index + 1 };
+    let mut rewrite = LogRewrite { tail, removed: Vec::new(), cluster, next };
+    if let Some(promotion) = promotion {
+        rewrite.push(&promotion);
+    }
+    for member in removed {
+        rewrite.remove(member);
+    }
+    Ok(rewrite)
 }
 
 fn apply_membership(entry: &Entry, cluster: &mut Cluster, store: &mut Store) {
@@ -239,7 +273,6 @@ mod tests {
     use alloc::vec;
 
     use super::*;
-    use crate::base::id::LogId;
     use crate::state::cluster::identity::Nonce;
     use crate::state::cluster::list::InitialCluster;
     use crate::state::cluster::record::NONCE_PATH;
@@ -288,6 +321,18 @@ mod tests {
 
     fn decoded(entry: &Entry) -> ConfChange {
         ConfChange::decode(entry.data.clone()).unwrap()
+    }
+
+    #[test]
+    fn force_removes_the_members_that_only_the_roster_has() {
+        let (entries, ids) = three_members();
+        let log = |len| Log::new(LogId::default(), entries[..len].to_vec());
+        let whole = rewrite_log(ids[0], None, hard(3), &log(3)).map_err(drop).unwrap();
+        let mut cut = rewrite_log(ids[0], None, hard(1), &log(1)).map_err(drop).unwrap();
+        cut.remove_unknown(&Vec::from_iter(whole.cluster.iter().cloned()));
+        let forced = Log::new(LogId::default(), [&entries[..1], &cut.tail].concat());
+        let after = rewrite_log(ids[0], None, hard(5), &forced).map_err(drop).unwrap();
+        assert!(after.cluster.removed.iter().eq(&whole.removed));
     }
 
     #[test]

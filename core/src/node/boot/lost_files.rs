@@ -10,7 +10,8 @@ use crate::config::Config;
 use crate::state::v3::keyspace::segment::SegmentId;
 use crate::storage::checkpoint::SEGMENT_DIR;
 use crate::storage::disk_state::{JOIN_MEMBERS, RESERVE, ROOT, SNAP, WAL, find_file};
-use crate::storage::wal::end_marker::{self, EndMarker};
+use crate::storage::wal::RecoveredWal;
+use crate::storage::wal::end_marker::{self, DurableMarker, EndMarker};
 use crate::storage::{roster, snap};
 
 /// The directories whose files can show that a member has had a log.
@@ -43,25 +44,18 @@ fn find_trace([root, snapshots, segments]: [&[DirEntry]; 3]) -> Option<Arc<str>>
         .or_else(|| find_file(root, roster::PATH).map(|_| roster::PATH.into()))
 }
 
-/// Checks a log whose files reach as far as `found`, given the listing of [`ROOT`]. `is_usable`
-/// says whether a member could start from them.
+/// Checks the end of a log, given the listing of [`ROOT`]. `is_usable`
+/// says whether a member could start from it.
 ///
 /// # Errors
 /// The log has reached further before.
 pub(super) fn check_end(
     config: &Config,
     root: &[DirEntry],
-    found: EndMarker,
+    log: &RecoveredWal,
     is_usable: bool,
 ) -> Result<(), Failure> {
-    let is_beyond = |marker: &EndMarker| *marker > found && !planted!(IgnoreLostLogEnd);
-    let Some(marker) = EndMarker::find(root).max().filter(is_beyond) else { return Ok(()) };
-    let file = format!("{}/{:016x}-*.wal", wal_dir(config), marker.sequence);
-    let cause = if marker.sequence == found.sequence {
-        format!("{file} has {} bytes, but it had {}", found.len, marker.len)
-    } else {
-        format!("{file} is gone, and the last file is {:016x}-*.wal", found.sequence)
-    };
+    let Some(cause) = describe_lost_end(config, root, log) else { return Ok(()) };
     let failure = Failure::damaged(format!("the end of the log is missing: {cause}"))
         .hint("a crash cannot do this, and the missing part may hold acknowledged writes");
     if !is_usable {
@@ -73,6 +67,28 @@ pub(super) fn check_end(
         config.real_path(ROOT),
         end_marker::EXTENSION
     )))
+}
+
+fn describe_lost_end(config: &Config, root: &[DirEntry], log: &RecoveredWal) -> Option<String> {
+    if planted!(IgnoreLostLogEnd) {
+        return None;
+    }
+    let file = |sequence: u64| format!("{}/{sequence:016x}-*.wal", wal_dir(config));
+    let EndMarker { sequence, len } = log.end();
+    let (intact, durable) = (log.intact_offset(), DurableMarker::offset_of(sequence, root));
+    Some(match EndMarker::find(root).max().filter(|marker| *marker > log.end()) {
+        Some(marker) if marker.sequence == sequence => {
+            format!("{} has {len} bytes, but it had {}", file(sequence), marker.len)
+        }
+        Some(marker) => {
+            format!("{} is gone, and the last file is {sequence:016x}-*.wal", file(marker.sequence))
+        }
+        None if intact < durable => format!(
+            "{} is damaged at offset {intact}, but was durable up to {durable}",
+            file(sequence)
+        ),
+        None => return None,
+    })
 }
 
 /// Adds the commands that replace this member, if that is the remedy of `failure`.

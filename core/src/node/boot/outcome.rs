@@ -5,13 +5,14 @@ use alloc::vec::Vec;
 
 use crate::base::id::{LogId, LogOwner};
 use crate::base::member::Member;
-use crate::raft::{ConfState, HardState, Log};
+use crate::raft::{ConfState, Entry, HardState, Log};
 use crate::state::cluster::identity::Identity;
 use crate::state::cluster::list::InitialCluster;
 use crate::state::cluster::version::Version;
 use crate::state::entry::command::ClockUpdate;
 use crate::storage::checkpoint::{self, SegmentFiles};
 use crate::storage::origin::Origin;
+use crate::storage::roster::Roster;
 use crate::storage::snap::SnapshotDir;
 use crate::storage::wal::Wal;
 
@@ -48,12 +49,18 @@ pub(crate) struct BootOutcome {
 pub(crate) struct BootRepairs {
     /// The files that the running member must replace.
     pub(crate) damaged: Vec<checkpoint::StoredFile>,
-    /// How often this start has discarded the log.
+    /// How often this start has discarded or rewritten the log.
     pub(crate) resets: u64,
     /// Whether the state is a copy of a peer's.
     pub(crate) is_adopted: bool,
     /// Whether the log was discarded, so that only `join_members` has the current members.
     pub(crate) is_restoring: bool,
+    /// See [`Roster::members_index`].
+    pub(crate) roster_index: u64,
+    /// A roster that says so, if the file does not yet.
+    pub(crate) unsaved_roster: Option<Roster>,
+    /// All entries in the log files, for the repairs of peers.
+    pub(crate) entries: Vec<Entry>,
 }
 
 /// A snapshot that was read from disk.

@@ -12,14 +12,15 @@ use super::members_response::{ClusterInfo, ConfirmedBy};
 use super::peer_poll::PeerPoll;
 use crate::base::http::{Call, CallResponse};
 use crate::base::id::{CallId, LogOwner, MemberId};
+use crate::base::log_summary::LogSummary;
 use crate::base::member::Member;
 use crate::base::repair::RepairEvent;
 use crate::base::time::{Duration, Instant};
 use crate::base::tls::TlsRole;
 use crate::internal::Effects;
-use crate::peer::members::{CONFIRM_QUERY, STATE_HEADER};
+use crate::peer::members::{CONFIRM_QUERY, LOG_HEADER, STATE_HEADER};
 use crate::peer::{records, transfer};
-use crate::state::cluster::identity::{Incarnation, Nonce};
+use crate::state::cluster::identity::{Incarnation, Introduction, Nonce};
 use crate::state::v3::keyspace::copies::RecordQuery;
 
 /// The pause between two rounds of calls.
@@ -39,10 +40,19 @@ pub(crate) fn peer_urls<'a>(
     peers.flat_map(|peer| peer.peer_urls.iter().map(|url| (url.to_string(), peer.id)))
 }
 
-/// Requests the applied state of a peer.
-pub(super) fn state_request(peer: &str, owner: LogOwner, incarnation: Incarnation) -> Call {
-    let url = format!("{peer}{}?{}", records::RECORDS_PATH, records::STATE_QUERY);
-    transfer::download(url, owner, incarnation, CALL_TIMEOUT)
+/// Requests the state or the log entries of a peer.
+pub(super) fn copy_request(
+    peer: &str,
+    query: &str,
+    owner: LogOwner,
+    incarnation: Incarnation,
+) -> Call {
+    transfer::download(
+        format!("{peer}{}?{query}", records::RECORDS_PATH),
+        owner,
+        incarnation,
+        CALL_TIMEOUT,
+    )
 }
 
 /// Fetches records from one peer, a page at a time.
@@ -161,6 +171,25 @@ impl QuorumPoll {
         }
         self.confirmed.insert(url);
         Some(info)
+    }
+
+    /// Whether a response names another cluster.
+    pub(super) fn is_foreign(&self, response: &CallResponse) -> bool {
+        Introduction::read(|name| response.header(name))
+            .nonce
+            .is_some_and(|nonce| nonce != self.nonce)
+    }
+
+    /// Returns the log in the result of a call, if another voter of this very cluster has responded.
+    pub(super) fn voter_log(
+        &self,
+        result: &Result<CallResponse, String>,
+    ) -> Option<(ClusterInfo, LogSummary)> {
+        let info = ClusterInfo::of(self.owner.cluster, result)
+            .filter(|it| it.nonce == Some(self.nonce))?;
+        let peer = info.responder.filter(|id| *id != self.owner.member)?;
+        info.members.iter().find(|member| member.id == peer && !member.learner)?;
+        Some((info, serde_json::from_str(result.as_ref().ok()?.header(LOG_HEADER)?).ok()?))
     }
 
     /// Whether the last response of a peer was confirmed.

@@ -44,8 +44,6 @@ pub(super) struct MemberLoader {
     pub(super) rebuilt: RebuiltSegments,
     /// The newest intact snapshot file that lists a damaged segment.
     pub(super) incomplete: Option<LogId>,
-    /// The entries of the log.
-    pub(super) entry_ids: Vec<LogId>,
 }
 
 /// The segments that stand in for the damaged ones of a snapshot.
@@ -58,6 +56,12 @@ pub(super) struct RebuiltSegments {
 }
 
 impl RebuiltSegments {
+    /// The state of a peer, if this log continues it.
+    fn adopted_for(&self, log: &RecoveredWal) -> Option<&Snapshot> {
+        let mut ids = log.entries.iter().map(Entry::id).chain([log.base]);
+        self.adopted.as_ref().filter(|state| ids.any(|id| id == state.last))
+    }
+
     fn get(&self, snapshot: LogId, id: SegmentId) -> Option<&EncodedSegment> {
         if self.snapshot == Some(snapshot) { self.segments.get(&id) } else { None }
     }
@@ -154,7 +158,6 @@ impl MemberLoader {
             step: None,
             rebuilt: RebuiltSegments::default(),
             incomplete: None,
-            entry_ids: Vec::new(),
         }
     }
 
@@ -195,13 +198,10 @@ impl MemberLoader {
         if error.kind.is_resource_exhausted() {
             return refusals::disk(&self.config.data_dir, error).into();
         }
-        // A bad sector is reported as `Other`. The other large files are mapped, so only a read of
-        // the log can report one here. Any other error leaves open whether the file is intact, so
-        // it must not make the member discard its log.
-        let is_bad_sector =
-            error.kind == DiskErrorKind::Other && matches!(self.step, Some(LoadStep::Log(..)));
+        // A bad sector reads as zeros. An error leaves open whether the file is intact, so it must not
+        // make the member discard its log.
         Failure::new(format!("cannot read the data directory: {}", error.message))
-            .with_defect(if is_bad_sector { Defect::Damaged } else { Defect::Unreadable })
+            .with_defect(Defect::Unreadable)
     }
 
     fn handle_disk(
@@ -306,8 +306,8 @@ impl MemberLoader {
         let candidates = snap::candidates(snapshots).into_iter().filter(is_marked).collect();
         let (segments, damaged, incomplete) = Default::default();
         let fallback = Some(Vec::new());
-        self.entry_ids = recovered.entries.iter().map(Entry::id).collect();
-        let readable = self.rebuilt.adopted.clone().filter(|it| self.entry_ids.contains(&it.last));
+
+        let readable = self.rebuilt.adopted_for(&recovered).cloned();
         let found = RecoveryState {
             recovered,
             candidates,
@@ -378,16 +378,11 @@ impl MemberLoader {
             let segments = log_files.iter().filter(|entry| is_own(&entry.name));
             return Ok(LoadResult::Blank(segments.map(path).collect()));
         }
-        let adopted = self
-            .rebuilt
-            .adopted
-            .as_ref()
-            .map(|it| it.last)
-            .filter(|id| self.entry_ids.contains(id));
+        let adopted = self.rebuilt.adopted_for(&recovered).map(|state| state.last);
         let usable = Vec::from_iter(recovered.marks.iter().copied().chain(adopted));
         let choice =
             snap::choose_among(recovered.base, &usable, Vec::from_iter(readable), &incomplete);
-        lost_files::check_end(&self.config, root, recovered.end(), choice.is_ok())?;
+        lost_files::check_end(&self.config, root, &recovered, choice.is_ok())?;
         let choice = choice.map_err(|failure| match recovered.damage().last() {
             Some((_, cause)) if damaged.is_empty() => cause.clone(),
             _ => with_corrupt_segments(failure, &damaged),
@@ -425,6 +420,7 @@ impl MemberLoader {
         if let Some(restored) = snapshot.as_mut().filter(lacks_clock) {
             restored.clock = clock_at(&recovered.entries, base.index);
         }
+        let all_entries = recovered.entries.clone();
         let mut entries = recovered.try_log_after(base)?;
         if planted!(LoseTailBehindSnapshot) && base.index > 0 {
             // Bug: lose the entries after the snapshot.
@@ -465,6 +461,7 @@ impl MemberLoader {
             repairs: BootRepairs {
                 damaged,
                 is_adopted: adopted.is_some(),
+                entries: all_entries,
                 ..BootRepairs::default()
             },
         };

@@ -10,6 +10,7 @@ use super::force::ForceNewCluster;
 use super::forming::ClusterFormation;
 use super::join::{ClusterJoin, JoinInfo};
 use super::list_check::ListCheck;
+use super::lost_identity::IdentityRepair;
 use super::new_cluster::{ClusterParams, NewCluster};
 use super::probe::DirProbe;
 use super::recovery::Recovery;
@@ -56,6 +57,7 @@ pub(super) enum BootStage {
     TakingOver(Takeover),
     /// Reads the identity file. At a first start, only an earlier attempt can have left one.
     ReadingIdentity(Ticket, BootPath),
+    RepairingIdentity(Box<IdentityRepair>),
     WritingIdentity(AtomicWrite, Identity, BootPath),
     Forming(NewCluster, ClusterFormation),
     /// Records the incarnations (data directory IDs) of the other members.

@@ -108,23 +108,36 @@ fn damage_log(disk: &mut MockDisk) -> String {
     let path = format!("{WAL}/{name}");
     let mut file = disk.read(&path).to_vec();
     file[20] ^= 1;
+    // The header alone could be rebuilt, so the first entry is damaged too.
+    file[320] ^= 1;
     disk.add_durable(&path, &file);
     name
 }
 
 #[test]
-fn damaged_small_file_is_named_by_its_real_path() {
+fn damaged_identity_of_a_single_member_is_named_by_its_real_path() {
     for (layout, root) in LAYOUTS {
-        for (path, name, expected_kind) in [
-            (IDENTITY, "identity", FailureKind::DamagedData),
-            (PEERS, "peers", FailureKind::DamagedData),
-            (origin::PATH, "origin", FailureKind::Other),
-        ] {
+        let mut disk = used_disk(layout);
+        damage(&mut disk, IDENTITY);
+        let (refusal, kind) = refusal(Settings::new(), layout, &mut disk);
+        let message = format!("the file {root}/identity in the data directory is damaged");
+        assert_eq!((refusal.message, kind), (message, FailureKind::DamagedData));
+    }
+}
+
+#[test]
+fn damaged_advisory_file_is_written_again() {
+    for (layout, root) in LAYOUTS {
+        for (path, name) in [(PEERS, "peers"), (origin::PATH, "origin")] {
             let mut disk = used_disk(layout);
             damage(&mut disk, path);
-            let (refusal, kind) = refusal(Settings::new(), layout, &mut disk);
-            let message = format!("the file {root}/{name} in the data directory is damaged");
-            assert_eq!((refusal.message, kind), (message, expected_kind));
+            let (notes, exit) = run(Settings::new(), layout, &mut disk);
+            let event = RepairEvent::Damaged { path: format!("{root}/{name}") };
+            assert!(
+                exit.is_none() && notes.contains(&Note::CorruptionCheck(CheckEvent::Repair(event))),
+                "{exit:?}, {notes:?}"
+            );
+            assert!(disk.read(path).starts_with(b"QUOR"), "{name}");
         }
     }
 }
@@ -179,6 +192,9 @@ fn member_that_waits_for_a_repair_logs_the_real_path() {
             nonce: Nonce::new(&[1; 32]),
             wal_dir: None,
             is_reset: false,
+            members_index: 0,
+            incarnation: None,
+            is_marked_migrating: false,
             members: json::encode_members(
                 &InitialCluster::parse(list).unwrap().members("etcd-cluster"),
             ),

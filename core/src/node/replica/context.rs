@@ -81,6 +81,8 @@ pub(crate) struct Context {
     pub(super) damage: damage::DamagedFiles,
     /// Whether the leader is restoring a discarded log, whose membership is outdated until then.
     pub(super) is_restoring: bool,
+    /// The index that the roster's list of members is from, while it is in use.
+    pub(super) roster_index: u64,
     /// The activity in the last view.
     published_activity: Activity,
     /// Whether readers need a new view.
@@ -158,6 +160,7 @@ impl Context {
             published_activity: Activity::default(),
             damage: Default::default(),
             is_restoring: false,
+            roster_index: 0,
             view_dirty: true,
             replies: Vec::new(),
             exit: None,
@@ -211,6 +214,11 @@ impl Context {
 
     pub(super) fn request_timeout(&self) -> Duration {
         super::request_timeout(&self.config)
+    }
+
+    /// The index of an entry after which the members were [`Self::members`].
+    pub(super) fn members_index(&self) -> u64 {
+        if self.is_restoring { self.roster_index } else { self.raft.applied_index() }
     }
 
     /// The applied membership, or the one received at joining until this member's addition applies.
@@ -346,9 +354,6 @@ impl StateSnapshot {
             state.users = Users::from_image(users);
             state.alarms = Arc::new(alarms);
             state.enable_v3();
-            if state.is_migrating() {
-                state.keys.detect_dropped_changes();
-            }
         }
         state
     }

@@ -18,7 +18,7 @@ use crate::base::note::Note;
 use crate::base::owner::Owner;
 use crate::base::time::{Instant, Now};
 use crate::interface::{LinkEvent, Request, Response, TaskResult};
-use crate::internal::{Effects, Input, NodeTaskResult, Output, PanicCause};
+use crate::internal::{DamagedValue, Effects, Input, NodeTaskResult, Output, PanicCause};
 use crate::peer::etcd_transfer::TransferRequest;
 use crate::raft::{Body, Message};
 use crate::state::cluster::identity::Introduction;
@@ -344,8 +344,8 @@ impl Replica {
                 (Owner::Snapshots, outcome) => {
                     self.advance_snapshots(Completion::Work(call, &outcome), fx);
                 }
-                (Owner::Scrubber, ResultKind::Scrubbed(damage)) => {
-                    self.repair.scrubber.handle_verified(cx.now, call, damage);
+                (Owner::Scrubber, ResultKind::Scrubbed(is_damaged)) => {
+                    self.repair.scrubber.handle_verified(cx.now, call, is_damaged);
                 }
                 (Owner::ValueRepair, ResultKind::FoundDamagedValues(found)) => {
                     self.repair.values.handle_scanned(cx, found, fx);
@@ -375,8 +375,16 @@ impl Replica {
 
     /// Tells the owner of an optional task that no result will come.
     pub(crate) fn handle_dropped_task(&mut self, now: Instant, call: CallId) {
-        if self.calls.take(call) == Some(Owner::Comparison) {
-            self.corruption.comparison.handle_dropped_task(now, call);
+        match self.calls.take(call) {
+            Some(Owner::Comparison) => self.corruption.comparison.handle_dropped_task(now, call),
+            Some(Owner::Hashing) => self.corruption.abandon_hash(),
+            Some(Owner::Apply) => drop(self.cx.background_apply.take_if(|task| task.call == call)),
+            _ => {}
         }
+    }
+
+    /// Sets the damaged value for which an essential task has waited too long.
+    pub(crate) const fn set_blocking_value(&mut self, value: Option<DamagedValue>) {
+        self.repair.restart.blocking_value = value;
     }
 }

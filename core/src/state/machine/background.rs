@@ -140,6 +140,10 @@ impl KeyWrites {
         self.entries.len()
     }
 
+    pub(crate) fn has_responses(&self) -> bool {
+        self.entries.iter().any(|(_, responds)| *responds)
+    }
+
     pub(crate) fn set_prefetch(&mut self, prefetch: Prefetch) {
         self.state.keys =
             Keyspace::from_image(self.state.keys.as_image().with_prefetch(Some(prefetch)));

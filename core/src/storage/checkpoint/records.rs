@@ -6,7 +6,7 @@ use alloc::vec::Vec;
 use bytes::Bytes;
 use prost::Message as _;
 
-use crate::base::repair::StoredRecords;
+use crate::base::repair::{EntryCopy, StoredRecords};
 use crate::state::v3::keyspace::RecordId;
 use crate::state::v3::keyspace::copies::{RecordCopy, RecordQuery};
 use crate::state::v3::keyspace::segment::SegmentId;
@@ -14,24 +14,37 @@ use crate::state::v3::keyspace::segment::rebuild::{SegmentRebuilder, copies_in};
 use crate::storage::catalog::{Manifest, decode_record_ids};
 use crate::storage::dump;
 
+/// A response to a peer that repairs itself.
 #[derive(prost::Message)]
-struct RecordPage {
+pub(crate) struct CopyPage {
     #[prost(message, repeated, tag = "1")]
-    records: Vec<RecordCopy>,
+    pub(crate) records: Vec<RecordCopy>,
+    #[prost(message, repeated, tag = "2")]
+    pub(crate) entries: Vec<EntryCopy>,
 }
 
-/// Encodes records in protobuf, followed by a little-endian CRC-32.
+impl CopyPage {
+    /// Encodes the page in protobuf, followed by a little-endian CRC-32.
+    pub(crate) fn to_bytes(&self) -> Bytes {
+        let mut page = self.encode_to_vec();
+        page.extend(crc32fast::hash(&page).to_le_bytes());
+        page.into()
+    }
+
+    /// A damaged page is empty.
+    pub(crate) fn from_bytes(page: &[u8]) -> Self {
+        let parts = page.split_last_chunk();
+        let intact = parts.filter(|(body, crc)| crc32fast::hash(body).to_le_bytes() == **crc);
+        intact.and_then(|(body, _)| Self::decode(body).ok()).unwrap_or_default()
+    }
+}
+
 pub(crate) fn encode_page(records: Vec<RecordCopy>) -> Bytes {
-    let mut page = RecordPage { records }.encode_to_vec();
-    page.extend(crc32fast::hash(&page).to_le_bytes());
-    page.into()
+    CopyPage { records, entries: Vec::new() }.to_bytes()
 }
 
-/// A damaged page has no records.
 pub(crate) fn decode_page(page: &[u8]) -> Vec<RecordCopy> {
-    let parts = page.split_last_chunk();
-    let intact = parts.filter(|(body, crc)| crc32fast::hash(body).to_le_bytes() == **crc);
-    intact.and_then(|(body, _)| RecordPage::decode(body).ok()).unwrap_or_default().records
+    CopyPage::from_bytes(page).records
 }
 
 impl StoredRecords {

@@ -1,12 +1,13 @@
 //! Loads the state from a snapshot whose segments may be damaged or missing.
 
 use alloc::collections::BTreeMap;
+use alloc::vec::Vec;
 use core::num::NonZeroU64;
 
 use bytes::Bytes;
 use prost::Message as _;
 
-use super::load::listed_segments;
+use crate::base::repair::StoredRecords;
 use crate::state::v3::keyspace::segment::SegmentId;
 use crate::state::v3::keyspace::segment::salvage::{CheckedSegment, RecordDamage, SalvageLoader};
 use crate::storage::catalog::{Manifest, decode_record_ids};
@@ -29,9 +30,18 @@ pub(crate) fn load(
     }
     let mut loader = SalvageLoader::new(manifest.outline);
     let missing = CheckedSegment::default();
+    let files = segments.iter().map(|(id, segment)| (id.0, segment.file.clone()));
+    let stored = StoredRecords { snapshot: data.clone(), segments: files.collect() };
+    // As at a start, the segments of the other checkpoint may have the damaged records.
+    let rebuild =
+        |id| stored.rebuilder(id)?.finish().map(|it| CheckedSegment::new(it.id, it.bytes));
+    let mut loaded = Vec::new();
     for listed in manifest.segments {
         let id = NonZeroU64::new(listed.id).ok_or_else(|| corrupt("a segment has no ID"))?;
         let segment = segments.get(&SegmentId(id)).unwrap_or(&missing);
+        let rebuilt = if segment.is_intact { None } else { rebuild(SegmentId(id)) };
+        loaded.extend(rebuilt.is_none().then_some(SegmentId(id)));
+        let segment = rebuilt.as_ref().unwrap_or(segment);
         let last = listed.last();
         let dropped = decode_record_ids(&listed.dropped);
         loader.add(segment, last, listed.live_records, &dropped);
@@ -40,7 +50,7 @@ pub(crate) fn load(
     let (keys, damage) = loader.finish().map_err(corrupt)?;
     // The OS may read a value from disk again, so each read must check its CRC.
     let has_crcs = |it: &&CheckedSegment| it.is_intact || it.is_verified && !it.damaged.is_empty();
-    for id in listed_segments(data) {
+    for id in loaded {
         if let Some(segment) = segments.get(&id).filter(has_crcs) {
             keys.relocate(id, &segment.file);
         }

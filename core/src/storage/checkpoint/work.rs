@@ -1,7 +1,7 @@
 //! The node's background tasks: checkpoints, corruption checks and repairs.
 
 use alloc::boxed::Box;
-use alloc::collections::BTreeMap;
+use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::string::ToString as _;
 use alloc::vec::Vec;
 use core::fmt;
@@ -77,7 +77,12 @@ pub(crate) enum TaskKind {
     },
     FindDamagedValues {
         keys: KeyspaceImage,
-        suspects: BTreeMap<SegmentId, u64>,
+        suspects: BTreeSet<SegmentId>,
+    },
+    /// Replaces damaged values by those that the device has now. A read may fail only for a while.
+    RereadValues {
+        keys: KeyspaceImage,
+        id: SegmentId,
     },
     /// Replaces damaged values by the copies in a peer's response.
     RestoreValues {
@@ -111,8 +116,8 @@ pub(crate) enum ResultKind {
     Converted(Result<StateSnapshot, ConversionError>),
     /// An input of a merge was damaged after its verification.
     Damaged(SegmentId),
-    /// If the file is damaged: the length that it has at most.
-    Scrubbed(Option<u64>),
+    /// Whether the file is damaged.
+    Scrubbed(bool),
     FoundDamagedValues(DamagedValues),
     RestoredValues,
 }
@@ -154,13 +159,17 @@ impl StorageTask {
         self,
         read: impl FnOnce(&str, u64) -> Result<Bytes, DiskError>,
     ) -> StorageTaskResult {
-        let TaskKind::Scrub { file, durable } = &*self.0 else { return self.run() };
-        let len = if matches!(file, StoredFile::Log(_)) { *durable } else { u64::MAX };
-        let content = read(&file.path(), len);
-        let len = content.as_ref().map_or(u64::MAX, |content| content.len() as u64);
-        StorageTaskResult(Box::new(ResultKind::Scrubbed(
-            file.is_damaged(*durable, content).then_some(len),
-        )))
+        StorageTaskResult(Box::new(match *self.0 {
+            TaskKind::Scrub { file, durable } => {
+                let len = if matches!(file, StoredFile::Log(_)) { durable } else { u64::MAX };
+                ResultKind::Scrubbed(file.is_damaged(durable, read(&file.path(), len)))
+            }
+            TaskKind::RereadValues { keys, id } => {
+                keys.restore_values_from(id, &read(&id.path(), u64::MAX).unwrap_or_default());
+                ResultKind::RestoredValues
+            }
+            other => other.run(),
+        }))
     }
 
     /// Whether this task begins a checkpoint, and so captures the current state.
@@ -219,7 +228,8 @@ impl TaskKind {
                 ResultKind::Converted(snapshot.into_state(&database))
             }
             // The driver gives tasks no access to files.
-            Self::Scrub { .. } => ResultKind::Scrubbed(None),
+            Self::Scrub { .. } => ResultKind::Scrubbed(false),
+            Self::RereadValues { .. } => ResultKind::RestoredValues,
             Self::FindDamagedValues { keys, suspects } => {
                 ResultKind::FoundDamagedValues(keys.damaged_values(&suspects))
             }
@@ -274,6 +284,7 @@ impl fmt::Debug for StorageTask {
             TaskKind::FindDamagedValues { .. } => f.write_str("FindDamagedValues"),
             TaskKind::RestoreValues { page, .. } => write!(f, "RestoreValues({})", page.len()),
             TaskKind::Reencode { id, .. } => write!(f, "Reencode({})", id.name()),
+            TaskKind::RereadValues { id, .. } => write!(f, "RereadValues({})", id.name()),
             TaskKind::Hash(_) => f.write_str("Hash"),
             TaskKind::Convert { database, .. } => write!(f, "Convert({})", database.len()),
         }

@@ -3,8 +3,11 @@
 //! A batch begins at a multiple of eight bytes: salt of the segment (8), length of the records (4),
 //! number of records (4), durable offset (8), previous CRC (4), CRC (4); then the records, and
 //! zeros up to the next multiple of eight. A record is its length (4), the CRC of its content (4),
-//! its kind (1), zeros (3), and the content. The CRC of the batch covers its offset, its own
+//! its kind (1), term step (3), and the content. The CRC of the batch covers its offset, its own
 //! header, and the headers of its records with their CRCs. So every byte is covered once.
+//!
+//! The term step of the first entry of a term is the distance to the term before. It links the entry to
+//! its predecessor even if that is lost. In other records, and in releases before 0.4.0, it is zero.
 //!
 //! The durable offset is the offset up to which the segment was known to be durable at the time.
 //!
@@ -14,6 +17,7 @@
 //! The salt is random and secret, so a client cannot write a value that looks like a batch.
 
 use alloc::vec::Vec;
+use core::ops::Range;
 
 use bytes::{BufMut as _, Bytes};
 use serde::{Deserialize, Serialize};
@@ -29,6 +33,8 @@ pub const ENTRY_OVERHEAD: u64 = 128;
 const ALIGNMENT: usize = 8;
 const HEADER_LEN: usize = 32;
 const RECORD_HEADER_LEN: usize = 12;
+/// The smallest unit that a disk writes atomically.
+const SECTOR_LEN: usize = 512;
 const ENTRY_KIND: u8 = 1;
 const HARD_STATE_KIND: u8 = 2;
 const SAVED_KIND: u8 = 3;
@@ -47,7 +53,9 @@ pub(super) struct UnsealedBatch(Vec<u8>);
 
 impl UnsealedBatch {
     /// Encodes the records of `batch`. Panics if they exceed 4 GiB.
-    pub(super) fn new(batch: &WalBatch<'_>) -> Self {
+    ///
+    /// The entries get term steps if the term before the first one is known.
+    pub(super) fn new(batch: &WalBatch<'_>, mut previous_term: Option<u64>) -> Self {
         let data: usize = batch.entries.iter().map(|entry| entry.data.len() + 32).sum();
         let mut out = Vec::with_capacity(data + 128);
         out.resize(HEADER_LEN, 0);
@@ -59,6 +67,7 @@ impl UnsealedBatch {
             put_record(&mut out, kind, |out| put_u64s(out, &[id.term, id.index]));
         }
         for entry in batch.entries {
+            let start = out.len();
             put_record(&mut out, ENTRY_KIND, |out| {
                 put_u64s(out, &[entry.term, entry.index]);
                 out.put_u8(match entry.kind {
@@ -67,6 +76,11 @@ impl UnsealedBatch {
                 });
                 out.put_slice(&entry.data);
             });
+            let step = previous_term
+                .and_then(|term| entry.term.checked_sub(term))
+                .filter(|step| *step < 1 << 24);
+            out[start + 9..start + 12].copy_from_slice(&step.unwrap_or(0).to_le_bytes()[..3]);
+            previous_term = previous_term.and(Some(entry.term));
         }
         if let Some(HardState { term, vote, commit }) = batch.hard_state {
             let vote = vote.map_or(0, |vote| vote.0);
@@ -211,21 +225,23 @@ pub(super) struct VerifiedBatch<'a> {
 impl<'a> VerifiedBatch<'a> {
     /// Returns the batch at the offset `at` of a segment file, if there is a valid one.
     pub(super) fn at(file: &'a [u8], at: u64, salt: u64) -> Option<Self> {
+        Self::framed(file, at, salt).filter(Self::is_whole)
+    }
+
+    /// Like [`at`](Self::at), but verifies only the headers. The content of records may be damaged.
+    pub(super) fn framed(file: &'a [u8], at: u64, salt: u64) -> Option<Self> {
         let bytes = file.get(usize::try_from(at).ok()?..)?;
         if Cursor::new(bytes).u64() != Some(salt) {
             return None;
         }
+        // A search for an unknown salt tries every offset, so the cheap test comes first.
+        Cursor::new(bytes.get(16..)?)
+            .u64()
+            .filter(|durable| (header::LEN..=at).contains(durable))?;
         let raw = RawBatch::of(bytes)?;
         let mut cursor = Cursor::new(&raw.header[HEADER_LEN - 8..]);
         let [prev_crc, crc] = [cursor.u32()?, cursor.u32()?];
-        let intact = (header::LEN..=at).contains(&raw.durable_offset)
-            && raw.crc(at) == crc
-            && split_records(raw.body).all(|(header, content)| {
-                if planted!(AcceptTornRecord) {
-                    return true;
-                }
-                Cursor::new(&header[4..]).u32() == Some(crc32fast::hash(content))
-            });
+        let intact = raw.crc(at) == crc;
         let end = at.checked_add(raw.len as u64)?;
         intact.then_some(Self {
             body: raw.body,
@@ -236,10 +252,83 @@ impl<'a> VerifiedBatch<'a> {
         })
     }
 
+    pub(super) fn is_whole(&self) -> bool {
+        self.intact_records().all(|is_intact| is_intact)
+    }
+
+    /// Yields for each record whether its content is intact.
+    pub(super) fn intact_records(&self) -> impl Iterator<Item = bool> + use<'a> {
+        split_records(self.body)
+            .map(|(header, content)| is_intact(header, content) || planted!(AcceptTornRecord))
+    }
+
+    /// Yields the term step of each record.
+    pub(super) fn term_steps(&self) -> impl Iterator<Item = u64> + use<'a> {
+        split_records(self.body)
+            .map(|(&[.., low, middle, high], _)| u32::from_le_bytes([low, middle, high, 0]).into())
+    }
+
     /// Decodes the records. Yields `None` for a record that this release cannot read.
     pub(super) fn records(&self) -> impl Iterator<Item = Option<WalRecord>> + use<'a> {
         split_records(self.body).map(|(header, content)| decode(header[8], Cursor::new(content)))
     }
+}
+
+fn is_intact(header: &[u8; RECORD_HEADER_LEN], content: &[u8]) -> bool {
+    // Zeros would pass for an empty record.
+    *header != [0; RECORD_HEADER_LEN]
+        && Cursor::new(&header[4..]).u32() == Some(crc32fast::hash(content))
+}
+
+/// Whether a crash explains that the batches of a segment end at the offset `at`.
+///
+/// Batches are written over zeros, and a disk writes each sector completely or not at all. So an
+/// interrupted write leaves a sector that is still zero, which is etcd's rule too. That sector must be
+/// where the batch first goes wrong, or zeros in one value would excuse damage to any other.
+pub(super) fn is_torn(file: &[u8], at: u64, salt: u64) -> bool {
+    let at = usize::try_from(at).unwrap_or(usize::MAX);
+    let bytes = file.get(at..).unwrap_or_default();
+    // A written header has a salt and a durable offset, so a stray bit in the free space is no batch.
+    let is_zero =
+        |part: Range<usize>| bytes.get(part).is_none_or(|it| it.iter().all(|byte| *byte == 0));
+    let is_absent = is_zero(0..8) || is_zero(8..HEADER_LEN);
+    // An intact batch that does not follow its predecessor is left over from an earlier torn end.
+    if is_absent
+        || VerifiedBatch::at(file, at as u64, salt).is_some()
+        || planted!(TakeDamageForCrash)
+    {
+        return true;
+    }
+    let is_unwritten = |part: Range<usize>| {
+        let mut sectors = (at + part.start) / SECTOR_LEN..(at + part.end).div_ceil(SECTOR_LEN);
+        part.end > bytes.len()
+            || sectors.any(|sector| {
+                let range =
+                    (sector * SECTOR_LEN).max(at)..((sector + 1) * SECTOR_LEN).min(file.len());
+                file[range].iter().all(|byte| *byte == 0)
+            })
+    };
+    is_unwritten(0..HEADER_LEN) || first_bad_record(bytes, salt).is_some_and(is_unwritten)
+}
+
+/// Returns the extent of the first record of a batch that is not intact. `None` if only the header of
+/// the batch can be wrong.
+fn first_bad_record(batch: &[u8], salt: u64) -> Option<Range<usize>> {
+    let mut header = Cursor::new(batch);
+    header.u64().filter(|found| *found == salt)?;
+    let (end, count) = (HEADER_LEN + header.u32()? as usize, header.u32()?);
+    let mut at = HEADER_LEN;
+    let records = split_records(batch.get(at..end.min(batch.len()))?).take(count as usize);
+    let mut missing = count;
+    for (header, content) in records.take_while(|(header, content)| is_intact(header, content)) {
+        at += header.len() + content.len();
+        missing -= 1;
+    }
+    let content = at + RECORD_HEADER_LEN;
+    let len = Cursor::new(&batch[at..]).u32().unwrap_or(0) as usize;
+    // A length that leaves the batch is wrong itself, and would reach into the zeros after the log.
+    (missing > 0 && at < end)
+        .then_some(at..if content + len <= end { content + len } else { content })
 }
 
 fn decode(kind: u8, mut cursor: Cursor<'_>) -> Option<WalRecord> {

@@ -53,6 +53,11 @@ impl RecoveredWal {
         EndMarker { sequence: self.position.sequence, len: self.position.len }
     }
 
+    /// Returns how far the batches of the last file are intact.
+    pub(crate) const fn intact_offset(&self) -> u64 {
+        self.position.end
+    }
+
     /// Returns the damaged files before [`base`](Self::base), each with a description.
     pub(crate) fn damage(&self) -> &[(Arc<str>, Failure)] {
         &self.position.damage

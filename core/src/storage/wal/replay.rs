@@ -8,7 +8,7 @@ use alloc::vec::Vec;
 
 use bytes::Bytes;
 
-use super::batch::{VerifiedBatch, WalRecord};
+use super::batch::{self, VerifiedBatch, WalRecord};
 use super::header::{HeaderError, PrevSegment, SegmentHeader, has_damaged_version};
 use super::log_state::LogState;
 use super::segment::{self, SegmentScan};
@@ -71,6 +71,8 @@ struct LastSegment {
     sequence: u64,
     salt: u64,
     scan: SegmentScan,
+    /// Whether a crash explains all that follows its last intact batch.
+    is_torn: bool,
     /// The length of the file.
     len: u64,
     /// The batches that no durable offset covers. They are copied, so the file's buffer can be
@@ -194,7 +196,9 @@ impl WalReader {
         let unsynced = bytes.get(offset(scan.durable)..offset(scan.end)).unwrap_or_default();
         let unsynced = Bytes::copy_from_slice(unsynced);
         let len = bytes.len() as u64;
-        log.latest = LastSegment { path: path.clone(), sequence, salt, scan, len, unsynced };
+        let is_torn = batch::is_torn(bytes, scan.end, salt);
+        log.latest =
+            LastSegment { path: path.clone(), sequence, salt, scan, is_torn, len, unsynced };
         self.log = Some(log);
         Ok(())
     }
@@ -384,9 +388,14 @@ impl ReplayedLog {
         {
             return Err(cause.clone());
         }
-        let LastSegment { path, sequence, salt, scan, len, unsynced } = self.latest;
+        let LastSegment { path, sequence, salt, scan, len, is_torn, unsynced } = self.latest;
         if scan.is_corrupt() {
             return Err(corrupt(&path, scan.end, scan.durable));
+        }
+        if !is_torn {
+            let message = about(&path, format!("the log is damaged at offset {}", scan.end));
+            return Err(Failure::damaged(message)
+                .hint("this write has reached the disk: a crash cannot do this"));
         }
         let file = String::from(path.rsplit('/').next().unwrap_or(&path));
         let SegmentScan { end, written, prev_crc, .. } = scan;

@@ -6,16 +6,19 @@ use alloc::vec::Vec;
 
 use bytes::Bytes;
 
-use super::batch::{VerifiedBatch, WalRecord};
+use super::batch::{self, VerifiedBatch, WalRecord};
 use super::cursor::Cursor;
-use super::end_marker::EndMarker;
+use super::end_marker::{DurableMarker, EndMarker};
 use super::header::{self, PrevSegment, SegmentHeader};
 use super::segment::written_len;
 use super::{DIR, SnapshotMark, name};
+use crate::base::disk::DirEntry;
 use crate::base::id::{LogId, LogOwner};
-use crate::raft::Entry;
+use crate::base::repair::{EntryCopies, EntryCopy};
+use crate::raft::{Entry, EntryKind, HardState};
 
 /// A segment of the log, with the numbers in its name.
+#[derive(Debug)]
 pub(crate) struct LogFile {
     pub(crate) sequence: u64,
     pub(crate) first: u64,
@@ -33,13 +36,24 @@ impl LogFile {
         Cursor::new(self.content.get(at as usize..)?).u64()
     }
 
-    /// Returns the intact batches with this salt, and their offsets.
+    /// Returns the salt of the batch that ends the file, or its `durable` part. Any other could be a
+    /// client's value.
+    fn last_salt(&self, durable: u64) -> Option<u64> {
+        let written = written_len(&self.content);
+        (header::LEN / 8..written.div_ceil(8)).rev().find_map(|word| {
+            let salt = self.number_at(word * 8)?;
+            let end = VerifiedBatch::framed(&self.content, word * 8, salt)?.end;
+            (end >= written || end == durable).then_some(salt)
+        })
+    }
+
+    /// Returns the batches with this salt whose headers are intact, and their offsets.
     fn batches(&self, salt: u64) -> Vec<(u64, VerifiedBatch<'_>)> {
         let written = written_len(&self.content);
         let mut found = Vec::new();
         let mut at = header::LEN;
         while at < written {
-            let batch = VerifiedBatch::at(&self.content, at, salt);
+            let batch = VerifiedBatch::framed(&self.content, at, salt);
             found.extend(batch.map(|batch| (at, batch)));
             at = batch.map_or(at + 8, |batch| batch.end);
         }
@@ -54,6 +68,15 @@ pub(crate) struct SalvagedLog {
     /// The entries from the index `from` on, in order. Some indexes may be missing.
     pub(crate) entries: Vec<Entry>,
     from: u64,
+    /// All intact entries from that index on, even if it is unknown whether the log still had them.
+    pub(crate) copies: EntryCopies,
+    /// The snapshot marks since the last gap, oldest first.
+    pub(crate) marks: Vec<LogId>,
+    /// The last intact hard state, and whether a gap follows it.
+    pub(super) hard_state: HardState,
+    pub(super) lacks_hard_state: bool,
+    /// Whether no lost block explains the files: the last ones are missing, or one is of another log.
+    pub(super) has_wrong_files: bool,
     /// The last entry that is known to have existed.
     pub(crate) last: LogId,
     /// The `entries` up to this index are committed.
@@ -67,8 +90,9 @@ pub(crate) struct SalvagedLog {
 }
 
 impl SalvagedLog {
-    /// Reads the sorted `files`, and retains the entries from the index `from` on.
-    pub(crate) fn read(files: &[LogFile], marker: Option<EndMarker>, from: u64) -> Self {
+    /// Reads the sorted `files`, and retains the entries from the index `from` on. The listing `root`
+    /// has the markers.
+    pub(crate) fn read(files: &[LogFile], root: &[DirEntry], from: u64) -> Self {
         let header = |file: &LogFile| SegmentHeader::decode(&file.content).ok();
         let owner = files.iter().find_map(header).map(|header| header.owner);
         let mut log = Self { owner, from, ..Self::default() };
@@ -76,14 +100,20 @@ impl SalvagedLog {
             let next = files.get(at + 1);
             let successor = next.filter(|next| next.sequence - file.sequence == 1);
             let link = successor.and_then(header).and_then(|header| header.previous);
-            let is_linked = log.read_file(file, header(file).as_ref(), link);
+            let durable = DurableMarker::offset_of(file.sequence, root);
+            let is_linked = log.read_file(file, header(file).as_ref(), link, durable);
+            log.has_wrong_files |=
+                header(file).zip(link).is_some_and(|(own, link)| own.salt != link.salt);
+            log.has_wrong_files |= next.is_some_and(|next| next.sequence == file.sequence);
             log.ends_in_gap |= !is_linked && (next.is_some() || file.has_read_errors);
             if next.is_some_and(|next| next.sequence - file.sequence > 1) {
                 log.add_gap(DIR.into(), format!("{:016x}-*.wal is missing", file.sequence + 1));
             }
         }
         let end = |it: &LogFile| EndMarker { sequence: it.sequence, len: it.content.len() as u64 };
-        match files.last().map(end) {
+        let (end, marker) = (files.last().map(end), EndMarker::find(root).max());
+        log.has_wrong_files |= end.is_none() || end < marker;
+        match end {
             None => log.add_gap(DIR.into(), "the log is missing".into()),
             end if end < marker => log.add_gap(DIR.into(), "the end of the log is missing".into()),
             Some(_) => {}
@@ -97,23 +127,26 @@ impl SalvagedLog {
         file: &LogFile,
         header: Option<&SegmentHeader>,
         link: Option<PrevSegment>,
+        durable: u64,
     ) -> bool {
         let expected = (self.owner, file.sequence, file.first);
         let salts = match header {
             Some(it) if (Some(it.owner), it.sequence, it.first_index()) != expected => {
+                self.has_wrong_files = true;
                 self.add_gap(file.path(), "the header belongs to another file".into());
-                [link.map(|link| link.salt), None, None]
+                [link.map(|link| link.salt), None, None, None]
             }
             Some(header) => {
+                self.marks.clone_from(&header.state.marks);
                 self.move_to(header.state.last, header.state.last.index);
-                self.commit = self.commit.max(header.state.hard_state.commit);
-                [Some(header.salt), None, None]
+                self.add_hard_state(header.state.hard_state);
+                [Some(header.salt), None, None, None]
             }
             None => {
                 self.add_gap(file.path(), "the header is damaged".into());
                 let [own, of_batch] =
                     [header::SALT_OFFSET, header::LEN].map(|at| file.number_at(at));
-                [link.map(|link| link.salt), own, of_batch]
+                [link.map(|link| link.salt), own, of_batch, file.last_salt(durable)]
             }
         };
         let mut tried = salts.into_iter().flatten().map(|salt| (Some(salt), file.batches(salt)));
@@ -121,48 +154,86 @@ impl SalvagedLog {
         let (salt, batches) = found.unwrap_or_else(|| (salts[0], Vec::new()));
         let linked_end = link.filter(|link| Some(link.salt) == salt).map(|link| link.end);
         let offsets = batches.iter().map(|(_, batch)| batch.durable_offset);
-        let durable = offsets.chain(linked_end).max().unwrap_or_default();
+        let durable = offsets.chain(linked_end).fold(durable, u64::max);
+        let is_end = |at: u64| {
+            let is_torn = || batch::is_torn(&file.content, at, salt.unwrap_or(0));
+            at >= durable && (linked_end.is_some() || is_torn())
+        };
         let mut end = header::LEN;
         let mut prev_crc = header.map(|_| header::crc(&file.content));
         for (at, batch) in batches {
-            if at != end || prev_crc.is_some_and(|crc| crc != batch.prev_crc) {
-                if end >= durable {
-                    break;
-                }
+            let follows = at == end && prev_crc.is_none_or(|crc| crc == batch.prev_crc);
+            if !(follows && batch.is_whole()) && is_end(end) {
+                break;
+            }
+            if !follows {
                 self.add_gap(file.path(), format!("offsets {end} to {at} are damaged"));
             }
-            for record in batch.records() {
+            for ((record, is_intact), step) in
+                batch.records().zip(batch.intact_records()).zip(batch.term_steps())
+            {
                 match record {
-                    Some(record) => self.add_record(record),
-                    None => self.add_gap(file.path(), format!("offset {at} has an unknown record")),
+                    _ if !is_intact => self
+                        .add_gap(file.path(), format!("offsets {at} to {} are damaged", batch.end)),
+                    Some(WalRecord::Entry(entry)) => self.add_entry(entry, step),
+                    Some(WalRecord::Mark(mark)) => self.add_mark(mark),
+                    Some(WalRecord::HardState(state)) => self.add_hard_state(state),
+                    None => {
+                        self.has_wrong_files = true;
+                        self.add_gap(file.path(), format!("offset {at} has an unknown record"));
+                    }
                 }
             }
             (end, prev_crc) = (batch.end, Some(batch.crc));
         }
-        if end < durable {
-            self.add_gap(file.path(), format!("offsets {end} to {durable} are damaged"));
+        let written = written_len(&file.content);
+        if !is_end(end) {
+            let until = if end < durable { durable } else { written };
+            self.add_gap(file.path(), format!("offsets {end} to {until} are damaged"));
         }
-        self.has_torn_tail = written_len(&file.content) > end;
+        self.has_torn_tail = written > end && is_end(end);
+        self.has_wrong_files |= linked_end.is_some_and(|linked| linked < end);
         linked_end == Some(end)
     }
 
     fn add_gap(&mut self, path: String, cause: String) {
         self.damage.push((path, cause));
-        self.ends_in_gap = true;
+        self.marks.clear();
+        (self.ends_in_gap, self.lacks_hard_state) = (true, true);
     }
 
-    fn add_record(&mut self, record: WalRecord) {
-        match record {
-            WalRecord::Entry(entry) => {
-                self.move_to(entry.id(), entry.index.saturating_sub(1));
-                self.entries.extend((entry.index >= self.from).then_some(entry));
-            }
-            WalRecord::Mark(SnapshotMark::Installed(id)) => self.move_to(id, self.commit),
-            // After a gap, the commit index may refer to entries that have replaced those before it.
-            WalRecord::HardState(state) if !self.ends_in_gap => {
-                self.commit = self.commit.max(state.commit);
-            }
-            WalRecord::HardState(_) | WalRecord::Mark(SnapshotMark::Saved(_)) => {}
+    fn add_mark(&mut self, mark: SnapshotMark) {
+        if let SnapshotMark::Installed(id) = mark {
+            self.move_to(id, self.commit);
+            self.marks.clear();
+        }
+        self.marks.retain(|id| *id != mark.id());
+        self.marks.push(mark.id());
+    }
+
+    fn add_hard_state(&mut self, state: HardState) {
+        (self.hard_state, self.lacks_hard_state) = (state, false);
+        // After a gap, the commit index may refer to entries that have replaced those before it.
+        if !self.ends_in_gap {
+            self.commit = self.commit.max(state.commit);
+        }
+    }
+
+    fn add_entry(&mut self, entry: Entry, term_step: u64) {
+        let before = entry.index.saturating_sub(1);
+        if term_step > 0 {
+            self.move_to(
+                LogId { term: entry.term.saturating_sub(term_step), index: before },
+                before,
+            );
+        }
+        let last = (!self.ends_in_gap).then_some(self.last);
+        self.move_to(entry.id(), before);
+        if entry.index >= self.from {
+            let mut known = last.into_iter().chain(self.entries.last().map(Entry::id));
+            let previous = known.find(|id| id.index == before);
+            self.copies.insert(copy_of(&entry, previous.map(|id| id.term)));
+            self.entries.push(entry);
         }
     }
 
@@ -175,4 +246,9 @@ impl SalvagedLog {
         while self.entries.pop_if(|entry| entry.index > keep).is_some() {}
         self.last = last;
     }
+}
+
+pub(crate) fn copy_of(entry: &Entry, previous_term: Option<u64>) -> EntryCopy {
+    let Entry { term, index, kind, data } = entry.clone();
+    EntryCopy { index, term, previous_term, is_conf_change: kind == EntryKind::ConfChange, data }
 }

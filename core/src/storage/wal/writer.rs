@@ -14,7 +14,7 @@ use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
 use super::batch::UnsealedBatch;
-use super::end_marker::EndMarker;
+use super::end_marker::{DurableMarker, EndMarker, move_marker};
 use super::header::{self, PrevSegment, SegmentHeader};
 use super::log_state::LogState;
 use super::repair::SegmentRepair;
@@ -240,6 +240,13 @@ impl Wal {
         self.end_marker
     }
 
+    /// Returns how far the log is durable. `None` until the log has an end marker, because a restart
+    /// must first write the recovered batches again.
+    pub(crate) fn durable_marker(&self) -> Option<DurableMarker> {
+        let current = self.end_marker.and(self.current.as_ref())?;
+        Some(DurableMarker { sequence: current.sequence, offset: current.durable })
+    }
+
     /// Returns the path of the segment that batches are appended to, and its minimum length.
     pub(crate) fn active_file(&self) -> Option<(Arc<str>, u64)> {
         Some((self.segments.back()?.path.clone(), self.current.as_ref()?.file_len()))
@@ -301,6 +308,16 @@ impl Wal {
     /// If the entries are not consecutive or leave a gap, a saved snapshot is ahead of the log, or
     /// the batch exceeds 4 GiB.
     pub fn append(&mut self, batch: &WalBatch<'_>, ops: &mut DiskOps) -> Ticket {
+        self.append_after(None, batch, ops)
+    }
+
+    /// Like [`append`](Self::append), given the term before the first entry, which helps a repair.
+    pub(crate) fn append_after(
+        &mut self,
+        previous_term: Option<u64>,
+        batch: &WalBatch<'_>,
+        ops: &mut DiskOps,
+    ) -> Ticket {
         if let Some(SnapshotMark::Installed(id)) = batch.mark {
             self.last = id;
         }
@@ -319,7 +336,7 @@ impl Wal {
         let ticket = ops.ticket();
         self.queue.push_back(QueuedBatch {
             ticket,
-            bytes: UnsealedBatch::new(batch),
+            bytes: UnsealedBatch::new(batch, previous_term),
             may_use_reserve: batch.entries.is_empty(),
             mark: batch.mark,
             last,
@@ -356,7 +373,7 @@ impl Wal {
         } else if let Some(at) = flight {
             self.handle_synced(at)
         } else if is_spare {
-            self.spare.advance(ops);
+            self.spare.advance(self.segment_bytes, self.spare_bytes_due(), ops);
             match self.spare {
                 SpareSegment::Ready(_) => WalEvent::RoomChanged,
                 _ => WalEvent::Progress,
@@ -524,6 +541,11 @@ impl Wal {
         &self.state.marks
     }
 
+    /// How much of the spare must be allocated by now, so that it is ready before it is needed.
+    fn spare_bytes_due(&self) -> u64 {
+        self.current.as_ref().map_or(u64::MAX, |it| it.end.saturating_sub(it.limit / 2) * 3)
+    }
+
     /// Returns the space for batches in an empty segment, without the reserve.
     fn capacity(&self) -> u64 {
         self.segment_bytes - header::LEN - self.reserve()
@@ -546,7 +568,7 @@ impl Wal {
             self.stage = WalStage::Open;
         }
         if matches!(self.stage, WalStage::Open) {
-            // First, so that the marker exists before a batch in a new segment is acknowledged.
+            // First, so that the marker is durable before a batch in a new segment is acknowledged.
             self.write_end_marker(ops);
             self.flush(ops);
         }
@@ -572,8 +594,10 @@ impl Wal {
         };
         let marker = EndMarker { sequence: current.sequence, len: current.file_len() };
         let has_state = current.sequence > 0 || current.durable > self.blank_until;
-        if has_state && self.end_marker.replace(marker) != Some(marker) {
-            marker.create(ops);
+        if has_state && self.end_marker != Some(marker) {
+            move_marker(self.end_marker.replace(marker).map(EndMarker::path), marker.path(), ops);
+            // Operations run in order, so no batch has to wait for the result.
+            sync_dir(ROOT, ops);
         }
     }
 
@@ -760,12 +784,12 @@ impl InflightBatch {
     }
 }
 
-fn path_of(header: &SegmentHeader) -> Arc<str> {
+pub(super) fn path_of(header: &SegmentHeader) -> Arc<str> {
     format!("{DIR}/{}", name::format(header.sequence, header.first_index(), "wal")).into()
 }
 
 /// Derives the salt of a segment from one random number (SplitMix64).
-const fn segment_salt(entropy: u64, sequence: u64) -> u64 {
+pub(super) const fn segment_salt(entropy: u64, sequence: u64) -> u64 {
     let step = sequence.wrapping_add(1).wrapping_mul(0x9e37_79b9_7f4a_7c15);
     let mut mixed = entropy.wrapping_add(step);
     mixed = (mixed ^ (mixed >> 30)).wrapping_mul(0xbf58_476d_1ce4_e5b9);

@@ -225,6 +225,13 @@ impl Findings {
                 self.decision = Some(StartDecision::Restart);
                 self.reason = format!("its peers would first have to repair it: {cause}");
             }
+            // The repair would write files, so this is as far as the start can be followed.
+            Note::CorruptionCheck(CheckEvent::Repair(RepairEvent::Repaired { path }))
+                if self.decision.is_none() =>
+            {
+                self.decision = Some(StartDecision::Restart);
+                self.reason = format!("it would first rebuild its damaged file {path}");
+            }
             Note::WaitingToJoin { missing } => {
                 self.hints =
                     missing.iter().map(|(peer, cause)| format!("{peer}: {cause}")).collect();

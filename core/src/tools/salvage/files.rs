@@ -12,6 +12,7 @@ use crate::base::disk::DirEntry;
 use crate::base::error::Refusal;
 use crate::base::failure::Failure;
 use crate::base::id::{LogId, LogOwner};
+use crate::node::boot::dry_run::DirImage;
 use crate::raft::Snapshot;
 use crate::state::cluster::identity::Identity;
 use crate::state::v3::keyspace::segment::SegmentId;
@@ -19,11 +20,11 @@ use crate::state::v3::keyspace::segment::salvage::CheckedSegment;
 use crate::storage::checkpoint::SEGMENT_DIR;
 use crate::storage::disk_state::{self, DiskState, IDENTITY, OUT_OF_SERVICE, PEERS, ROOT};
 use crate::storage::origin::{self, Origin};
-use crate::storage::peers;
 use crate::storage::snap::{self, SnapError};
-use crate::storage::wal::end_marker::{self, EndMarker};
+use crate::storage::wal::end_marker;
 use crate::storage::wal::salvage::{LogFile, SalvagedLog};
 use crate::storage::wal::{self, location, name};
+use crate::storage::{peers, roster};
 
 /// The directories that hold a member's files, relative to its data directory.
 pub const DIRS: [&str; 4] = [ROOT, wal::DIR, snap::DIR, SEGMENT_DIR];
@@ -69,11 +70,11 @@ pub fn find_wal_dir(
 pub struct MemberFiles {
     /// Oldest first.
     pub(super) log: Vec<LogFile>,
-    marker: Option<EndMarker>,
+    pub(super) image: DirImage,
     /// By the index and term of their last entry.
     snapshots: BTreeMap<(u64, u64), SnapshotFile>,
     pub(super) segments: BTreeMap<SegmentId, CheckedSegment>,
-    pub(super) has_identity: bool,
+
     pub(super) is_out_of_service: bool,
     /// The path and a description of each damage that shows in a single file, except in the log.
     pub(super) damage: Vec<(String, String)>,
@@ -88,7 +89,7 @@ pub(super) struct SnapshotFile {
 
 enum FileKind {
     Log(u64, u64),
-    EndMarker(u64, u64),
+    Marker,
     Snapshot(LogId),
     Segment(SegmentId),
     OutOfService,
@@ -105,9 +106,10 @@ impl FileKind {
                 Some(Self::Metadata(|it| Identity::try_next(Some(it), &[1; 32]).err()))
             }
             (_, PEERS) => Some(Self::Metadata(|it| peers::try_decode(it).err())),
-            (_, origin::PATH) => Some(Self::Metadata(|it| Origin::decode(it, "").err())),
+            (_, origin::PATH) => Some(Self::Metadata(|it| Origin::decode(it).err())),
+            (_, roster::PATH) => Some(Self::Metadata(|it| roster::FILE.try_decode(it).err())),
             (_, OUT_OF_SERVICE) => Some(Self::OutOfService),
-            (ROOT, _) => numbers(end_marker::EXTENSION).map(|(at, len)| Self::EndMarker(at, len)),
+            (ROOT, _) => file.ends_with(end_marker::EXTENSION).then_some(Self::Marker),
             (wal::DIR, _) => numbers("wal").map(|(sequence, first)| Self::Log(sequence, first)),
             (snap::DIR, _) => {
                 numbers("snap").map(|(term, index)| Self::Snapshot(LogId { term, index }))
@@ -133,6 +135,7 @@ impl MemberFiles {
             Refusal::new(format!("{path} has a format that this release cannot read"))
                 .hint("it was written by a later release of quorate: use that release")
         };
+        self.image.files.insert(path.into(), content.clone());
         let mut report = |cause: String| self.damage.push((path.into(), cause));
         if unreadable > 0 {
             report(format!("the disk cannot read {unreadable} bytes"));
@@ -145,9 +148,6 @@ impl MemberFiles {
                 let at = self.log.partition_point(|it| (it.sequence, it.first) < (sequence, first));
                 let has_read_errors = unreadable > 0;
                 self.log.insert(at, LogFile { sequence, first, content, has_read_errors });
-            }
-            Some(FileKind::EndMarker(sequence, len)) => {
-                self.marker = self.marker.max(Some(EndMarker { sequence, len }));
             }
             Some(FileKind::Snapshot(id)) => {
                 let (content, has_crc) = match snap::decode(&content) {
@@ -173,13 +173,12 @@ impl MemberFiles {
                 self.segments.insert(id, segment);
             }
             Some(FileKind::OutOfService) => self.is_out_of_service = true,
-            Some(FileKind::Metadata(decode)) => {
-                self.has_identity |= path == IDENTITY;
-                if let Some(failure) = decode(&content) {
-                    report(failure.into_refusal().message);
-                }
-            }
-            None => {}
+            Some(FileKind::Metadata(decode)) => match decode(&content) {
+                Some(failure) if failure.is_damage() => report(failure.into_refusal().message),
+                Some(_) => return Err(later_release()),
+                None => {}
+            },
+            Some(FileKind::Marker) | None => {}
         }
         Ok(())
     }
@@ -189,8 +188,14 @@ impl MemberFiles {
         self.snapshots.values().rev()
     }
 
+    /// Whether the member has recorded a loss that its files no longer show.
+    pub(super) fn has_lost_data(&self) -> bool {
+        let file = self.image.files.get(IDENTITY).map(|file| &file[..]);
+        Identity::try_next(file, &[1; 32]).is_ok_and(|identity| identity.behind)
+    }
+
     pub(super) fn read_log(&self, from: u64) -> SalvagedLog {
-        SalvagedLog::read(&self.log, self.marker, from)
+        SalvagedLog::read(&self.log, &self.image.list(ROOT), from)
     }
 
     /// Returns the member that the files belong to, if an intact file names it.

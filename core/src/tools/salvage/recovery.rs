@@ -112,6 +112,7 @@ impl MemberFiles {
             log.last = last;
         }
         log.commit = log.commit.max(last.index);
+        log.ends_in_gap |= self.has_lost_data();
         entries.retain(|entry| entry.index > last.index);
         let missing_entries = missing_ranges(last.index, &entries, log.last.index.max(log.commit));
         if missing_entries.first().is_some_and(|missing| *missing.start() <= min_index) {

@@ -337,7 +337,9 @@ fn damaged_value_costs_only_its_key_or_its_history() {
         history.outlive_log();
         let mut files = history.files();
         flip(&mut files, ".seg", value);
-        assert_eq!(open(&files).verify().unwrap().health(), DirHealth::Unusable);
+        let health =
+            if report == "recoverable" { DirHealth::Degraded } else { DirHealth::Unusable };
+        assert_eq!(open(&files).verify().unwrap().health(), health);
         let found = salvaged(&files, false);
         assert!(found.0 == keys && found.1.starts_with(report), "{found:?}");
     }

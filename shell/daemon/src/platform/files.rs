@@ -24,8 +24,9 @@ use rustix::fs::{
 };
 use rustix::io::Errno;
 
+use super::bad_blocks;
 use super::open_file::{OpenFile, is_other_inode};
-use crate::{mmap, repair};
+use crate::mmap;
 
 const DIR_MODE: u32 = 0o700;
 const FILE_MODE: u32 = 0o600;
@@ -120,6 +121,12 @@ impl DirSyscalls for RealDirs {
         let path = self.path(dir);
         match self.dirs.get(&path) {
             Some(open) if is_other_inode(open, &path) => Ok(Vec::new()),
+            // A file has taken the place of a parent.
+            Some(_)
+                if fs::metadata(&path).is_err_and(|it| it.kind() == ErrorKind::NotADirectory) =>
+            {
+                Ok(Vec::new())
+            }
             _ => list_dir(&path),
         }
     }
@@ -202,12 +209,19 @@ impl FileOps for DataDir {
         // During a dry run, etcd may still write its log.
         let is_immutable =
             checkpoint::is_immutable(path) && !(self.is_dry_run && path.ends_with(".wal"));
-        let is_own = path.starts_with(ROOT);
+        // etcd's files are not covered by checksums everywhere, so their read errors stay errors.
+        let is_checksummed = path.starts_with(ROOT)
+            && (!checkpoint::is_immutable(path)
+                || path.ends_with(".seg")
+                || path.ends_with(".snap"));
         let is_etcd_database = PathMapper::is_etcd_database(path);
         let path = self.path(path);
         let to_error = |error| disk_error("read", &path, &error);
+        let read = || {
+            if is_checksummed { bad_blocks::read(&path) } else { fs::read(&path).map(Bytes::from) }
+        };
         if !is_immutable {
-            return fs::read(&path).map(Bytes::from).map_err(to_error);
+            return read().map_err(to_error);
         }
         let file = File::open(&path).map_err(to_error)?;
         // The lock lasts as long as the mapping, so etcd cannot start on data that is taken over.
@@ -215,11 +229,13 @@ impl FileOps for DataDir {
             let copy = self.is_dry_run.then(|| copy_live_database(&file)).flatten();
             return copy.ok_or_else(|| locked_error(&path));
         }
-        // A bad sector would end the start. An empty file is damage that it repairs.
-        if is_own && repair::is_loading() && mmap::is_unreadable(&file) {
-            return Ok(Bytes::new());
+        match if is_checksummed { mmap::map_checksummed(&file) } else { mmap::map(&file) } {
+            // A few file systems cannot map files. Their values stay on the heap.
+            Err(error) if Errno::from_io_error(&error) == Some(Errno::NODEV) => {
+                read().map_err(to_error)
+            }
+            mapped => mapped.map_err(to_error),
         }
-        read_mapped(&file, &path).map_err(to_error)
     }
 
     fn create(&mut self, path: &str) -> Result<OpenFile, DiskError> {
@@ -242,7 +258,7 @@ impl FileOps for DataDir {
         if current_len == 0 {
             disable_cow(file);
         }
-        let mut at = 0;
+        let mut at = open.unwritten.end;
         while at < len {
             match fallocate(file, FallocateFlags::empty(), at, PREALLOCATE_CHUNK.min(len - at)) {
                 Ok(()) => at += PREALLOCATE_CHUNK,
@@ -255,7 +271,10 @@ impl FileOps for DataDir {
                 Err(error) => return Err(file_error("preallocate", &error.into())),
             }
         }
-        open.unwritten = current_len..len;
+        // A file grows in several steps before its first write.
+        let start =
+            if open.unwritten.end == current_len { open.unwritten.start } else { current_len };
+        open.unwritten = start..len;
         Ok(())
     }
 
@@ -309,7 +328,11 @@ impl FileOps for DataDir {
     }
 
     fn is_replaced(&mut self, open: &mut OpenFile, path: &str) -> bool {
-        is_other_inode(&open.file, &self.path(path)) || open.is_overwritten()
+        is_other_inode(&open.file, &self.path(path))
+    }
+
+    fn has_lost_writes(&mut self, open: &mut OpenFile) -> bool {
+        open.has_lost_writes()
     }
 }
 
@@ -344,16 +367,6 @@ pub(crate) fn list_dir(path: &Path) -> Result<Vec<DirEntry>, DiskError> {
     }
     found.sort_by(|a, b| a.name.cmp(&b.name));
     Ok(found)
-}
-
-fn read_mapped(file: &File, path: &Path) -> io::Result<Bytes> {
-    match mmap::map(file) {
-        // A few file systems cannot map files. Their values stay on the heap.
-        Err(error) if Errno::from_io_error(&error) == Some(Errno::NODEV) => {
-            fs::read(path).map(Bytes::from)
-        }
-        mapped => mapped,
-    }
 }
 
 /// Copies the database of a running etcd between two of its commits. bbolt overwrites no page of
@@ -477,7 +490,8 @@ fn fill_zeros(file: &File, from: u64, to: u64) -> io::Result<()> {
         file.write_all_at(&zeros[..len as usize], at)?;
         at += len;
     }
-    Ok(())
+    // Otherwise one later sync would have to write all chunks.
+    file.sync_data()
 }
 
 /// Creates a directory and its missing parents, and syncs the parent of each.

@@ -31,6 +31,8 @@ pub(crate) struct OpenFile {
     pub(super) unwritten: Range<u64>,
     /// How many more small writes get no zeros.
     pause: u8,
+    /// Whether a write has replaced an unreadable page since the last check.
+    has_lost_page: bool,
     latest: Option<Sample>,
     /// The latest write as of the last check, or the first one. Writes that follow an overwrite are intact.
     checked: Option<Sample>,
@@ -38,7 +40,7 @@ pub(crate) struct OpenFile {
 
 impl OpenFile {
     pub(super) const fn new(file: File) -> Self {
-        Self { file, unwritten: 0..0, pause: 0, latest: None, checked: None }
+        Self { file, unwritten: 0..0, pause: 0, has_lost_page: false, latest: None, checked: None }
     }
 
     pub(super) fn write(&mut self, at: u64, bytes: &[u8]) -> io::Result<()> {
@@ -54,7 +56,8 @@ impl OpenFile {
                 self.zero_ahead();
             }
         }
-        self.file.write_all_at(bytes, at)
+        self.has_lost_page |= super::bad_blocks::write(&self.file, bytes, at)?;
+        Ok(())
     }
 
     /// The first write to a preallocated block changes the file's metadata, which doubles the cost of
@@ -76,13 +79,17 @@ impl OpenFile {
         }
     }
 
-    /// Whether an older copy was written over the file, as by `cp`, which keeps the inode.
-    pub(super) fn is_overwritten(&mut self) -> bool {
+    /// Whether the latest writes have changed since the last call: by damage, or by a `cp` over the file.
+    pub(super) fn has_lost_writes(&mut self) -> bool {
         let earlier = std::mem::replace(&mut self.checked, self.latest);
-        earlier.into_iter().chain(self.latest).any(|(at, written)| {
+        let has_changed = earlier.into_iter().chain(self.latest).any(|(at, written)| {
             let mut found = [0; SAMPLE_BYTES];
             self.file.read_exact_at(&mut found, at).is_ok() && found != written
-        })
+        });
+        if has_changed {
+            self.forget_samples(&(0..u64::MAX));
+        }
+        std::mem::take(&mut self.has_lost_page) || has_changed
     }
 }
 

@@ -7,11 +7,12 @@ use std::path::Path;
 
 use bytes::Bytes;
 use memmap2::MmapMut;
+use rustix::fs::{Advice, fadvise};
 
 use crate::mmap;
 
-/// Direct reads need aligned lengths and buffers.
-const ALIGNMENT: usize = 4096;
+/// Direct reads need aligned lengths. No file system has larger blocks.
+const ALIGNMENT: usize = 64 << 10;
 
 /// Only a snapshot with a huge v2 store is larger. It is mapped, so that it takes no memory.
 const MAX_BYTES: u64 = 128 << 20;
@@ -21,12 +22,13 @@ pub(super) fn read(path: &Path, len: u64) -> io::Result<Bytes> {
     let cached = File::open(path)?;
     let len = len.min(cached.metadata()?.len());
     if len > MAX_BYTES {
-        return mmap::map(&cached);
+        return mmap::map_checksummed(&cached);
     }
     let direct = OpenOptions::new().read(true).custom_flags(libc::O_DIRECT).open(path);
     match direct.and_then(|file| read_aligned(&file, len as usize)) {
-        // The file system does not support direct reads.
+        // The file system does not support direct reads. Evicting the file comes close.
         Err(error) if error.kind() == io::ErrorKind::InvalidInput => {
+            let _ = fadvise(&cached, 0, None, Advice::DontNeed);
             read_aligned(&cached, len as usize)
         }
         result => result,

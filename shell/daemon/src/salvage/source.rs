@@ -16,13 +16,11 @@ use quorate_ctl::progress::Progress;
 use quorate_shell::FileOps as _;
 
 use crate::new_dir::progress_bar;
+use crate::platform::bad_blocks::{is_disk_fault, read_pages};
 use crate::platform::{DataDir, separate_wal_dir};
 use crate::{console, mmap};
 
 const CHUNK_BYTES: usize = 1 << 20;
-
-/// The unit in which reads fail.
-const PAGE_BYTES: usize = 4096;
 
 /// A data directory in which no member can start until this is dropped.
 pub(super) struct SourceDir {
@@ -123,52 +121,7 @@ fn read_file(path: &Path, len: u64, bar: &Progress) -> io::Result<(Bytes, u64)> 
     }
 }
 
-/// Copies a file to the heap, with zeros for the pages that the disk cannot read.
-fn read_pages(
-    len: u64,
-    read_at: impl Fn(&mut [u8], u64) -> io::Result<()>,
-) -> io::Result<(Bytes, u64)> {
-    let mut content = vec![0; len as usize];
-    let mut bad_bytes = 0;
-    for (page, at) in content.chunks_mut(PAGE_BYTES).zip((0..).step_by(PAGE_BYTES)) {
-        match read_at(page, at) {
-            Err(error) if is_disk_fault(&error) => {
-                page.fill(0);
-                bad_bytes += page.len() as u64;
-            }
-            result => result?,
-        }
-    }
-    Ok((content.into(), bad_bytes))
-}
-
-fn is_disk_fault(error: &io::Error) -> bool {
-    matches!(error.raw_os_error(), Some(libc::EIO | libc::EBADMSG | libc::EUCLEAN))
-}
-
 fn unreadable(cause: &impl Display) -> Refusal {
     Refusal::new(format!("cannot read the data directory: {cause}"))
         .hint("check the path, and run this as the directory's owner or as root")
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn bad_sector_costs_only_its_page() {
-        let failing_with = |code| {
-            read_pages(2 * PAGE_BYTES as u64 + 5, |page, at| {
-                page.fill(7);
-                if at == PAGE_BYTES as u64 {
-                    Err(io::Error::from_raw_os_error(code))
-                } else {
-                    Ok(())
-                }
-            })
-        };
-        let expected = [&[7; PAGE_BYTES][..], &[0; PAGE_BYTES], &[7; 5]].concat();
-        assert_eq!(failing_with(libc::EIO).unwrap(), (expected.into(), PAGE_BYTES as u64));
-        assert!(failing_with(libc::EACCES).is_err());
-    }
 }

@@ -22,8 +22,9 @@ pub(super) fn log(event: &RepairEvent) {
         }
         RepairEvent::NoIntactCopy { keys } => error!(
             event = "repair_no_copy",
-            "repair: no reachable member has an intact value of {}. Start any stopped members; \
-             otherwise stop this one, and run quorate salvage. See docs/operate/repair.md",
+            "repair: no reachable member has an intact value of {}. Start any stopped members. \
+             Otherwise, if this one serves, keep it running, overwrite or delete these keys, and \
+             compact. See docs/operate/repair.md",
             keys.join(", ")
         ),
         RepairEvent::Waiting { cause } => error!(

@@ -32,6 +32,12 @@ impl FileContent {
         self.len = len;
     }
 
+    /// Copies the written bytes in a range from `source`.
+    pub(super) fn copy_from(&mut self, source: &Self, range: std::ops::Range<usize>) {
+        let range = range.start..range.end.min(source.written.len());
+        self.put(range.start as u64, &source.written[range]);
+    }
+
     pub(super) fn into_bytes(mut self) -> Vec<u8> {
         self.written.resize(self.len as usize, 0);
         self.written

@@ -67,7 +67,7 @@ impl Damage {
 }
 
 /// The two numbers in the name of a log file, a snapshot or an end marker.
-fn numbers_in(name: &str) -> Option<(u64, u64)> {
+pub(super) fn numbers_in(name: &str) -> Option<(u64, u64)> {
     let (first, second) = name.rsplit('/').next()?.split_once('.')?.0.split_once('-')?;
     u64::from_str_radix(first, 16).ok().zip(u64::from_str_radix(second, 16).ok())
 }
@@ -121,8 +121,9 @@ impl FileSystem {
         let is_damaged = |path: &Arc<str>| {
             self.corrupt_files().chain(self.missing_files()).any(|damaged| damaged == path)
         };
-        let is_always_read =
-            |path: &&Arc<str>| FileKind::Log.matches(path) || FileKind::Identity.matches(path);
+        let is_always_read = |path: &&Arc<str>| {
+            !FileKind::Snapshot.matches(path) && !FileKind::Segment.matches(path)
+        };
         // A start does not look for the snapshot before the newest, so it cannot miss that file.
         let fallback = snapshots.get(1).filter(|it| self.names.contains_key(*it));
         let fallback = if includes_fallback { fallback } else { None };
@@ -163,16 +164,22 @@ impl FileSystem {
     }
 
     /// Whether all snapshots and segments are intact.
+    pub(crate) fn has_intact_checkpoints(&self) -> bool {
+        let mut damaged = self.corrupt_files().chain(self.missing_files());
+        !damaged.any(|path| FileKind::Snapshot.matches(path) || FileKind::Segment.matches(path))
+    }
+
     pub(crate) fn has_damage_only_in_log(&self) -> bool {
         self.corrupt_files().chain(self.missing_files()).all(|path| FileKind::Log.matches(path))
     }
 
-    /// Whether the identity and the file of a snapshot are intact, whatever its segments and the log.
-    pub(crate) fn has_intact_snapshot_file(&self) -> bool {
-        let has_intact = |kind: FileKind| {
-            kind.inodes(&self.names).iter().any(|inode| !self.files[inode].is_corrupt())
-        };
-        has_intact(FileKind::Identity) && has_intact(FileKind::Snapshot)
+    /// Whether a fault has deleted or truncated the last file of the log.
+    pub(crate) fn lacks_last_log(&self) -> bool {
+        self.log_end().is_none() || self.end_marker() > self.log_end()
+    }
+
+    pub(crate) fn has_corrupt(&self, kind: FileKind) -> bool {
+        self.corrupt_files().any(|path| kind.matches(path))
     }
 
     /// The sequence number and the length of the newest log file.
@@ -183,7 +190,10 @@ impl FileSystem {
 
     /// How far the log has reached, by the marker that the member has left.
     fn end_marker(&self) -> Option<(u64, u64)> {
-        let markers = self.list(ROOT).into_iter().filter(|entry| entry.name.ends_with(".wal-end"));
+        let markers = self
+            .list(ROOT)
+            .into_iter()
+            .filter(|entry| entry.name.ends_with(".wal-end") && !entry.name.contains("durable"));
         markers.filter_map(|entry| numbers_in(&entry.name)).max()
     }
 

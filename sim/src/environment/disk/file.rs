@@ -5,6 +5,9 @@ use bytes::Bytes;
 use super::content::FileContent;
 use crate::rng::SimRng;
 
+/// The unit that the disk writes atomically, in bytes.
+pub(super) const SECTOR: usize = 512;
+
 /// A write that is not synced yet.
 #[derive(Clone, Debug)]
 pub(super) struct Write {
@@ -107,32 +110,45 @@ impl File {
     /// never does, although the process still reads it.
     pub(super) fn fail_sync(&mut self, rng: &mut SimRng) {
         self.page_cache = Some(self.visible());
-        for change in std::mem::take(&mut self.pending) {
-            if rng.coin() {
-                apply(&mut self.durable, &change);
+        let surviving = Vec::from_iter((0..self.pending.len()).filter(|_| rng.coin()));
+        self.write_back(&surviving, None, rng);
+    }
+
+    /// Persists some of the pending changes, and drops the others. Returns whether the change `torn` has
+    /// lost any sector. A sector is written as a whole, with all that the cache has of it at that time.
+    fn write_back(&mut self, surviving: &[usize], torn: Option<usize>, rng: &mut SimRng) -> bool {
+        let mut cached =
+            if surviving.is_empty() { FileContent::default() } else { self.durable.clone() };
+        let mut is_torn = false;
+        for (number, change) in std::mem::take(&mut self.pending).into_iter().enumerate() {
+            apply(&mut cached, &change);
+            match change {
+                _ if !surviving.contains(&number) => {}
+                PendingChange::Len(len) => self.durable.resize(len),
+                PendingChange::Write(Write { at, bytes }) => {
+                    let sectors =
+                        at as usize / SECTOR..(at as usize + bytes.len()).div_ceil(SECTOR);
+                    let first_lost = (torn == Some(number) && sectors.len() > 1)
+                        .then(|| sectors.start + rng.index(sectors.len()));
+                    is_torn |= first_lost.is_some();
+                    for sector in sectors.filter(|it| {
+                        first_lost.is_none_or(|lost| *it < lost || *it > lost && rng.coin())
+                    }) {
+                        self.durable.copy_from(&cached, sector * SECTOR..(sector + 1) * SECTOR);
+                    }
+                }
             }
         }
+        is_torn
     }
 
     /// Cuts the power. Returns the numbers of lost and of torn writes.
     pub(super) fn crash(&mut self, rng: &mut SimRng) -> (u64, u64) {
-        let pending = std::mem::take(&mut self.pending);
-        let total = pending.len();
-        let mut surviving = survivors(total, rng);
-        let torn =
-            (!surviving.is_empty() && rng.coin()).then(|| surviving[rng.index(surviving.len())]);
-        surviving.sort_unstable();
-        let mut tears = 0;
-        for at in &surviving {
-            match &pending[*at] {
-                PendingChange::Write(write) if Some(*at) == torn && write.bytes.len() > 1 => {
-                    let cut = 1 + rng.index(write.bytes.len() - 1);
-                    self.durable.put(write.at, &write.bytes[..cut]);
-                    tears += 1;
-                }
-                change => apply(&mut self.durable, change),
-            }
-        }
+        let total = self.pending.len();
+        let surviving = survivors(total, rng);
+        let torn = (!surviving.is_empty() && rng.below(4) > 0)
+            .then(|| surviving[rng.index(surviving.len())]);
+        let tears = u64::from(self.write_back(&surviving, torn, rng));
         self.page_cache = None;
         self.len = self.durable.len();
         ((total - surviving.len()) as u64, tears)

@@ -6,7 +6,7 @@ use quorate_core::base::disk::{DiskError, DiskErrorKind};
 use serde::{Deserialize, Serialize};
 
 use super::FileKind;
-use super::rot::segment::has_same_data;
+use super::log_format::has_same_data;
 use super::system::{FileSystem, error};
 
 /// The deletion or truncation of files.
@@ -54,12 +54,6 @@ impl FileSystem {
         }
     }
 
-    /// Whether a loss hits the newest log file.
-    pub(crate) fn hits_end_of_log(&self, loss: FileLoss) -> bool {
-        let newest = self.names.keys().rfind(|path| FileKind::Log.matches(path));
-        newest.is_some_and(|newest| self.paths_of(loss).contains(newest))
-    }
-
     /// Truncates a file to `kept` bytes, or deletes it.
     pub(super) fn take_away(&mut self, path: &Arc<str>, kept: Option<u64>) {
         // An operator is slower than the kernel's writeback.
@@ -77,6 +71,12 @@ impl FileSystem {
         }
         self.sync_all();
         (self.has_lost_files, self.was_damaged) = (true, true);
+    }
+
+    /// Records that the member may continue the state of a peer. Its log then names a snapshot that is
+    /// missing until the next checkpoint.
+    pub(crate) const fn record_copied_state(&mut self) {
+        self.has_lost_files = true;
     }
 
     /// Whether a fault has ever deleted or truncated a file.

@@ -35,7 +35,9 @@ fn parse(file: &[u8]) -> Option<Vec<Record>> {
     let number = |index: &mut &[u8]| decode_varint(index).ok();
     let (mut records, mut revision, mut at) = (Vec::new(), 0_u64, MAGIC_BYTES);
     while !index.is_empty() {
-        revision = revision.checked_add(number(index)?)?;
+        // The copy of the checksums follows.
+        let Some(delta) = Some(number(index)?).filter(|delta| *delta < u64::MAX) else { break };
+        revision = revision.checked_add(delta)?;
         let id = (revision, number(index)?);
         let key_len = number(index)? as usize;
         *index = index.get(key_len..)?;
@@ -69,19 +71,18 @@ pub(crate) struct SegmentChange {
 }
 
 impl SegmentChange {
-    /// The ID of the segment, and what a process that has mapped it reads from now on. A deleted or
-    /// truncated file stays mapped as it was.
+    /// The ID of the segment, and what a process that has mapped it reads from now on. A deleted
+    /// file stays mapped as it was, and pages beyond the end of a truncated one read as zeros.
     pub(crate) fn mapping(&self) -> Option<(u64, Bytes)> {
-        let after = self.after.as_ref().filter(|after| after.len() == self.before.len())?;
-        Some((segment_id(&self.path)?, Bytes::copy_from_slice(after)))
+        let mut after = self.after.clone()?;
+        after.resize(self.before.len(), 0);
+        Some((segment_id(&self.path)?, after.into()))
     }
 
     /// The records that the file no longer has; `None` if earlier damage hides them.
     ///
-    /// A segment's ID covers its index and the checksums of its values. If those change, no record
-    /// is certain, and a rebuild needs them all from peers. But if `keeps_history`, all members have
-    /// the same records, and the ID proves a segment whose only wrong checksums are replaced.
-    pub(crate) fn lost_records(&self, keeps_history: bool) -> Option<BTreeSet<RecordId>> {
+    /// If the index changes, no record is certain, and a rebuild needs them all from peers.
+    pub(crate) fn lost_records(&self) -> Option<BTreeSet<RecordId>> {
         if self.was_damaged {
             return None;
         }
@@ -90,7 +91,7 @@ impl SegmentChange {
         let mut lost = BTreeSet::new();
         for Record { id, value, .. } in &records {
             let Some(value) = value else { continue };
-            let range = value.start..value.end + if keeps_history { CRC_BYTES } else { 0 };
+            let range = value.start..value.end + CRC_BYTES;
             if let Some(stored) = restored.get_mut(range.clone())
                 && *stored != self.before[range.clone()]
             {

@@ -10,8 +10,8 @@ use quorate_core::base::id::LogId;
 
 use super::FileKind;
 use super::file::File;
+use super::log_format::snapshot_marks;
 use super::real_path::file_name;
-use super::rot::segment::snapshot_marks;
 use super::segments::segment_id;
 use super::system::{FileSystem, Inode};
 
@@ -22,8 +22,9 @@ impl FileSystem {
     /// Whether enough is corrupt, or was misread by the last process, that a member may refuse to
     /// start.
     pub(crate) fn may_refuse_start(&self) -> bool {
-        let needed =
-            [FileKind::Log, FileKind::Identity].map(|kind| kind.inodes(&self.names)).concat();
+        let needed = [FileKind::Log, FileKind::Identity, FileKind::Roster]
+            .map(|kind| kind.inodes(&self.names))
+            .concat();
         if self.has_lost_files || needed.into_iter().any(|inode| self.is_corrupt(inode)) {
             return true;
         }

@@ -72,6 +72,7 @@ pub struct FileSystem {
     fd_exhaustion: FdExhaustion,
     failed_opens: u64,
     pub(super) misread: Option<Rot>,
+    pub(super) repeats_misread: bool,
     pub(super) misreads: u64,
     /// The files that the last process misread.
     pub(super) misread_files: BTreeSet<Inode>,

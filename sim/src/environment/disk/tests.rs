@@ -4,6 +4,7 @@ use bytes::Bytes;
 use proptest::prelude::*;
 use quorate_core::base::disk::{DiskErrorKind, FileId, Op, OpOutput, Ticket};
 
+use super::file::SECTOR;
 use super::{Disk, FileSystem};
 use crate::rng::{RngStream, SimRng};
 
@@ -83,10 +84,12 @@ fn power_loss_drops_tears_and_reorders_unsynced_writes() {
         let mut disk = Disk::default();
         create(&mut disk, "f");
         sync_dir(&mut disk, "");
-        write(&mut disk, 0, b"aa");
-        write(&mut disk, 2, b"bb");
+        write(&mut disk, 0, &[b'a'; 2 * SECTOR]);
+        write(&mut disk, 2 * SECTOR as u64, &[b'b'; 2 * SECTOR]);
         disk.lose_power(&mut rng(seed));
-        seen.insert(read(&mut disk, "f").expect("its entry is durable"));
+        let content = read(&mut disk, "f").expect("its entry is durable");
+        assert!(content.chunks(SECTOR).all(|it| it == [it[0]; SECTOR]), "a sector is torn");
+        seen.insert(Vec::from_iter(content.into_iter().step_by(SECTOR)));
     }
     let expect: [&[u8]; 7] = [b"", b"aa", b"aabb", b"\0\0bb", b"a\0bb", b"aab", b"a"];
     for content in expect {

@@ -18,6 +18,12 @@ impl Plan {
             let is_last = episode == 0;
             let earliest = if is_last { safety_us - safety_us / 40 } else { safety_us / 4 };
             let at_us = rng.between(earliest, safety_us - safety_us / 1000);
+            // Few runs have segments, so those keep most of their episodes for them.
+            let has_segments = options.log_bytes > 0 && options.writes_v3();
+            if rng.below(if has_segments || is_last { 5 } else { 2 }) == 0 {
+                self.faults.extend(damage_all(options, at_us.min(safety_us - safety_us / 15), rng));
+                continue;
+            }
             let faults = draw_episode(options, is_last, rng);
             self.faults.extend(faults.into_iter().map(|fault| TimedFault { at_us, fault }));
             if rng.below(4) == 0 {
@@ -27,6 +33,40 @@ impl Plan {
         }
         self.faults.sort_by_key(|timed| timed.at_us);
     }
+}
+
+/// Stops or crashes all members, and damages the files of each. Often one member has fallen behind, and
+/// another returns late, so that the damaged one decides the election.
+fn damage_all(options: &Options, at_us: u64, rng: &mut SimRng) -> Vec<TimedFault> {
+    let mut hosts = Vec::from_iter(0..options.members as usize);
+    rng.shuffle(&mut hosts);
+    let (is_clean, by) = (rng.coin(), draw_crash(rng));
+    let damaged_at = at_us + options.election_ms * 1100;
+    let mut faults = Vec::new();
+    for (number, &host) in hosts.iter().enumerate() {
+        let lag_us = if number == 1 && rng.coin() { rng.below(at_us.min(SECOND_US)) } else { 0 };
+        let down_us = damaged_at - at_us + lag_us + rng.exp_delay(SECOND_US);
+        let fault = match is_clean {
+            true => Fault::Stop { host, down_us },
+            false => Fault::Crash { host, by, moment: Moment::Now, down_us },
+        };
+        faults.push(TimedFault { at_us: at_us - lag_us, fault });
+        for _ in 0..rng.between(1, 3) {
+            let others = [FileKind::Snapshot, FileKind::Identity, FileKind::Advisory];
+            let file = others.get(rng.index(12)).copied().unwrap_or(FileKind::Log);
+            let rot = draw_rot(file, rng.index(4) / 3, rng);
+            faults.push(TimedFault { at_us: damaged_at, fault: Fault::Rot { host, rot } });
+        }
+    }
+    faults
+}
+
+/// Damages any place of a file, and often its very end.
+fn draw_rot(file: FileKind, age: usize, rng: &mut SimRng) -> Rot {
+    use Corruption::{Flip, Garbage, LostPage, Misplaced, Zero};
+    let from_end = rng.below(1_000_000) >> [0, 0, 3, 8][rng.index(4)];
+    let damage = [Flip, Flip, Zero, Misplaced, LostPage, Garbage][rng.index(6)];
+    Rot { file, age, place_ppm: 999_999 - from_end, damage }
 }
 
 /// The faults of one moment, in order.
@@ -52,7 +92,7 @@ fn draw_episode(options: &Options, is_last: bool, rng: &mut SimRng) -> Vec<Fault
     // Neither a start nor a pass of the scrubber follows, so only a listing can miss a file.
     let is_unscrubbed = is_last && options.corrupt_check_ms == 0;
     let mut faults: Vec<Fault> = match if has_segments { rng.below(12) } else { 0 } {
-        // No peer has a copy, so a task waits in vain. Restarts would end that wait.
+        // No peer has a copy, so each member must read its own file again.
         _ if has_segments && is_last && options.corrupt_check_ms > 0 && rng.coin() => {
             return hosts.iter().copied().map(all_mapped).collect();
         }
@@ -64,7 +104,8 @@ fn draw_episode(options: &Options, is_last: bool, rng: &mut SimRng) -> Vec<Fault
             let down_us = 2 * SECOND_US;
             let kill = |host| Fault::Crash { host, by: Crash::Kill, moment: Moment::Now, down_us };
             let kills = hosts[1..].iter().copied().map(kill);
-            return kills.chain([all_mapped(hosts[0])]).collect();
+            let damage = Damage::Values(ValueDamage { every: 1, offset: 0, part: ValuePart::Byte });
+            return kills.chain([Fault::Damage { host: hosts[0], damage }]).collect();
         }
         // The member must restart itself, and no later crash does that for it.
         0 if is_last && rng.below(3) == 0 => return lose_all(FileKind::Log),
@@ -125,6 +166,10 @@ fn damage_one(options: &Options, host: usize, has_segments: bool, rng: &mut SimR
             faults.push(crash(host, rng));
             faults.extend(interrupt_repair(options, rng));
         }
+        8 => {
+            let file = [FileKind::Identity, FileKind::Roster, FileKind::Advisory][rng.index(3)];
+            faults.push(Fault::Rot { host, rot: draw_rot(file, rng.index(2), rng) });
+        }
         _ => {}
     }
     for _ in 0..rng.between(1, 3) {
@@ -139,8 +184,7 @@ fn draw_damage(file: FileKind, rng: &mut SimRng) -> Damage {
     let age = rng.index(if file == FileKind::Segment { 1000 } else { 3 });
     let place_ppm = rng.below(1_000_000);
     if rng.coin() {
-        let damage = [Corruption::Flip, Corruption::Zero, Corruption::Misplaced][rng.index(3)];
-        return Damage::Rot(Rot { file, age, place_ppm, damage });
+        return Damage::Rot(draw_rot(file, age, rng));
     }
     let age = (rng.below(4) > 0).then_some(age);
     Damage::Loss(FileLoss { file, age, kept_ppm: rng.coin().then_some(place_ppm) })

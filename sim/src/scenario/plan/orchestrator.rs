@@ -76,13 +76,16 @@ fn pod_event(options: &Options, rng: &mut SimRng) -> Vec<(u64, Fault)> {
             let second = Fault::Wipe { host: (host + 1) % hosts, down_us };
             vec![(0, Fault::Wipe { host, down_us }), (rng.below(500 * MS), second)]
         }
-        // No peer can repair the identity. A bad disk also damages that of the next member.
+        // No peer can repair identity and roster. A bad disk also damages those of the next member.
         3..5 => {
             let rot =
                 Rot { file: FileKind::Identity, age: 0, place_ppm: 0, damage: Corruption::Flip };
             let times = (0..rng.between(1, 3)).map(|n| n * 6000 * MS);
             times
-                .flat_map(|at| [(at, Fault::Rot { host, rot }), (at + 1, restart(down_us))])
+                .flat_map(|at| {
+                    let roster = Fault::Rot { host, rot: Rot { file: FileKind::Roster, ..rot } };
+                    [(at, Fault::Rot { host, rot }), (at, roster), (at + 1, restart(down_us))]
+                })
                 .collect()
         }
         5..7 => {

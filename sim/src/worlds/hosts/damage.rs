@@ -4,7 +4,7 @@
 //!
 //! - Any file of a member may be damaged if the other members are a quorum with intact data. They
 //!   can restore everything.
-//! - Segments may be damaged on any number of members, as long as each record keeps an intact copy.
+//! - Files may be damaged on any number of members, as long as each record and entry keeps a copy.
 //!   Such damage is *shared*: its repair needs all members, so none is removed or wiped meanwhile.
 //!
 //! A damaged member counts in no quorum of later faults until its files are intact again.
@@ -18,10 +18,11 @@ use quorate_core::internal::first_damaged_value;
 use quorate_core::state::cluster::json;
 
 use super::interface::{Hosts, WorldParts};
-use super::{DataLoss, HostState, HostStates};
+use super::{DataLoss, HostState, HostStates, data};
 use crate::environment::disk::damage::Damage;
+use crate::environment::disk::log_damage::EntryId;
 use crate::environment::disk::segments::{RecordId, SegmentChange};
-use crate::environment::disk::{FileKind, FileSystem};
+use crate::environment::disk::{FileKind, FileSystem, Rot};
 use crate::environment::mapped;
 use crate::environment::members::has_host_name;
 use crate::oracles::configurations::ConfigHistory;
@@ -40,6 +41,8 @@ pub(super) struct Unrepaired {
     records: Option<BTreeSet<RecordId>>,
     /// The last record that it had saved before the damage.
     last_saved: Option<RecordId>,
+    /// The entries that its log has lost.
+    entries: BTreeSet<EntryId>,
 }
 
 /// Damages a member, if the cluster can repair that.
@@ -49,13 +52,16 @@ pub(super) fn inject(world: &mut impl Hosts, host: usize, damage: Damage) {
     }
     let is_spare = world.may_lose_data(host);
     let last_saved = last_saved(world, host);
+    let intact =
+        |files: &FileSystem| (damage.file() == FileKind::Log).then(|| files.intact_entries());
+    let before = intact(world.files(host)).unwrap_or_default();
     let (is_hit, records) = match damage {
         _ if damage.file() == FileKind::Segment => {
             // Later records may have no copy in a segment, so they would prevent shared damage.
             let until = (!damage.hits_all_values()).then(|| last_saved_by_all(world));
             let changes = world.files(host).segment_changes(damage, until);
-            let keeps_history = !world.parts().options.compacts();
-            let lost = changes.iter().map(|change| change.lost_records(keeps_history));
+
+            let lost = changes.iter().map(SegmentChange::lost_records);
             let records = lost.collect::<Option<Vec<_>>>();
             let records = records.map(|records| BTreeSet::from_iter(records.into_iter().flatten()));
             let may_share = |records| may_share(world, host, damage, records);
@@ -63,13 +69,86 @@ pub(super) fn inject(world: &mut impl Hosts, host: usize, damage: Damage) {
                 !changes.is_empty() && (is_spare || records.as_ref().is_some_and(may_share));
             (is_allowed && change_segments(world, host, damage, &changes), records)
         }
-        Damage::Rot(rot) => (is_spare && world.files(host).corrupt(&rot), None),
+        Damage::Rot(rot) => (corrupt(world, host, &rot, is_spare), None),
         Damage::Loss(loss) => (is_spare && world.files(host).take_files(loss), None),
         Damage::Values(_) => unreachable!("values are in segments"),
     };
     if is_hit {
-        record(world, host, damage, Unrepaired { records, last_saved }, is_spare);
+        let entries = &before - &intact(world.files(host)).unwrap_or_default();
+        record(world, host, damage, Unrepaired { records, last_saved, entries }, is_spare);
     }
+}
+
+/// Damages a file other than a segment, if the cluster can repair that. Returns whether it has.
+fn corrupt(world: &mut impl Hosts, host: usize, rot: &Rot, is_spare: bool) -> bool {
+    let change = (rot.file == FileKind::Log).then(|| world.files(host).log_change(rot)).flatten();
+    if let Some(offset) = change.as_ref().and_then(|it| it.torn_from) {
+        // The one loss that a member cannot notice by itself. It is then like an older copy.
+        if !world.is_running(host)
+            && !world.files(host).has_damage()
+            && data::may_roll_back(world, host)
+        {
+            let mut files = world.files(host).durable_copy();
+            files.zero_log_from(offset);
+            data::roll_back(world, host, files, 0);
+        }
+        return false;
+    }
+    let lost = change.map(|it| it.lost).unwrap_or_default();
+    let is_shared =
+        !is_spare && rot.file != FileKind::Roster && may_share_file(world, host, rot.file, &lost);
+    let is_hit = (is_spare || is_shared) && world.files(host).corrupt(rot);
+    world.parts().stats.shared_log_damage +=
+        u64::from(is_hit && is_shared && rot.file == FileKind::Log);
+    is_hit
+}
+
+/// Whether all data keeps a copy if a member loses a file of this kind, or these entries of its log.
+fn may_share_file(
+    world: &mut impl Hosts,
+    host: usize,
+    kind: FileKind,
+    lost: &BTreeSet<EntryId>,
+) -> bool {
+    let Some(voters) = settled_voters(world).filter(|it| it.len() > 1 && it.contains(&host)) else {
+        return false;
+    };
+    // A member may discard its files while the others run, so its copy alone is then not enough.
+    let needed = if voters.iter().any(|voter| world.is_running(*voter)) { 2 } else { 1 };
+    let (mut logs, mut has_other_state, mut has_checkpoints) =
+        (Vec::new(), false, kind != FileKind::Snapshot);
+    // While a quorum was intact, a member may have lost the only copy of an entry.
+    let mut lost_before = BTreeSet::<EntryId>::new();
+    for voter in voters {
+        lost_before
+            .extend(world.parts().host_states[voter].unrepaired.iter().flat_map(|it| &it.entries));
+        let files = world.files(voter);
+        if files.is_unlinked()
+            || files.can_undo_loss()
+            || files.lacks_last_log()
+            || files.missing_log().is_some()
+        {
+            return false;
+        }
+        has_checkpoints &= files.has_intact_checkpoints();
+        if voter != host {
+            has_other_state |= !files.has_damage();
+            logs.push(files.intact_entries());
+        }
+    }
+    let has_copy = |entry| logs.iter().filter(|log| log.contains(entry)).count() >= needed;
+    // A member without its snapshots needs a whole state, and the log from there on.
+    let has_state = has_checkpoints || has_other_state && are_caught_up(world);
+    let own = world.files(host).intact_entries();
+    let has_any_copy = |entry| logs.iter().chain([&own]).any(|log| log.contains(entry));
+    has_state && lost.iter().all(has_copy) && lost_before.iter().all(has_any_copy)
+}
+
+/// Whether each member has applied all that is committed.
+fn are_caught_up(world: &mut impl Hosts) -> bool {
+    let WorldParts { host_states, oracles, .. } = world.parts();
+    let log = oracles.committed_log();
+    host_states.member_hosts().into_iter().all(|host| log.max_applied(host) == log.last_index())
 }
 
 /// The last record that the segments of a host are known to cover.
@@ -91,8 +170,10 @@ fn can_hit(world: &mut impl Hosts, host: usize, damage: Damage) -> bool {
     let is_away = files.is_unlinked() || files.can_undo_loss();
     match damage {
         // A start that loses a file between its listing and its read cannot tell what has happened.
-        Damage::Loss(loss) => {
-            !is_away && !is_booting && super::lost_files::is_detectable(world, host, loss)
+        Damage::Loss(_) => !is_away && !is_booting,
+        // These files are the only evidence of some losses, and of a flag that is left over.
+        Damage::Rot(Rot { file: FileKind::Advisory, .. }) => {
+            !is_away && !world.parts().options.needs_advisory_files()
         }
         Damage::Rot(_) | Damage::Values(_) => !is_away,
     }
@@ -130,8 +211,10 @@ fn change_segments(
 }
 
 fn record(world: &mut impl Hosts, host: usize, damage: Damage, new: Unrepaired, is_spare: bool) {
-    // The manual lists both as reasons to replace the member.
-    let is_final = damage.file() == FileKind::Identity || !has_current_roster(world, host);
+    // The manual lists this as a reason to replace the member.
+    let is_only_roster =
+        damage.file() == FileKind::Roster && !world.parts().host_states[host].needs_peers();
+    let is_final = !is_only_roster && !has_current_roster(world, host);
     let is_running = world.is_running(host);
     let WorldParts { host_states, oracles, stats, .. } = world.parts();
     host_states.shares_damage |= !is_spare;
@@ -141,9 +224,10 @@ fn record(world: &mut impl Hosts, host: usize, damage: Damage, new: Unrepaired, 
     if is_final && !damage.is_only_mapped() {
         state.permanent_loss.get_or_insert(DataLoss::Corrupted);
     }
+    let entries = state.unrepaired.iter().fold(new.entries, |all, it| &all | &it.entries);
     let earlier = state.unrepaired.take().map_or_else(|| Some(BTreeSet::new()), |it| it.records);
     let records = earlier.zip(new.records).map(|(earlier, new)| &earlier | &new);
-    state.unrepaired = Some(Unrepaired { records, ..new });
+    state.unrepaired = Some(Unrepaired { records, entries, ..new });
     state.repair.on_damage(damage, is_running);
     if is_running && matches!(damage, Damage::Loss(loss) if loss.file == FileKind::Log) {
         oracles.lost_directories.on_log_loss(host);
@@ -161,6 +245,10 @@ fn may_share(
     let Some(voters) = settled_voters(world).filter(|voters| voters.contains(&host)) else {
         return false;
     };
+    // Other segments are so large that a member may lack the memory to rebuild them.
+    if world.parts().options.log_bytes == 0 {
+        return false;
+    }
     let mut members = Vec::new();
     for &voter in &voters {
         let known = world.parts().host_states[voter].unrepaired.clone();
@@ -177,13 +265,8 @@ fn may_share(
         }
         members.push((lost, last_saved(world, voter)));
     }
-    // A corruption check reads every value, and restarts a member that gets no copy of one. So the
-    // intact files are copy enough.
-    let has_checks = world.parts().options.corrupt_check_ms > 0;
-    if damage.is_only_mapped()
-        && has_checks
-        && voters.iter().all(|it| !world.files(*it).has_damage())
-    {
+    // A member that gets no copy reads its own file again.
+    if damage.is_only_mapped() && voters.iter().all(|it| !world.files(*it).has_damage()) {
         return true;
     }
     // A damaged member may discard its files once the others run, so its copy alone is not enough.
@@ -208,11 +291,12 @@ fn settled_voters(world: &mut impl Hosts) -> Option<Vec<usize>> {
             && state.published
             && state.has_correct_url()
             && state.permanent_loss.is_none()
-            && !(state.data_lost || state.removal_requested || state.repair.has_lost_log)
+            && !(state.data_lost && !state.recovered
+                || state.removal_requested
+                || state.repair.has_lost_log)
     };
-    // Other segments are so large that a member may lack the memory to rebuild them.
+
     let is_possible = options.damaged_files > 0
-        && options.log_bytes > 0
         && options.small_hosts == 0
         && (options.careless_changes == 0 || host_states.operations.is_empty())
         && !host_states.has_swapped()
@@ -224,7 +308,7 @@ fn settled_voters(world: &mut impl Hosts) -> Option<Vec<usize>> {
 /// The members that a host asks for help if it cannot start.
 pub(super) fn roster(files: &FileSystem) -> Vec<Member> {
     let decode = || {
-        let file = files.peek(ROSTER)?;
+        let file = files.peek(ROSTER).filter(|_| !files.has_corrupt(FileKind::Roster))?;
         let start = file.windows(2).position(|bytes| bytes == b"{\"")?;
         let roster = serde_json::Deserializer::from_slice(&file[start..]).into_iter().next();
         let roster: serde_json::Value = roster?.ok()?;
@@ -259,7 +343,7 @@ pub(super) fn forget_repaired(world: &mut impl Hosts) {
     }
     let WorldParts { host_states, oracles, .. } = world.parts();
     host_states.shares_damage = host_states.shares_damage
-        && host_states.all.iter().any(|state| state.unrepaired.is_some())
+        && host_states.all.iter().any(HostState::needs_peers)
         && !host_states.has_intact_quorum(oracles);
 }
 
@@ -303,7 +387,10 @@ pub(super) fn end_faults(world: &mut impl Hosts) {
         if state.permanent_loss.is_some() || state.was_removed(configs) {
             continue;
         }
-        if state.unrepaired.is_some() && !host_states.leads_to_peers(host, &roster, configs) {
+        if state.unrepaired.is_some()
+            && !roster.is_empty()
+            && !host_states.leads_to_peers(host, &roster, configs)
+        {
             host_states[host].permanent_loss = Some(DataLoss::Corrupted);
             stats.outdated_rosters += 1;
         } else {

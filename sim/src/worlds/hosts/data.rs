@@ -43,19 +43,27 @@ pub(super) fn back_up(world: &mut impl Hosts, host: usize) {
 /// Rolls a host's data directory back to its earlier copy, if the other members alone form a
 /// quorum: they must help it recover.
 pub(super) fn restore(world: &mut impl Hosts, host: usize, down_us: u64) {
+    if may_roll_back(world, host)
+        && let Some(backup) = world.parts().host_states[host].backup.take()
+    {
+        roll_back(world, host, backup, down_us);
+    }
+}
+
+pub(super) fn may_roll_back(world: &mut impl Hosts, host: usize) -> bool {
     let WorldParts { host_states, oracles, .. } = world.parts();
     let configs = oracles.committed_log().configurations();
-    let eligible = is_healthy(&host_states[host]) && !host_states[host].was_removed(configs);
-    if !eligible || !world.may_lose_data(host) {
-        return;
-    }
-    if let Some(backup) = world.parts().host_states[host].backup.take() {
-        replace(world, host, backup, down_us);
-        let WorldParts { host_states, oracles, stats, .. } = world.parts();
-        host_states[host].mark_data_lost();
-        oracles.on_rollback(host);
-        stats.restored += 1;
-    }
+    is_healthy(&host_states[host])
+        && !host_states[host].was_removed(configs)
+        && world.may_lose_data(host)
+}
+
+pub(super) fn roll_back(world: &mut impl Hosts, host: usize, files: FileSystem, down_us: u64) {
+    replace(world, host, files, down_us);
+    let WorldParts { host_states, oracles, stats, .. } = world.parts();
+    host_states[host].mark_data_lost();
+    oracles.on_rollback(host);
+    stats.restored += 1;
 }
 
 /// Whether the member of a host has its data, and is reachable at the URL that its peers know.

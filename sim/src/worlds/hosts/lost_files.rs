@@ -2,6 +2,7 @@
 //! running one away. Later the operator puts the data back, so this can hit any number of members.
 
 use super::interface::{FaultEvent, Hosts, WorldParts};
+use crate::environment::disk::FileKind;
 use crate::environment::disk::loss::FileLoss;
 use crate::scenario::plan::Crash;
 
@@ -11,19 +12,13 @@ pub(super) fn lose_files(world: &mut impl Hosts, host: usize, loss: FileLoss, le
         return;
     }
     restart(world, host);
-    if is_detectable(world, host, loss) && world.files(host).lose_files(loss) {
+    // A member repairs its identity at once, and then needs the others.
+    if (loss.file != FileKind::Identity || world.may_lose_data(host))
+        && world.files(host).lose_files(loss)
+    {
         world.parts().stats.files_lost += 1;
         world.schedule_fault(length_us, FaultEvent::PutBack(host));
     }
-}
-
-/// Whether a start can notice the loss. The marker of the log's end needs a file descriptor and is
-/// never synced, so a member may acknowledge entries in a file that no marker records.
-pub(super) fn is_detectable(world: &mut impl Hosts, host: usize, loss: FileLoss) -> bool {
-    let files = world.files(host);
-    let is_hidden = files.hits_end_of_log(loss) && files.lacks_end_marker();
-    world.parts().stats.known_unmarked_log_ends += u64::from(is_hidden);
-    !is_hidden
 }
 
 pub(super) fn lose_directory(world: &mut impl Hosts, host: usize, length_us: u64) {

@@ -13,6 +13,7 @@ use quorate_core::internal::{
 use quorate_core::peer::members::{CONFIRMED_BY_QUORUM, CONFIRMED_HEADER};
 use quorate_core::peer::records::RECORDS_PATH;
 use quorate_core::peer::transfer::FILE_PREFIX;
+use quorate_core::storage::disk_state::IDENTITY;
 use quorate_core::tools::salvage::DirHealth;
 
 use super::interface::{Hosts, WorldParts};
@@ -41,13 +42,12 @@ pub(super) struct RepairWatch {
     verdict: Option<DirHealth>,
     /// The index of the snapshot that a reset must keep, because only the log is damaged.
     intact_snapshot: Option<u64>,
-    /// Whether the damage may be limited to compacted values, or to entries that a snapshot covers. A
-    /// start does without those, but `verify` does not know that.
-    may_be_tolerable: bool,
     has_loaded: bool,
     has_asked_peers: bool,
     /// Whether a peer has told the process that a quorum runs.
     has_seen_quorum: bool,
+    /// Whether a running peer has reported its log to the process.
+    has_seen_log: bool,
     resets: u64,
     /// How many scans have found damaged values since the process last asked a peer for records.
     idle_scans: u64,
@@ -78,6 +78,8 @@ impl RepairWatch {
     pub(super) fn on_input(&mut self, input: &Input) {
         if let Input::Http { result: Ok(response), .. } = input {
             self.has_seen_quorum |= response.header(CONFIRMED_HEADER) == Some(CONFIRMED_BY_QUORUM);
+            self.has_seen_log |=
+                response.status == 200 && response.header("x-quorate-log").is_some();
         }
         if let Input::Computed { result, .. } = input {
             self.idle_scans += u64::from(result.has_damaged_values());
@@ -108,6 +110,9 @@ pub(super) fn on_output(world: &mut impl Hosts, host: usize, output: &Output) {
     let verdict = match output {
         Output::Disk(Op::Lock { .. }) => on_lock(world, host),
         Output::Http { request, .. } => {
+            if request.url.ends_with("?state") {
+                world.files(host).record_copied_state();
+            }
             let state = &mut world.parts().host_states[host];
             state.has_downloaded |= request.url.contains(FILE_PREFIX);
             let watch = &mut state.repair;
@@ -190,19 +195,22 @@ fn on_lock(world: &mut impl Hosts, host: usize) -> Result<(), Violation> {
     let applied = if is_whole && stats.restored == 0 { applied } else { 0 };
     let may_salvage = stats.salvages < MAX_SALVAGES;
     let is_due = stats.verified.is_multiple_of(3);
+    let may_lack_memory = options.small_hosts > 0;
     let files = world.files(host);
     let promises = Promises { is_whole, applied, may_have_bad_downloads };
     let (found, health) = salvage::verify(host, files, promises)?;
     let salvages = may_salvage && (is_due || health != DirHealth::Intact);
     let salvaged = if salvages { salvage::run(host, &found, health, promises)? } else { None };
-    let is_certain = !files.will_misread();
-    let may_be_tolerable = files.may_refuse_start() && files.has_intact_snapshot_file();
+    // `verify` cannot know whether the member has the memory to rebuild a segment.
+    let may_rebuild = health == DirHealth::Degraded && files.has_corrupt(FileKind::Segment);
+    let is_certain = !(files.will_misread() || may_rebuild && may_lack_memory);
+    let verdict = (is_certain && !salvage::awaits_restore(files)).then_some(health);
     let is_only_log = is_whole && !may_have_bad_downloads && files.has_damage_only_in_log();
     let snapshot = if is_certain && is_only_log { files.newest_snapshot_index() } else { None };
     let WorldParts { host_states, oracles, stats, .. } = world.parts();
     let watch = &mut host_states[host].repair;
-    (watch.verdict, watch.intact_snapshot) = (is_certain.then_some(health), snapshot);
-    watch.may_be_tolerable = may_be_tolerable;
+    (watch.verdict, watch.intact_snapshot) = (verdict, snapshot);
+
     stats.verified += 1;
     stats.verified_degraded += u64::from(health == DirHealth::Degraded);
     stats.verified_unusable += u64::from(health == DirHealth::Unusable);
@@ -237,19 +245,28 @@ fn check_cause(
 }
 
 fn on_event(world: &mut impl Hosts, host: usize, event: &RepairEvent) -> Result<(), Violation> {
+    let files = world.files(host);
+    // A member gives up the damaged end of its log, or its identity, without asking.
+    let is_partial = !files.lacks_last_log() && files.has_corrupt(FileKind::Log)
+        || files.has_corrupt(FileKind::Identity)
+        || files.peek(IDENTITY).is_none();
+    let has_log = !files.lacks_last_log();
     let watch = &mut world.parts().host_states[host].repair;
-    // Before its start has decided, a member logs a repair only if it needs its peers.
+    // Before its start has decided, a member logs the other events only if it needs its peers.
+    if matches!(event, RepairEvent::Damaged { .. } | RepairEvent::Repaired { .. }) {
+        return Ok(());
+    }
     if let Some(health @ (DirHealth::Intact | DirHealth::Degraded)) = watch.verdict.take() {
         return violation(host, format!("verify has found {health:?}, but the start: {event:?}"));
     }
     if matches!(event, RepairEvent::Reset { .. }) {
         watch.resets += 1;
-        let has_seen_quorum = watch.has_seen_quorum;
+        let has_evidence = is_partial || watch.has_seen_quorum || has_log && watch.has_seen_log;
         world.parts().host_states[host].was_reset = true;
-        if !has_seen_quorum {
+        if !has_evidence {
             return violation(
                 host,
-                "discards its log, although no quorum has confirmed that it runs",
+                "discards its log, although no peer has shown that it has the data",
             );
         }
     }
@@ -260,8 +277,7 @@ fn on_loaded(world: &mut impl Hosts, host: usize) -> Result<(), Violation> {
     let files = world.files(host);
     files.forget_missing_logs();
     let first_index = files.first_log_index();
-    let WorldParts { host_states, stats, .. } = world.parts();
-    let watch = &mut host_states[host].repair;
+    let watch = &mut world.parts().host_states[host].repair;
     if let Some(snapshot) = watch.intact_snapshot.take()
         && watch.resets > 0
         && first_index <= Some(snapshot)
@@ -269,10 +285,7 @@ fn on_loaded(world: &mut impl Hosts, host: usize) -> Result<(), Violation> {
         return violation(host, format!("has discarded its intact snapshot at index {snapshot}"));
     }
     if watch.verdict.take() == Some(DirHealth::Unusable) {
-        if !watch.may_be_tolerable {
-            return violation(host, "verify has found Unusable, but the member starts alone");
-        }
-        stats.known_strict_verdicts += 1;
+        return violation(host, "verify has found Unusable, but the member starts alone");
     }
     Ok(())
 }
@@ -280,12 +293,11 @@ fn on_loaded(world: &mut impl Hosts, host: usize) -> Result<(), Violation> {
 fn on_restart(world: &mut impl Hosts, host: usize, cause: RestartCause) -> Result<(), Violation> {
     let WorldParts { host_states, stats, .. } = world.parts();
     match cause {
-        RestartCause::DamagedValue(_) => stats.task_restarts += 1,
-        RestartCause::PeersCanRestore if host_states[host].repair.has_seen_quorum => {
-            stats.restarts_for_peers += 1;
-        }
-        RestartCause::PeersCanRestore => {
+        _ if !host_states[host].repair.has_seen_quorum => {
             return violation(host, "gives up its memory, although no quorum has confirmed it");
+        }
+        RestartCause::DamagedValue(_) | RestartCause::PeersCanRestore => {
+            stats.restarts_for_peers += 1;
         }
     }
     Ok(())

@@ -18,6 +18,7 @@ use super::host::Link;
 use super::mixed::Attachment;
 use super::{Event, MS, Packet, PeerAddr, Process, World};
 use crate::environment::etcd::Implementation;
+use crate::environment::machine::Machine as _;
 use crate::environment::members::{
     has_host_name, host_address, host_number, peer_url, peer_url_at,
 };
@@ -195,6 +196,15 @@ impl World {
         let running = self.hosts[process.host].process(process);
         if running.and_then(|running| running.link(to)).is_none() {
             return;
+        }
+        // The driver neither dials nor accepts before its first view, which has its records of the peers.
+        let awaits_view = |host: usize| {
+            let host = &self.hosts[host];
+            host.node().is_some_and(|node| node.raft_status().is_some())
+                && host.view().is_none_or(|view| view.member.is_none())
+        };
+        if event == LinkEvent::Connected && (awaits_view(process.host) || awaits_view(to.host)) {
+            return self.link_event(process, to, event, 10 * MS);
         }
         self.deliver_input(process, Input::Link { peer: to.peer, event });
         // The peers identify themselves only if the connection has reached the intended member.

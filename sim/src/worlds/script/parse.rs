@@ -126,6 +126,7 @@ fn parse_host_action(verb: &str, arguments: &[&str]) -> Result<Option<HostAction
         ("copy", []) => HostAction::Copy,
         ("restore", []) => HostAction::Restore,
         ("drop-origin", []) => HostAction::DropOrigin,
+        ("drop-roster", []) => HostAction::DropRoster,
         ("wipe", []) => HostAction::Wipe,
         ("misread", []) => HostAction::Misread,
         ("misread-identity", []) => HostAction::MisreadIdentity,

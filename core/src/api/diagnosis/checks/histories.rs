@@ -35,7 +35,7 @@ pub(super) fn check_logs(
     // The members then try to continue with the newest log, and apply the stricter test.
     let needs_newest = report.leader.is_empty()
         && unable * 2 >= voters
-        && logs().filter(|(it, _, log)| it.votes && !log.is_discarded).count() == voters;
+        && logs().filter(|(it, ..)| it.votes).count() == voters;
     let conflicting = Vec::from_iter(logs().filter(|(_, own, log)| {
         !own.is_in_other_cluster_than(its)
             && (leading.conflicts_with(log) || needs_newest && !leading.supersedes(log))

@@ -2,12 +2,13 @@
 
 use alloc::boxed::Box;
 use alloc::collections::BTreeMap;
+use alloc::format;
 use alloc::vec::Vec;
 
 use crate::base::disk::{DirEntry, OpOutput, OpResult, Ticket};
 use crate::base::error::Refusal;
 use crate::base::id::{CallId, LogId, LogOwner};
-use crate::base::repair::StoredRecords;
+use crate::base::repair::{EntryCopies, StoredRecords};
 use crate::config::Config;
 use crate::internal::Effects;
 use crate::node::boot::{list_dir, read_file, refusals};
@@ -17,6 +18,9 @@ use crate::storage::checkpoint::{
 };
 use crate::storage::disk_state::{ROOT, SNAP, WAL};
 use crate::storage::snap;
+use crate::storage::wal::name;
+use crate::storage::wal::rebuild::LogRebuilder;
+use crate::storage::wal::salvage::{LogFile, SalvagedLog};
 
 #[derive(Debug, Default)]
 pub(super) struct Inventory {
@@ -32,6 +36,12 @@ pub(super) struct Inventory {
     /// Its segments that are missing or damaged.
     pub(super) damaged: Vec<SegmentId>,
     pub(super) records: StoredRecords,
+    /// The files of the log, from the moment at which they are requested.
+    log_files: Option<Vec<LogFile>>,
+    /// Their intact entries.
+    pub(super) entries: EntryCopies,
+    /// `None` if the log can only be discarded.
+    pub(super) log: Option<LogRebuilder>,
 }
 
 #[derive(Debug)]
@@ -39,6 +49,7 @@ enum PendingRead {
     Listing(&'static str),
     Snapshot(LogId),
     Segment(SegmentId),
+    Log { sequence: u64, first: u64 },
 }
 
 impl Inventory {
@@ -69,13 +80,45 @@ impl Inventory {
                 }
             }
         }
+        if self.pending.is_empty() && self.log_files.is_none() {
+            self.read_log(fx);
+        }
         if !self.pending.is_empty() || self.verifying.is_some() {
             return Ok(false);
         }
-        let Some(id) = self.unverified.pop() else { return Ok(true) };
+        let Some(id) = self.unverified.pop() else {
+            self.salvage_log();
+            return Ok(true);
+        };
         let segment = self.records.segments.get(&id.0).cloned().unwrap_or_default();
         self.verifying = Some((fx.compute(TaskKind::Verify { id, segment, relocates: None }), id));
         Ok(false)
+    }
+
+    /// Reads the log that follows the snapshots. `-max-wals` may retain more than the memory can hold.
+    fn read_log(&mut self, fx: &mut Effects<'_>) {
+        self.log_files = Some(Vec::new());
+        let base = self.snapshot.unwrap_or_default().index;
+        let from = snap::oldest_needed(&self.listings[SNAP]).unwrap_or(0).min(base);
+        let files = self.listings[WAL].iter().filter(|entry| !entry.is_dir);
+        let files: Vec<_> = files.filter_map(|entry| name::parse(&entry.name, "wal")).collect();
+        let skipped = files.iter().skip(1).take_while(|(_, first)| *first <= from).count();
+        for &(sequence, first) in &files[skipped..] {
+            let path = format!("{WAL}/{}", name::format(sequence, first, "wal"));
+            self.pending
+                .insert(read_file(path.into(), fx.ops), PendingRead::Log { sequence, first });
+        }
+    }
+
+    fn salvage_log(&mut self) {
+        let files = self.log_files.replace(Vec::new()).unwrap_or_default();
+        let log = SalvagedLog::read(&files, &self.listings[ROOT], 0);
+        let owner =
+            self.owner.or(log.owner).filter(|owner| log.owner.is_none_or(|it| it == *owner));
+        if let (Some(owner), Some(last)) = (owner, files.last()) {
+            self.entries = log.copies.clone();
+            self.log = LogRebuilder::new(log, owner, last.sequence);
+        }
     }
 
     fn handle_disk(
@@ -105,12 +148,20 @@ impl Inventory {
             (PendingRead::Snapshot(id), OpOutput::Bytes(file)) if self.snapshot.is_none() => {
                 if let Ok((owner, snapshot)) = snap::decode(&file)
                     && snapshot.last == id
-                    && self.wanted.map_or_else(|| self.owner == Some(owner), |wanted| wanted == id)
+                    && self.wanted.map_or_else(
+                        || self.owner.is_none_or(|it| it == owner),
+                        |wanted| wanted == id,
+                    )
                 {
+                    self.owner = Some(owner);
                     self.unverified = checkpoint::listed_segments(&snapshot.data);
                     self.records.snapshot = snapshot.data;
                     self.snapshot = Some(id);
                 }
+            }
+            (PendingRead::Log { sequence, first }, OpOutput::Bytes(content)) => {
+                let file = LogFile { sequence, first, content, has_read_errors: false };
+                self.log_files.get_or_insert_default().push(file);
             }
             (PendingRead::Segment(id), OpOutput::Bytes(file)) => {
                 self.records.segments.insert(id.0, file);

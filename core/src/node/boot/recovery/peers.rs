@@ -1,27 +1,40 @@
-//! Asks the peers for the records of damaged segments, for their states, and for their quorum.
+//! Asks the peers for damaged records and log entries, for their states, and for their quorum.
 
 use alloc::collections::BTreeMap;
 use alloc::string::String;
 
+use bytes::Bytes;
+
 use super::inventory::Inventory;
 use crate::base::http::CallResponse;
-use crate::base::id::{CallId, LogOwner};
+use crate::base::id::{CallId, LogId, LogOwner};
+use crate::base::log_summary::LogSummary;
+use crate::base::repair::RepairEvent;
 use crate::base::retry::Retry;
-use crate::base::time::Instant;
+use crate::base::time::{Duration, Instant};
 use crate::internal::Effects;
 use crate::node::boot::members_response::ClusterInfo;
-use crate::node::boot::repair_calls::{QuorumPoll, RETRY_INTERVAL, RecordFetch, state_request};
+use crate::node::boot::repair_calls::{QuorumPoll, RETRY_INTERVAL, RecordFetch, copy_request};
 use crate::node::boot::restore::RebuiltSegments;
+use crate::peer::records::{STATE_QUERY, entries_query};
 use crate::raft::Snapshot;
 use crate::state::cluster::identity::Identity;
 use crate::state::v3::keyspace::segment::rebuild::SegmentRebuilder;
-use crate::storage::checkpoint::records::decode_page;
+use crate::storage::checkpoint::records::{CopyPage, decode_page};
 use crate::storage::{checkpoint, snap};
+
+/// How long an exact repair may make no progress before the log of one peer is enough for a reset.
+const EXACT_REPAIR_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// The wait for the records of the peers, or for their quorum.
 #[derive(Debug)]
 pub(super) struct PeerRepair {
     pub(super) inventory: Inventory,
+    /// The last entry of the state that the log must continue: the snapshot's, or that of a peer.
+    pub(super) base: LogId,
+    /// The requests for entries, each with the number of its peer, and the pause between two rounds.
+    entry_calls: BTreeMap<CallId, usize>,
+    entry_retry: Retry,
     pub(super) rebuilder: Option<SegmentRebuilder>,
     fetch: Option<RecordFetch>,
     /// The number of the peer that is asked, and how many fetches in a row have not been enough.
@@ -39,6 +52,9 @@ pub(super) struct PeerRepair {
 impl PeerRepair {
     pub(super) fn new(now: Instant, inventory: Inventory, poll: Option<QuorumPoll>) -> Self {
         Self {
+            base: inventory.snapshot.unwrap_or_default(),
+            entry_calls: BTreeMap::new(),
+            entry_retry: Retry::fixed(RETRY_INTERVAL / 2),
             inventory,
             rebuilder: None,
             fetch: None,
@@ -52,20 +68,90 @@ impl PeerRepair {
         }
     }
 
-    /// Returns the number and the state of a peer, if the result of a call has one.
+    /// Returns the number and the state of a peer, if the result of a call has one that the log continues.
     pub(super) fn take_state(
         &mut self,
         call: CallId,
         result: &Result<CallResponse, String>,
     ) -> Option<(usize, Snapshot)> {
         let peer = self.state_calls.remove(&call)?;
-        match result {
-            // Without a rebuilder, no segment lacks records any more, so no other state is needed.
-            Ok(response) if self.rebuilder.is_some() => {
-                Some((peer, snap::decode(&response.body).ok()?.1))
-            }
-            _ => None,
+        let is_needed = self.rebuilder.is_some() || self.missing_entry().is_some();
+        let (_, state) = snap::decode(self.body_of(result).filter(|_| is_needed)?).ok()?;
+        (self.inventory.log.as_ref()?.id_at(state.last.index)? == state.last)
+            .then_some((peer, state))
+    }
+
+    fn body_of<'a>(&self, result: &'a Result<CallResponse, String>) -> Option<&'a Bytes> {
+        let response = result.as_ref().ok()?;
+        (!self.poll.as_ref()?.is_foreign(response)).then_some(&response.body)
+    }
+
+    /// The index of the newest entry that the log lacks, if a peer could supply it.
+    pub(super) fn missing_entry(&self) -> Option<u64> {
+        let log = self.inventory.log.as_ref()?;
+        log.len_after(self.base).is_none().then(|| log.missing_index())
+    }
+
+    /// Asks all peers for the missing entries. If they have compacted those, their states have them.
+    pub(super) fn fetch_entries(
+        &mut self,
+        now: Instant,
+        sender: Option<(LogOwner, Identity)>,
+        fx: &mut Effects<'_>,
+    ) {
+        let (Some(missing), Some(poll), Some((owner, identity))) =
+            (self.missing_entry(), &self.poll, sender)
+        else {
+            return;
+        };
+        if self.entry_retry.is_pausing(now) || planted!(FetchNoEntries) {
+            return;
         }
+        // The poll wakes the node at a longer interval, so this pause needs no timer.
+        self.entry_retry.schedule(now);
+        let query = entries_query(&(self.base.index + 1..=missing + 1));
+        for (number, (url, _)) in poll.urls().enumerate() {
+            if !self.entry_calls.values().any(|it| *it == number) {
+                let call = fx.http(copy_request(url, &query, owner, identity.incarnation));
+                self.entry_calls.insert(call, number);
+            }
+        }
+        if now.since(self.progress_at) >= EXACT_REPAIR_TIMEOUT / 2 {
+            self.request_states(sender, fx);
+        }
+    }
+
+    fn add_entries(&mut self, now: Instant, peer: usize, page: &[u8], fx: &mut Effects<'_>) {
+        if let Some(log) = &mut self.inventory.log
+            && log.add(CopyPage::from_bytes(page).entries)
+            && let Some((url, _)) = self.poll.as_ref().and_then(|poll| poll.urls().nth(peer))
+        {
+            fx.log_repair(RepairEvent::Fetched { url: url.clone(), bytes: page.len() });
+            self.progress_at = now;
+            self.entry_retry.cancel();
+        }
+    }
+
+    /// Returns the response of a voter whose log is at least as new as all that is intact here.
+    ///
+    /// Such a log has every committed entry of this one, so a reset destroys no last copy. Without a
+    /// quorum, the newest log then wins, which needs all members anyway. So all have their chance first.
+    fn superseding_peer(
+        &self,
+        now: Instant,
+        result: &Result<CallResponse, String>,
+    ) -> Option<ClusterInfo> {
+        let (poll, own) = (self.poll.as_ref()?, self.inventory.log.as_ref()?);
+        let (info, log) = poll.voter_log(result)?;
+        let snapshot = self.inventory.snapshot.unwrap_or_default();
+        let own = LogSummary {
+            last: own.last.max(snapshot),
+            committed: own.committed().unwrap_or_default().max(snapshot),
+            ..LogSummary::default()
+        };
+        let is_stuck =
+            poll.have_all_responded() && now.since(self.progress_at) >= EXACT_REPAIR_TIMEOUT;
+        (is_stuck && log.last >= own.last && log.supersedes(&own)).then_some(info)
     }
 
     /// Rebuilds the state of a peer instead of this member's snapshot.
@@ -73,7 +159,7 @@ impl PeerRepair {
         let mut inventory = core::mem::take(&mut self.inventory);
         inventory.damaged = checkpoint::listed_segments(&state.data);
         inventory.records.snapshot = state.data.clone();
-        *self = Self { peer, ..Self::new(now, inventory, self.poll.take()) };
+        *self = Self { peer, base: state.last, ..Self::new(now, inventory, self.poll.take()) };
     }
 
     /// Asks the peers for their states. Those that have responded have had the time for an election.
@@ -81,7 +167,7 @@ impl PeerRepair {
         let (Some(poll), Some((owner, identity))) = (&self.poll, sender) else { return };
         for (number, (url, has_responded)) in poll.urls().enumerate() {
             if has_responded && !self.state_calls.values().any(|it| *it == number) {
-                let call = fx.http(state_request(url, owner, identity.incarnation));
+                let call = fx.http(copy_request(url, STATE_QUERY, owner, identity.incarnation));
                 self.state_calls.insert(call, number);
             }
         }
@@ -142,7 +228,7 @@ impl PeerRepair {
         has_progressed
     }
 
-    /// Returns the response of a quorum, unless fetching may still succeed.
+    /// Returns a response that allows a reset, unless fetching may still succeed.
     pub(super) fn handle_response(
         &mut self,
         now: Instant,
@@ -154,6 +240,9 @@ impl PeerRepair {
             && let Some(page) = fetch.handle_response(call, result, fx)
         {
             decode_page(&page).into_iter().for_each(|copy| rebuilder.add(copy, self.peer));
+        }
+        if let (Some(peer), Some(page)) = (self.entry_calls.remove(&call), self.body_of(result)) {
+            self.add_entries(now, peer, page, fx);
         }
         let has_attempts_left = self.failures < 2 * self.peer_count();
         let poll = self.poll.as_mut()?;
@@ -167,6 +256,6 @@ impl PeerRepair {
         // The caller answers a quorum by discarding the log. A rebuilt segment would save that log,
         // so the response is withheld until every peer has been asked for the records twice.
         let may_fetch = self.rebuilder.is_some() && (has_new_responder || has_attempts_left);
-        if may_fetch { None } else { info }
+        if may_fetch { None } else { info.or_else(|| self.superseding_peer(now, result)) }
     }
 }

@@ -1,4 +1,4 @@
-//! Replaces an unusable log by an empty one, which the leader then fills.
+//! Replaces an unusable log by its intact part, or by an empty one. The leader restores the rest.
 //!
 //! The loss is recorded first. So whatever a crash leaves, the member does not vote with it: the
 //! next start loads that remainder, or resets again.
@@ -8,6 +8,7 @@ use alloc::format;
 use alloc::vec::Vec;
 
 use super::inventory::Inventory;
+use super::rewrite::LogRewrite;
 use crate::base::disk::{AtomicWrite, DiskOps, Op, OpResult, Ticket};
 use crate::base::error::Refusal;
 use crate::config::Config;
@@ -18,7 +19,7 @@ use crate::storage::checkpoint::SEGMENT_DIR;
 use crate::storage::disk_state::{DIVERGED, JOIN_MEMBERS, RESERVE, ROOT, SNAP, WAL};
 use crate::storage::roster::Roster;
 use crate::storage::sync_dir;
-use crate::storage::wal::end_marker::EndMarker;
+use crate::storage::wal::end_marker::{DurableMarker, EndMarker};
 use crate::storage::wal::{Wal, WalBatch, WalEvent, name};
 
 /// The directory gets its name once it is complete, because that name prevents a second reset.
@@ -29,6 +30,8 @@ pub(super) struct LogReset {
     inventory: Inventory,
     roster: Roster,
     keeps_evidence: bool,
+    /// The intact part, if it is kept.
+    pub(super) rewrite: Option<LogRewrite>,
     step: ResetStep,
 }
 
@@ -36,6 +39,7 @@ pub(super) struct LogReset {
 enum ResetStep {
     WritingIdentity(AtomicWrite),
     WritingRoster(AtomicWrite),
+    Rewriting,
     /// The ticket is that of the last sync.
     RemovingLog(Ticket),
     RemovingMarkers(Ticket),
@@ -55,7 +59,13 @@ impl LogReset {
         ops.push(Op::Remove { path: RESERVE.into() });
         let write =
             if is_marked_migrating { identity.write_migrating(ops) } else { identity.write(ops) };
-        Self { inventory, roster, keeps_evidence, step: ResetStep::WritingIdentity(write) }
+        Self {
+            inventory,
+            roster,
+            keeps_evidence,
+            rewrite: None,
+            step: ResetStep::WritingIdentity(write),
+        }
     }
 
     /// Handles the result of a disk operation. Returns true once the new log is durable.
@@ -71,6 +81,9 @@ impl LogReset {
                 write.done(done.ticket, ops)
             }
             ResetStep::RemovingLog(sync) | ResetStep::RemovingMarkers(sync) => *sync == done.ticket,
+            ResetStep::Rewriting => {
+                self.rewrite.as_mut().is_some_and(|it| it.advance(Some(done.ticket), ops))
+            }
             ResetStep::CreatingLog(log) => {
                 let log = log.take_if(|(wal, it)| wal.handle(done, ops) == WalEvent::Durable(*it));
                 log.map(|(wal, _)| wal.close(ops)).is_some()
@@ -79,10 +92,16 @@ impl LogReset {
         self.step = match self.step {
             _ if !is_step_done => return Ok(false),
             ResetStep::WritingIdentity(_) => ResetStep::WritingRoster(self.roster.write(ops)),
-            ResetStep::WritingRoster(_) => ResetStep::RemovingLog(self.remove_log(config, ops)),
+            ResetStep::WritingRoster(_) => match &mut self.rewrite {
+                Some(rewrite) => {
+                    rewrite.advance(None, ops);
+                    ResetStep::Rewriting
+                }
+                None => ResetStep::RemovingLog(self.remove_log(config, ops)),
+            },
             ResetStep::RemovingLog(_) => ResetStep::RemovingMarkers(self.remove_markers(ops)),
             ResetStep::RemovingMarkers(_) => ResetStep::CreatingLog(Some(self.create(config, ops))),
-            ResetStep::CreatingLog(_) => return Ok(true),
+            ResetStep::Rewriting | ResetStep::CreatingLog(_) => return Ok(true),
         };
         Ok(false)
     }
@@ -112,7 +131,10 @@ impl LogReset {
     }
 
     fn remove_markers(&self, ops: &mut DiskOps) -> Ticket {
-        let markers = EndMarker::find(&self.inventory.listings[ROOT]).map(EndMarker::path);
+        let root = &self.inventory.listings[ROOT];
+        let markers = EndMarker::find(root)
+            .map(EndMarker::path)
+            .chain(DurableMarker::find(root).map(DurableMarker::path));
         ops.extend(markers.chain([JOIN_MEMBERS.into()]).map(|path| Op::Remove { path }));
         if self.keeps_evidence {
             ops.push(Op::Rename { from: PARTIAL_EVIDENCE.into(), to: DIVERGED.into() });

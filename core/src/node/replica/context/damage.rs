@@ -11,17 +11,13 @@ use crate::storage::checkpoint::StoredFile;
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub(crate) struct DamagedFiles {
     pub(crate) files: BTreeSet<StoredFile>,
-    /// The segments from which damaged values may still be mapped, and their lengths at most.
-    pub(crate) suspects: BTreeMap<SegmentId, u64>,
+    /// The segments from which damaged values may still be mapped.
+    pub(crate) suspects: BTreeSet<SegmentId>,
     /// Whether the mapped values must be verified.
     pub(crate) needs_scan: bool,
 }
 
 impl DamagedFiles {
-    pub(crate) fn report(&mut self, file: StoredFile) {
-        self.report_with_len(file, u64::MAX);
-    }
-
     /// Records that a read has met a damaged value.
     pub(crate) fn report_value(&mut self, value: DamagedValue) {
         match value.segment {
@@ -30,9 +26,9 @@ impl DamagedFiles {
         }
     }
 
-    pub(crate) fn report_with_len(&mut self, file: StoredFile, len: u64) {
+    pub(crate) fn report(&mut self, file: StoredFile) {
         match file {
-            StoredFile::Segment(id) => self.needs_scan |= self.suspects.insert(id, len).is_none(),
+            StoredFile::Segment(id) => self.needs_scan |= self.suspects.insert(id),
             StoredFile::Snapshot(_) => self.needs_scan = true,
             StoredFile::Small(_) | StoredFile::Log(_) => {}
         }
@@ -42,7 +38,7 @@ impl DamagedFiles {
     /// The damaged segments, and whether the memory has all values of each.
     pub(crate) fn segments(&self) -> BTreeMap<SegmentId, bool> {
         let segments = self.files.iter().filter_map(|file| match file {
-            StoredFile::Segment(id) => Some((*id, !self.suspects.contains_key(id))),
+            StoredFile::Segment(id) => Some((*id, !self.suspects.contains(id))),
             _ => None,
         });
         segments.collect()

@@ -96,11 +96,14 @@ impl DurableLog {
         self.wal.zero_pending_data();
     }
 
-    pub(crate) fn write(&mut self, now: Instant, batch: &WriteBatch, ops: &mut DiskOps) {
+    pub(crate) fn write(&mut self, cx: &Context, batch: &WriteBatch, ops: &mut DiskOps) {
         let record =
             wal::WalBatch { hard_state: Some(batch.hard), entries: &batch.entries, mark: None };
-        let ticket = ops.with_owner(Owner::Log, |ops| self.wal.append(&record, ops));
-        self.latency.record_write(now, ticket, batch.entries.last().map(|entry| entry.index));
+        let previous_term =
+            batch.entries.first().and_then(|it| cx.raft.log().term_at(it.index - 1));
+        let ticket =
+            ops.with_owner(Owner::Log, |ops| self.wal.append_after(previous_term, &record, ops));
+        self.latency.record_write(cx.now, ticket, batch.entries.last().map(|entry| entry.index));
         self.durability.record_submitted(
             ticket,
             batch.hard_changed.then_some(batch.hard),
@@ -370,11 +373,15 @@ impl DurableLog {
         from: MemberId,
         entries: &mut Vec<Entry>,
     ) {
+        let grows = |entry: &Entry| entry.kind == EntryKind::Normal && grows_store(&entry.data);
+        // A full follower refuses such a request itself. So its report is outdated, and must not make
+        // its client wait for a timeout.
+        self.full_peers.withdraw_if(from, || entries.iter().any(grows));
         if entries.pop_if(|entry| entry.data.is_empty()).is_some() {
             self.full_peers.record(cx, from);
         }
         if self.full_peers.are_needed(cx, self.must_shrink(cx)) {
-            entries.retain(|entry| entry.kind != EntryKind::Normal || !grows_store(&entry.data));
+            entries.retain(|entry| !grows(entry));
         }
     }
 

@@ -4,6 +4,7 @@
 //! So a repair fetches the damaged values from peers. Then the member writes snapshots and starts a
 //! new log file, until it needs no damaged file.
 
+mod entry_offer;
 pub(crate) mod restart;
 pub(crate) mod roster;
 mod scrubber;
@@ -21,6 +22,7 @@ use crate::node::replica::Replica;
 use crate::storage::checkpoint::StoredFile;
 use crate::storage::disk_state::{IDENTITY, PEERS, SNAP};
 use crate::storage::{self, origin};
+use entry_offer::EntryOffer;
 use restart::RestartCheck;
 use roster::RosterFile;
 use scrubber::Scrubber;
@@ -34,6 +36,8 @@ pub(crate) struct Repair {
     pub(crate) values: ValueRepair,
     pub(crate) roster: RosterFile,
     pub(crate) restart: RestartCheck,
+
+    pub(crate) entry_offer: EntryOffer,
     /// The damaged files that the log has named.
     logged: BTreeSet<StoredFile>,
 }
@@ -42,9 +46,16 @@ impl Replica {
     /// Looks for damage, and advances its repair.
     pub(crate) fn repair_files(&mut self, fx: &mut Effects<'_>) {
         let Self { cx, log, snapshots, repair, .. } = self;
-        repair.roster.advance(cx, fx.ops);
-        let is_out = self.corruption.is_durably_out_of_service();
-        repair.restart.advance(cx, is_out && !self.lifecycle.stop.is_stopping(), fx);
+        repair.entry_offer.refresh(cx);
+        repair.roster.advance(
+            cx,
+            self.data_loss.incarnation(),
+            self.data_loss.is_marked_migrating,
+            fx.ops,
+        );
+        let is_needed =
+            self.corruption.is_durably_out_of_service() || repair.restart.blocking_value.is_some();
+        repair.restart.advance(cx, is_needed && !self.lifecycle.stop.is_stopping(), fx);
         // A new member that has never had its files has lost its directory, which is no damage.
         if self.directory.has_seen_files() {
             let needed = || {
@@ -81,7 +92,7 @@ impl Replica {
                 StoredFile::Log(path) => log.retire_file(path, fx.ops),
                 StoredFile::Snapshot(id) => snapshots.retire_snapshot(*id, fx.ops),
                 StoredFile::Segment(id) => {
-                    cx.damage.suspects.contains_key(id) || snapshots.lists_segment(*id)
+                    cx.damage.suspects.contains(id) || snapshots.lists_segment(*id)
                 }
             };
             if !is_needed {

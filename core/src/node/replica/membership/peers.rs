@@ -37,6 +37,7 @@ use crate::state::cluster::boots::{AckPosition, Boot, BootHistory, KnownPeer, Pe
 use crate::state::cluster::identity::{Introduction, Nonce};
 use crate::state::cluster::mode::ClusterMode;
 use crate::state::cluster::version::Version;
+use crate::storage::checkpoint::StoredFile;
 use crate::storage::disk_state::PEERS;
 use crate::storage::origin::OriginKind;
 use crate::storage::peers::{self, PeerRecords};
@@ -327,6 +328,10 @@ impl KnownPeers {
                 Ok(known) => {
                     known.keys().for_each(|peer| cx.recall_quorate_peer(*peer));
                     self.known = Arc::new(known);
+                }
+                // The records are gathered again, as if the file were missing.
+                Err(failure) if failure.is_damage() => {
+                    cx.damage.report(StoredFile::Small(PEERS.into()));
                 }
                 Err(failure) => cx.exit = Some(Exit::failed(failure, cx.config.layout())),
             },

@@ -171,6 +171,11 @@ impl CorruptionDetector {
         }
     }
 
+    /// Leaves the current check to the other members, because a value is damaged.
+    pub(crate) const fn abandon_hash(&mut self) {
+        self.hashing.abandon();
+    }
+
     /// Handles a result of the read or a write of the quarantine file.
     pub(crate) fn handle_quarantine_file(
         &mut self,

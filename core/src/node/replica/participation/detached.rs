@@ -24,7 +24,8 @@ impl Replica {
 
     /// Handles a listing of a directory check.
     pub(crate) fn handle_listing(&mut self, done: &OpResult, fx: &mut Effects<'_>) {
-        let is_lost = self.directory.handle_listing(done, fx.ops);
+        self.repair.scrubber.observe_listing(done);
+        let is_lost = self.directory.handle_listing(&mut self.cx, done, fx.ops);
         if is_lost && self.may_publish_view() {
             self.directory.mark_lost();
             self.deferred_exit = None;
@@ -55,7 +56,9 @@ impl Replica {
         fx.log_all(cx.raft.take_notes());
         self.clients.reject_all(cx, self.leases.take_clients());
         // A backup is taken from the last view, so that must have all committed entries.
-        while self.cx.exit.is_none() && self.apply_batch(None, fx) {}
+        // But an entry that reads a damaged value would end the process, and with it the last copy.
+        let is_intact = self.cx.damage.suspects.is_empty();
+        while is_intact && self.cx.exit.is_none() && self.apply_batch(None, fx) {}
         // Followers campaign at once if their leader closes its connections, so that spares them
         // an election timeout.
         fx.out.push(Output::Peers(Vec::new()));

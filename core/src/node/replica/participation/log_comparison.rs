@@ -22,7 +22,7 @@ use crate::base::id::{CallId, LogId, MemberId};
 use crate::base::log_summary::LogSummary;
 use crate::base::member::Member;
 use crate::base::owner::Owner;
-use crate::base::time::Instant;
+use crate::base::time::{Duration, Instant};
 use crate::base::tls::TlsRole;
 use crate::base::url::Url;
 use crate::internal::{Effects, Notice, Output};
@@ -30,7 +30,9 @@ use crate::node::boot::members_response::ClusterInfo;
 use crate::node::boot::peer_poll::PeerPoll;
 use crate::node::replica::context::{Context, Start};
 use crate::node::replica::membership::peers::KnownPeers;
-use crate::peer::members::LOG_HEADER;
+use crate::peer::members::{LOG_HEADER, STATE_HEADER};
+use crate::peer::records::STATE_REPAIRING;
+use crate::state::cluster::identity::Introduction;
 use rules::{MemberLog, Outcome};
 
 /// Limits the calls that unknown senders can cause.
@@ -40,6 +42,9 @@ const MAX_URLS: usize = 64;
 /// lost data. That is time for two campaigns. Its member may be unable to lead, so the wait must end.
 const PREFERENCE_TIMEOUTS: u32 = 4;
 
+/// How much longer it is preferred if its member is still fetching damaged data.
+const REPAIR_TIME: Duration = Duration::from_secs(10);
+
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub(crate) struct LogComparison {
     is_restart: bool,
@@ -47,6 +52,8 @@ pub(crate) struct LogComparison {
     poll: Option<PeerPoll<Url, LastCall>>,
     /// When all voters had first responded to that poll.
     complete_since: Option<Instant>,
+    /// The end of the newest log that a peer was repairing, and until when an election waits for it.
+    repairing: Option<(LogId, Instant)>,
     /// The peers whose last response has conflicted with this member's log.
     conflicting: BTreeSet<MemberId>,
     /// Whether there is no leader, and a voter has not responded.
@@ -80,6 +87,7 @@ pub(crate) fn summarize(cx: &Context, has_lost_data: bool) -> LogSummary {
         term_starts: log.term_starts().collect(),
         has_lost_data,
         is_discarded: cx.is_restoring,
+        members_index: cx.members_index(),
     }
 }
 
@@ -89,6 +97,7 @@ impl LogComparison {
             is_restart: start == Start::Restart,
             poll: None,
             complete_since: None,
+            repairing: None,
             conflicting: BTreeSet::new(),
             is_waiting: false,
             may_fork: false,
@@ -190,8 +199,13 @@ impl LogComparison {
         self.is_waiting = outcome == Outcome::Incomplete;
         self.may_fork = self.is_waiting && !rules::has_ready_member(&logs);
         self.vote_floor = rules::least_floor(&logs, cx.owner.member);
+        let patience = cx.config.election_timeout * PREFERENCE_TIMEOUTS;
+        let mut may_prefer = || cx.now.since(*self.complete_since.get_or_insert(cx.now)) < patience;
         match outcome {
-            Outcome::Incomplete => {}
+            Outcome::Incomplete => {
+                let awaited = self.repairing.filter(|(_, until)| cx.now < *until);
+                self.vote_floor = self.vote_floor.max(awaited.unwrap_or_default().0);
+            }
             Outcome::Conflict { newest, other } => {
                 let peer = if newest == cx.owner.member { other } else { newest };
                 let [newest, other] = [newest, other].map(|id| cx.members().display_name(id));
@@ -202,12 +216,14 @@ impl LogComparison {
                 peers.refuse(cx, peer, cause, fx);
             }
             Outcome::Prefer(last) => {
-                let waited = cx.now.since(*self.complete_since.get_or_insert(cx.now));
-                if waited < cx.config.election_timeout * PREFERENCE_TIMEOUTS {
+                if may_prefer() {
                     self.vote_floor = last;
                 }
             }
-            Outcome::Require { newest, last, term, is_final } => {
+            Outcome::Require { is_optional: true, .. } if !may_prefer() => {}
+            // Whoever has noticed the loss is missing from this list, and will call.
+            Outcome::Require { .. } if logs.len() == 1 && cx.members().members.len() == 1 => {}
+            Outcome::Require { newest, last, term, is_final, is_optional } => {
                 self.vote_floor = last;
                 // A learner that has not responded yet may have a newer log.
                 self.overrides_loss = has_lost_data
@@ -216,7 +232,11 @@ impl LogComparison {
                 if self.overrides_loss && !did_override {
                     cx.raft.skip_past_term(cx.now, term);
                     cx.observe_leader();
-                    let warning = describe_loss(cx, newest, last);
+                    let warning = if is_optional {
+                        describe_preference(cx, newest, last)
+                    } else {
+                        describe_loss(cx, newest, last)
+                    };
                     fx.out.push(Output::Notice(Notice::NewestLogWins { warning }));
                 }
             }
@@ -243,6 +263,11 @@ impl LogComparison {
     ) {
         let Some(poll) = &mut self.poll else { return };
         let Some((url, ())) = poll.finish(call) else { return };
+        if let Some(last) = parse_repairing(cx, result) {
+            let until = cx.now + REPAIR_TIME + cx.config.election_timeout * PREFERENCE_TIMEOUTS;
+            let (newest, _) = self.repairing.get_or_insert((last, until));
+            *newest = last.max(*newest);
+        }
         let outcome = parse(cx, result).map_or(LastCall::Failed, |(member, summary, info)| {
             if summary.conflicts_with(&summarize(cx, false)) {
                 self.conflicting.insert(member);
@@ -286,9 +311,26 @@ fn parse(
     Some((member, summary, info))
 }
 
+/// Returns the last entry of a member of this cluster that is repairing its files.
+fn parse_repairing(cx: &Context, result: &Result<CallResponse, String>) -> Option<LogId> {
+    let response =
+        result.as_ref().ok().filter(|it| it.header(STATE_HEADER) == Some(STATE_REPAIRING))?;
+    let nonce = Introduction::read(|name| response.header(name)).nonce?;
+    let summary: LogSummary = serde_json::from_str(response.header(LOG_HEADER)?).ok()?;
+    (cx.state.cluster.nonce == Some(nonce)).then_some(summary.last)
+}
+
+fn describe_preference(cx: &Context, newest: MemberId, last: LogId) -> String {
+    format!(
+        "only the repaired log of {} has entry {}, so this member votes for it",
+        cx.members().display_name(newest),
+        last.index
+    )
+}
+
 fn describe_loss(cx: &Context, newest: MemberId, LogId { term, index }: LogId) -> String {
     format!(
-        "too many voters have lost data for a quorum, and all have responded, so the cluster \
+        "no quorum of voters has all its data, and all have responded, so the cluster \
          continues with the newest log: that of {}, which ends with entry {index} of term {term}. \
          Any acknowledged writes from entry {} on are lost. The log of this member ends with entry {}",
         cx.members().display_name(newest),

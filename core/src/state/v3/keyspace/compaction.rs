@@ -75,15 +75,6 @@ impl Keyspace {
         Ok(CompactionResponse::default())
     }
 
-    /// Cancels watches from the compacted revision if it has no changes. A conversion from etcd drops
-    /// them, and an encoded keyspace does not show that if all were deletions.
-    pub(crate) fn detect_dropped_changes(&mut self) {
-        let compacted = self.image.compacted();
-        if compacted > 1 && !self.image.has_changes_before(compacted.saturating_add(1)) {
-            self.image.state_mut().swept_revision = compacted;
-        }
-    }
-
     /// Frees at most `steps` compacted changes, and returns whether more remain. Sweeping does not
     /// affect responses or hashes.
     ///
@@ -196,7 +187,7 @@ impl KeyspaceImage {
         self.has_changes_before(self.compacted()) || self.state().residue.purge_from.is_some()
     }
 
-    fn has_changes_before(&self, revision: i64) -> bool {
+    pub(crate) fn has_changes_before(&self, revision: i64) -> bool {
         self.state().history.first().is_some_and(|change| change.revision() < revision)
     }
 }

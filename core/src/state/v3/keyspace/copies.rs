@@ -1,6 +1,6 @@
 //! Finds the damaged values of a running keyspace, and exchanges intact copies of records.
 
-use alloc::collections::{BTreeMap, BTreeSet};
+use alloc::collections::BTreeSet;
 use alloc::format;
 use alloc::string::String;
 use alloc::vec::Vec;
@@ -96,20 +96,15 @@ impl KeyspaceImage {
         runs
     }
 
-    /// Verifies the values that are mapped from a snapshot file, or from the `suspects`. Each of
-    /// those comes with the length that its file has at most.
-    pub(crate) fn damaged_values(&self, suspects: &BTreeMap<SegmentId, u64>) -> DamagedValues {
+    /// Verifies the values that are mapped from a snapshot file, or from the `suspects`.
+    pub(crate) fn damaged_values(&self, suspects: &BTreeSet<SegmentId>) -> DamagedValues {
         let mut found = DamagedValues::default();
         let mut bytes = 0;
         let mut is_in_run = false;
         for record in self.rows_after(0).map(|row| row.record) {
             let Some(value) = record.long_value() else { continue };
             let segment = value.segment();
-            let len = segment.and_then(|id| suspects.get(&id));
-            if let Some(len) = len {
-                value.truncate_segment(*len);
-            }
-            if segment.is_some() && len.is_none() || value.try_get().is_some() {
+            if segment.is_some_and(|id| !suspects.contains(&id)) || value.try_get().is_some() {
                 is_in_run = false;
                 continue;
             }
@@ -137,6 +132,20 @@ impl KeyspaceImage {
             let value = record.and_then(|record| record.long_value());
             if let Some(value) = value.filter(|value| value.matches(&copy.kv.value)) {
                 value.relocate(ValueLocation::Heap(Bytes::copy_from_slice(&copy.kv.value)));
+            }
+        }
+    }
+
+    /// Like [`restore_values`](Self::restore_values), from another read of the segment `id`.
+    pub(crate) fn restore_values_from(&self, id: SegmentId, file: &[u8]) {
+        for row in self.rows_after(0) {
+            if let Some(value) = row.record.long_value()
+                && let ValueLocation::Segment { segment, range, .. } = value.location()
+                && segment.id == id
+                && value.try_get().is_none()
+                && let Some(copy) = file.get(range).filter(|copy| value.matches(copy))
+            {
+                value.relocate(ValueLocation::Heap(Bytes::copy_from_slice(copy)));
             }
         }
     }

@@ -8,6 +8,7 @@ use alloc::boxed::Box;
 use core::any::Any;
 use core::fmt;
 use core::num::NonZeroU64;
+use core::sync::atomic::{AtomicU64, Ordering};
 
 use bytes::Bytes;
 use once_cell::race::OnceBox;
@@ -19,6 +20,7 @@ use serde::{Deserialize, Serialize};
 /// `Input::for_damaged_value` to the node. After a panic in the node itself, the node must restart.
 pub const DAMAGED_VALUE: &str = "a stored value has a wrong checksum";
 
+static LOST_PAGES: AtomicU64 = AtomicU64::new(0);
 static HANDLER: OnceBox<fn(DamagedValue) -> !> = OnceBox::new();
 
 static COPY_SOURCE: OnceBox<CopySource> = OnceBox::new();
@@ -47,6 +49,19 @@ pub fn set_damage_handler(handler: fn(DamagedValue) -> !) {
 /// The oracles of a simulator share the keyspaces of its members, and must see the true values.
 pub fn set_copy_source(source: CopySource) {
     COPY_SOURCE.get_or_init(|| Box::new(source));
+}
+
+/// Records that a mapped page is about to be replaced by zeros. A signal handler may call this.
+pub fn record_lost_page() {
+    LOST_PAGES.fetch_add(1, Ordering::SeqCst);
+}
+
+/// How many mapped pages this process has replaced by zeros.
+///
+/// A value is verified before it is copied, and may lose a page in between. So work that holds values
+/// must not use its result if this number has risen meanwhile.
+pub fn lost_pages() -> u64 {
+    LOST_PAGES.load(Ordering::SeqCst)
 }
 
 pub(super) fn find_copy(mapped: Bytes, crc: u32) -> Option<Bytes> {

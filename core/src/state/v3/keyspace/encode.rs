@@ -6,7 +6,7 @@
 //!
 //! ```text
 //! section = 1 (the version) revision compacted+1 changes keys leases
-//! keys    = { common length+1 rest base count change*count } 0 0
+//! keys    = { common length+1 rest base count change*count } swept 0
 //! base    = 0                                            if no record is older than the history
 //!         | version create_revision mod_revision sub lease length value
 //! change  = number revision sub 0                        a deletion
@@ -17,6 +17,7 @@
 //! - Integers are protobuf varints. Lease IDs and TTLs can be negative, and are zigzag-encoded.
 //! - `changes` is the number of changes from the compacted revision on. Only a keyspace imported
 //!   from etcd may lack the changes of the compacted revision itself ([`records`]).
+//! - `swept` is 1 in that case, and otherwise 0. Releases before 0.4.0 write 0, and ignore the value.
 //! - Keys are sorted and prefix-compressed: `common` bytes of the previous key, then `rest`.
 //! - `number` is the 1-based position of a change in the history. `number` and `revision` are
 //!   deltas to the key's previous change, or to 0. `sub` is the sub-revision.
@@ -220,7 +221,7 @@ fn write_keys<'a>(
             return Some(KeyspaceEncoder { last: Some(latest.clone()), changes });
         }
     }
-    varint(out, 0);
+    varint(out, (state.compacted > 0 && state.swept_revision >= state.compacted).into());
     varint(out, 0);
     None
 }

@@ -2,7 +2,6 @@
 
 use alloc::sync::Arc;
 use alloc::vec::Vec;
-use core::sync::atomic::{AtomicU64, Ordering};
 
 use bytes::Bytes;
 
@@ -21,8 +20,7 @@ pub fn remap_segment(keys: &KeyspaceImage, id: u64, file: &Bytes) -> Vec<Bytes> 
             && file.get(range.clone()).is_some_and(|new| *new != segment.bytes[range.clone()])
         {
             changed.push(segment.bytes.slice(range.clone()));
-            let readable = AtomicU64::new(segment.readable.load(Ordering::Relaxed));
-            let segment = Arc::new(MappedSegment { id: segment.id, bytes: file.clone(), readable });
+            let segment = Arc::new(MappedSegment { id: segment.id, bytes: file.clone() });
             value.relocate(ValueLocation::Segment { segment, range, crc });
         }
     }

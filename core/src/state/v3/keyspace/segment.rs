@@ -3,7 +3,8 @@
 //! ```text
 //! segment = "QUORSEG\n" values index index_offset:8
 //! values  = { value crc:4 }                               for each record except tombstones
-//! index   = { revision sub key_length key version put? }  for each record
+//! index   = records 2^64-1 { crc:4 }                      the CRCs of the values again
+//! records = { revision sub key_length key version put? }
 //! put     = age lease value_length                        unless the version is 0
 //! ```
 //!
@@ -13,6 +14,9 @@
 //!   followed by the index. So equal segments have the same name on every member.
 //! - Each value has its own CRC-32. The ID binds it to the key and the revision of its record. A
 //!   loaded record keeps the CRC in memory, and checks it on every read.
+//! - With its copy of the CRCs, the index verifies alone, so a lost block costs only its own values.
+//!   Releases before 0.4.0 write only `records`. They read this index too, because they stop at a
+//!   revision that is out of range.
 //! - The format version is stored in the snapshot file that lists the segment.
 
 pub(crate) mod rebuild;
@@ -83,6 +87,13 @@ fn segment_id(hasher: &SipHasher13) -> SegmentId {
     SegmentId(NonZeroU64::new(hasher.finish()).unwrap_or(NonZeroU64::MIN))
 }
 
+fn id_of(crcs: &[u8], index: &[u8]) -> SegmentId {
+    let mut hasher = SipHasher13::new();
+    hasher.write(crcs);
+    hasher.write(index);
+    segment_id(&hasher)
+}
+
 /// Encodes the next rows into a segment of about `limit` bytes. Returns `None` if no row is left.
 pub(crate) fn encode(rows: &mut KeyRows, limit: usize) -> Option<EncodedSegment> {
     // Collect the rows first, so that the buffer is allocated only once.
@@ -151,11 +162,12 @@ fn live_records(segment: &[u8], dropped: Vec<RecordId>) -> impl Iterator<Item = 
     items.filter(move |item| dropped.next_if_eq(&item.id).is_none())
 }
 
+#[derive(Clone)]
 struct SegmentEncoder {
     /// The magic and the values.
     out: Vec<u8>,
     index: Vec<u8>,
-    hasher: SipHasher13,
+    crcs: Vec<u8>,
     last: RecordId,
     records: u64,
 }
@@ -164,8 +176,7 @@ impl SegmentEncoder {
     fn new(capacity: usize) -> Self {
         let mut out = Vec::with_capacity(capacity + 2 * MAGIC.len());
         out.put_slice(MAGIC);
-        let hasher = SipHasher13::new();
-        Self { out, index: Vec::new(), hasher, last: RecordId::default(), records: 0 }
+        Self { out, index: Vec::new(), crcs: Vec::new(), last: RecordId::default(), records: 0 }
     }
 
     fn push(&mut self, item: &SegmentRecord<'_>, value: &[u8]) {
@@ -182,19 +193,25 @@ impl SegmentEncoder {
             let crc = crc32fast::hash(value).to_le_bytes();
             self.out.put_slice(value);
             self.out.put_slice(&crc);
-            self.hasher.write(&crc);
+            self.crcs.put_slice(&crc);
         }
         self.last = item.id;
         self.records += 1;
     }
 
-    fn finish(self) -> Option<EncodedSegment> {
-        let Self { mut out, index, mut hasher, last, records } = self;
+    fn finish(mut self) -> Option<EncodedSegment> {
+        encode_varint(u64::MAX, &mut self.index);
+        self.index.put_slice(&self.crcs);
+        self.finish_as_before_0_4()
+    }
+
+    fn finish_as_before_0_4(self) -> Option<EncodedSegment> {
+        let Self { mut out, index, crcs, last, records } = self;
         let index_offset = out.len() as u64;
-        hasher.write(&index);
+        out.reserve_exact(index.len() + size_of_val(&index_offset));
         out.put_slice(&index);
         out.put_u64_le(index_offset);
-        let id = segment_id(&hasher);
+        let id = id_of(&crcs, &index);
         (records > 0).then(|| EncodedSegment { id, bytes: out.into(), last, records })
     }
 }

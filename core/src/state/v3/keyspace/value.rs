@@ -12,7 +12,6 @@ use alloc::sync::Arc;
 use core::num::NonZeroU64;
 use core::ops::Range;
 use core::panic::RefUnwindSafe;
-use core::sync::atomic::{AtomicU64, Ordering};
 
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
@@ -58,8 +57,6 @@ impl RefUnwindSafe for LongValue {}
 pub(super) struct MappedSegment {
     pub(super) id: SegmentId,
     pub(super) bytes: Bytes,
-    /// The length of the file if it was truncated. A read beyond that would raise SIGBUS.
-    pub(super) readable: AtomicU64,
 }
 
 #[derive(Clone)]
@@ -132,9 +129,6 @@ impl LongValue {
             ValueLocation::Heap(bytes) => return Some(bytes.clone()),
             ValueLocation::File { bytes, crc } => (bytes.clone(), *crc),
             ValueLocation::Segment { segment, range, crc } => {
-                if range.end as u64 > segment.readable.load(Ordering::Relaxed) {
-                    return None;
-                }
                 (segment.bytes.slice(range.clone()), *crc)
             }
         };
@@ -149,13 +143,6 @@ impl LongValue {
             ValueLocation::Segment { segment, range, .. } => {
                 Some(segment.bytes.slice(range.clone()))
             }
-        }
-    }
-
-    /// Records that the segment of this value has only `len` bytes left.
-    pub(super) fn truncate_segment(&self, len: u64) {
-        if let ValueLocation::Segment { segment, .. } = &*self.0.read() {
-            segment.readable.fetch_min(len, Ordering::Relaxed);
         }
     }
 

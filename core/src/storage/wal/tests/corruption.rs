@@ -45,15 +45,12 @@ fn sample(seed: u64, batches: usize) -> Vec<(String, Bytes)> {
     segments(&sample_harness(seed, batches))
 }
 
-/// The offset up to which the files prove that a segment is durable.
-fn durable_offset(files: &[(String, Bytes)], at: usize) -> u64 {
+/// The offset after the last batch of a segment.
+fn protected_len(files: &[(String, Bytes)], at: usize) -> usize {
     let file = &files[at].1;
     let header = SegmentHeader::decode(file).unwrap();
     let scan = segment::read(file, header.salt, |_, _| Ok::<(), ()>(())).unwrap();
-    match files.get(at + 1) {
-        Some(next) => SegmentHeader::decode(&next.1).unwrap().previous.unwrap().end,
-        None => scan.durable,
-    }
+    scan.end as usize
 }
 
 fn flip(file: &Bytes, at: usize, bit: usize) -> Bytes {
@@ -63,22 +60,22 @@ fn flip(file: &Bytes, at: usize, bit: usize) -> Bytes {
 }
 
 #[test]
-fn bit_flip_before_last_durable_offset_is_refused() {
+fn bit_flip_in_any_batch_is_refused() {
     let files = sample(5, 9);
     let intact = replay(&files).unwrap().unwrap();
     for which in 0..files.len() {
-        let durable_offset = durable_offset(&files, which) as usize;
-        assert!(durable_offset > header::LEN as usize, "the sample has durable batches");
+        let protected = protected_len(&files, which);
+        assert!(protected > header::LEN as usize, "the sample has durable batches");
         for at in 0..files[which].1.len() {
             let mut damaged = files.clone();
             damaged[which].1 = flip(&files[which].1, at, at % 8);
             let found = replay(&damaged);
-            if at < durable_offset {
+            if at < protected {
                 let refusal = found.expect_err(&format!("{which} {at}"));
                 assert!(refusal.message.contains(&files[which].0), "{refusal:?}");
             } else {
                 let found = found.unwrap().unwrap();
-                assert!(intact.entries.starts_with(&found.entries));
+                assert_eq!(intact.entries, found.entries);
                 assert_eq!(found.tail.is_some(), which + 1 == files.len());
             }
         }
@@ -181,7 +178,7 @@ proptest! {
     #![proptest_config(ProptestConfig { cases: 300, failure_persistence: None, ..Default::default() })]
 
     #[test]
-    fn corruption_is_refused_exactly_before_a_durable_offset(
+    fn noise_is_refused_only_in_batches_and_never_changes_them(
         seed in any::<u64>(),
         batches in 1..60_usize,
         which in any::<prop::sample::Index>(),
@@ -199,12 +196,16 @@ proptest! {
             [&file[..at], &noise[..end - at], &file[end..]].concat().into();
         // Noise may destroy the batches that carry the last marks.
         let durable_offset = match SegmentHeader::decode(&damaged[which].1) {
-            Ok(_) => durable_offset(&damaged, which),
+            Ok(_) if which + 1 < files.len() => protected_len(&files, which) as u64,
+            Ok(header) => {
+                segment::read(&damaged[which].1, header.salt, |_, _| Ok::<(), ()>(())).unwrap().durable
+            }
             Err(_) => u64::MAX,
         };
         let first = file.iter().zip(&damaged[which].1).position(|(a, b)| a != b);
+        // Noise in the place of the next salt may have been a batch.
         match replay(&damaged) {
-            Err(_) => prop_assert!(first.is_some_and(|first| (first as u64) < durable_offset)),
+            Err(_) => prop_assert!(first.is_some_and(|first| first < protected_len(&files, which) + 8)),
             Ok(found) => {
                 prop_assert!(first.is_none_or(|first| (first as u64) >= durable_offset));
                 let found = found.unwrap();
@@ -240,7 +241,7 @@ proptest! {
                 _ => WalBatch::default(),
             };
             let sealed =
-                UnsealedBatch::new(&batch)
+                UnsealedBatch::new(&batch, None)
                     .seal(header.salt, file.len() as u64, header::LEN, prev_crc);
             prev_crc = sealed.crc;
             file.extend_from_slice(&sealed.bytes);

@@ -7,7 +7,7 @@ use bytes::BytesMut;
 use quorate_core::api::budget::{Account, Reservation};
 use quorate_core::api::fair_queue::ClientKey;
 use quorate_core::api::v3::Status;
-use quorate_core::internal::{PulledResponse, Threshold};
+use quorate_core::internal::{PulledResponse, Threshold, lost_pages};
 
 use crate::client::ClientPort;
 use crate::client::scans::{Scan, damaged_value};
@@ -22,6 +22,7 @@ pub(super) struct Pull<P: Platform> {
     scan: Option<Scan<Result<Box<PulledResponse>, Status>>>,
     memory: Reservation,
     pinned: Reservation,
+    lost_pages: u64,
 }
 
 impl<P: Platform> ClientPort<P> {
@@ -45,6 +46,7 @@ impl<P: Platform> Pull<P> {
             pinned: account.pins().charge(0),
             response: Some(Box::new(response)),
             scan: None,
+            lost_pages: lost_pages(),
         }
     }
 
@@ -69,6 +71,10 @@ impl<P: Platform> Pull<P> {
             if let Some(response) = &mut self.response {
                 let before = out.len();
                 let has_pulled = response.pull(room.min(max_bytes), out);
+                if lost_pages() != self.lost_pages {
+                    out.truncate(before);
+                    return Poll::Ready(Err(damaged_value()));
+                }
                 if has_pulled || response.is_done() {
                     self.port
                         .shared

@@ -14,7 +14,7 @@ use quorate_core::api::v3::call::{CallContext, CallStep, Continuation, PasswordC
 use quorate_core::api::v3::{GrpcCode, RpcError, RpcMethod, RpcRequest, RpcResponse, Status, cost};
 use quorate_core::interface::v3::NodeRequest;
 use quorate_core::interface::{Request, Response, View};
-use quorate_core::internal::{DamagedValue, SlicedRead};
+use quorate_core::internal::{DamagedValue, SlicedRead, is_defragmented};
 use quorate_core::proto::watch::WatchCreateRequest;
 
 use super::CallMetadata;
@@ -98,6 +98,12 @@ impl<P: Platform> ClientPort<P> {
             trace.stamp(RequestRecord::begin_wait);
             self.await_ready(request.method()).await?;
             trace.stamp(RequestRecord::end_wait);
+        }
+        if request.method() == RpcMethod::Defragment {
+            let compacted = self.with_view(|view| view.keys.compacted())?;
+            let published = &self.shared.published;
+            Box::pin(published.wait_while_in_service(move |view| is_defragmented(view, compacted)))
+                .await;
         }
         let is_brief = cost::is_brief(&request);
         let mut step = self.with_context(metadata, |context| begin(request, context))?;

@@ -88,6 +88,8 @@ fn recovery_refuses_corruption_of_durable_log_bytes() {
         let damage = [Corruption::Flip, Corruption::Zero, Corruption::Misplaced][round % 3];
         let age = rng.index(3);
         let rot = Rot { file: FileKind::Log, age, place_ppm: rng.below(1_000_000), damage };
+        // This log has no marker, so nothing proves that its last write was durable.
+        let may_be_torn = disk.files().log_change(&rot).is_some_and(|it| it.torn_from.is_some());
         if !disk.files().corrupt(&rot) {
             continue;
         }
@@ -98,7 +100,10 @@ fn recovery_refuses_corruption_of_durable_log_bytes() {
                 refused += 1;
             }
             Ok(count) => {
-                assert_eq!(count as u64, entries, "{rot:?}");
+                assert!(
+                    count as u64 == entries || may_be_torn,
+                    "{rot:?} leaves {count} of {entries}"
+                );
                 harmless += 1;
             }
         }

@@ -103,7 +103,13 @@ impl World {
             (HostAction::Jump(by_ms), _) => Fault::Jump { host, by_ms: *by_ms },
             (HostAction::Misread, _) => Fault::Misread { host, rot: flip(FileKind::Snapshot) },
             (HostAction::MisreadIdentity, _) => {
+                self.files(host).repeat_misread();
                 Fault::Misread { host, rot: flip(FileKind::Identity) }
+            }
+            (HostAction::DropRoster, _) => {
+                self.files(host).remove(format!("{ROOT}/roster").into());
+                self.files(host).sync_dir(ROOT);
+                return true;
             }
             (HostAction::DamageIdentity, _) => Fault::Rot { host, rot: flip(FileKind::Identity) },
             (HostAction::Start, None) => {

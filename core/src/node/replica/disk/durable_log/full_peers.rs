@@ -42,6 +42,12 @@ impl FullPeers {
         }
     }
 
+    pub(super) fn withdraw_if(&mut self, follower: MemberId, has_room: impl FnOnce() -> bool) {
+        if self.reports.contains_key(&follower) && has_room() && !planted!(KeepOutdatedFullReport) {
+            self.reports.remove(&follower);
+        }
+    }
+
     /// Whether this member leads, and needs a full voter to commit. `is_full` is its own state.
     pub(super) fn are_needed(&self, cx: &Context, is_full: bool) -> bool {
         let own = cx.owner.member;

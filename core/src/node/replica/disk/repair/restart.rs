@@ -1,5 +1,5 @@
-//! Asks the driver for a restart, if only a start can repair this member: its state has diverged, or
-//! its newest log file is gone.
+//! Asks the driver for a restart, if only a start can repair this member: its state has diverged, its
+//! newest log file is gone, or it needs a damaged value that its peers no longer have.
 //!
 //! The memory may be the last copy of the data, and the others may need this member's vote. So a
 //! majority of the voters must first confirm that it runs.
@@ -16,7 +16,7 @@ use crate::base::http::CallResponse;
 use crate::base::id::CallId;
 use crate::base::owner::Owner;
 use crate::base::time::{Duration, Instant};
-use crate::internal::{Effects, Output, RestartCause};
+use crate::internal::{DamagedValue, Effects, Output, RestartCause};
 use crate::node::boot::repair_calls::{QuorumPoll, RETRY_INTERVAL};
 use crate::node::replica::context::Context;
 use crate::storage::disk_state::{DIVERGED, IDENTITY, ROOT, find_file};
@@ -28,6 +28,8 @@ const REPEAT_DELAY: Duration = Duration::from_secs(60);
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub(crate) struct RestartCheck {
     has_served: bool,
+    /// The value for which a task has waited too long.
+    pub(crate) blocking_value: Option<DamagedValue>,
     step: RestartStep,
 }
 
@@ -36,6 +38,8 @@ enum RestartStep {
     #[default]
     Unneeded,
     Listing(Ticket),
+    /// The listing has failed, and is repeated at this time.
+    Pausing(Instant),
     Polling(Box<QuorumPoll>),
     Done,
 }
@@ -44,6 +48,7 @@ impl RestartCheck {
     pub(crate) const fn deadline(&self) -> Option<Instant> {
         match &self.step {
             RestartStep::Polling(poll) => poll.deadline(),
+            RestartStep::Pausing(until) => Some(*until),
             _ => None,
         }
     }
@@ -54,7 +59,8 @@ impl RestartCheck {
                 self.has_served |= cx.ready;
                 self.step = RestartStep::Unneeded;
             }
-            RestartStep::Unneeded => {
+            RestartStep::Pausing(until) if cx.now < *until => {}
+            RestartStep::Unneeded | RestartStep::Pausing(_) => {
                 self.step = RestartStep::Listing(fx.ops.list_for(Owner::RestartCheck, ROOT));
             }
             RestartStep::Polling(poll) => {
@@ -69,10 +75,17 @@ impl RestartCheck {
         if !matches!(self.step, RestartStep::Listing(ticket) if ticket == done.ticket) {
             return;
         }
-        self.step = RestartStep::Done;
+
+        self.step = if done.result.is_ok() {
+            RestartStep::Done
+        } else {
+            RestartStep::Pausing(cx.now + RETRY_INTERVAL)
+        };
         if let (Ok(OpOutput::Entries(root)), Some(nonce)) = (&done.result, cx.state.cluster.nonce)
             && [IDENTITY, roster::PATH].iter().all(|path| find_file(root, path).is_some())
-            && (cx.fitness.has(Impairment::DirectoryLost) || find_file(root, DIVERGED).is_none())
+            && (cx.fitness.has(Impairment::DirectoryLost)
+                || self.blocking_value.is_some()
+                || find_file(root, DIVERGED).is_none())
         {
             let members = Vec::from_iter(cx.members().iter().cloned());
             let due = cx.now + if self.has_served { RETRY_INTERVAL } else { REPEAT_DELAY };
@@ -92,7 +105,10 @@ impl RestartCheck {
             && info.has_majority(|voter| poll.has_confirmed(voter))
         {
             self.step = RestartStep::Done;
-            fx.out.push(Output::Restart(RestartCause::PeersCanRestore));
+            let cause = self
+                .blocking_value
+                .map_or(RestartCause::PeersCanRestore, RestartCause::DamagedValue);
+            fx.out.push(Output::Restart(cause));
         }
     }
 }

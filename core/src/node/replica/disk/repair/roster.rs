@@ -10,7 +10,7 @@ use crate::base::retry::Retry;
 use crate::base::time::Instant;
 use crate::node::replica::context::Context;
 use crate::node::replica::durable_file::{DurableFile, DurableFileKind};
-use crate::state::cluster::identity::Nonce;
+use crate::state::cluster::identity::{Incarnation, Nonce};
 use crate::state::cluster::json;
 use crate::storage::roster::{PATH, Roster};
 
@@ -34,7 +34,13 @@ impl RosterFile {
         self.file.deadline()
     }
 
-    pub(super) fn advance(&mut self, cx: &Context, ops: &mut DiskOps) {
+    pub(super) fn advance(
+        &mut self,
+        cx: &Context,
+        incarnation: Incarnation,
+        is_marked_migrating: bool,
+        ops: &mut DiskOps,
+    ) {
         let Some(nonce) = current_nonce(cx) else { return };
         let cluster = &cx.state.cluster;
         if !cluster.iter().eq(&self.members) {
@@ -52,7 +58,20 @@ impl RosterFile {
         }
         let members = json::encode_members(&self.members);
         let wal_dir = cx.config.storage.wal_dir.clone();
-        let roster = Roster { owner: cx.owner, nonce, wal_dir, is_reset: false, members };
+        let roster = Roster {
+            owner: cx.owner,
+            nonce,
+            wal_dir,
+            is_reset: false,
+            members,
+            members_index: cx.members_index(),
+            incarnation: Some(incarnation),
+            is_marked_migrating,
+        };
+        self.write(&roster, ops);
+    }
+
+    pub(crate) fn write(&mut self, roster: &Roster, ops: &mut DiskOps) {
         self.file.begin(ops, |ops| roster.write(ops));
     }
 

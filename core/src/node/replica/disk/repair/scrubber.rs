@@ -9,7 +9,7 @@ use alloc::vec::Vec;
 
 use serde::{Deserialize, Serialize};
 
-use crate::base::disk::{OpOutput, OpResult, Ticket};
+use crate::base::disk::{DiskErrorKind, OpOutput, OpResult, Ticket};
 use crate::base::id::CallId;
 use crate::base::owner::Owner;
 use crate::base::time::{Duration, Instant};
@@ -45,8 +45,9 @@ pub(crate) struct Scrubber {
     queue: BTreeSet<StoredFile>,
     verifying: Option<(CallId, StoredFile, Instant)>,
     paused_until: Instant,
-    /// The damaged files, and their lengths. They count only if they are still needed.
-    found: Vec<(StoredFile, u64)>,
+    suspects_log: bool,
+    /// The damaged files. They count only if they are still needed.
+    found: Vec<StoredFile>,
 }
 
 impl Scrubber {
@@ -75,8 +76,8 @@ impl Scrubber {
         let now = cx.now;
         if !self.found.is_empty() {
             let needed = needed();
-            let found = self.found.drain(..).filter(|(file, _)| needed.contains_key(file));
-            found.for_each(|(file, len)| cx.damage.report_with_len(file, len));
+            let found = self.found.drain(..).filter(|file| needed.contains_key(file));
+            found.for_each(|file| cx.damage.report(file));
         }
         let interval = cx.flags.corruption_checks.interval.unwrap_or(DEFAULT_PASS_INTERVAL);
         let (listing_at, pass_at) = self.due.get_or_insert_with(|| {
@@ -98,6 +99,10 @@ impl Scrubber {
             *pass_at = now + interval;
             self.queue = needed().into_keys().collect();
         }
+        if core::mem::take(&mut self.suspects_log) {
+            self.queue.extend(needed().into_keys().filter(|it| matches!(it, StoredFile::Log(_))));
+            self.paused_until = now;
+        }
         if self.next_file_at().is_some_and(|due| now >= due) {
             let needed = needed();
             self.queue.retain(|it| needed.contains_key(it) && !cx.damage.files.contains(it));
@@ -108,15 +113,21 @@ impl Scrubber {
         }
     }
 
-    pub(crate) fn handle_verified(&mut self, now: Instant, call: CallId, damage: Option<u64>) {
+    pub(crate) fn handle_verified(&mut self, now: Instant, call: CallId, is_damaged: bool) {
         if let Some((_, file, since)) = self.verifying.take_if(|(pending, ..)| *pending == call) {
             self.paused_until = now + (now.since(since) * PAUSE_FACTOR).min(MAX_PAUSE);
-            self.found.extend(damage.map(|len| (file, len)));
+            self.found.extend(is_damaged.then_some(file));
         }
+    }
+
+    /// Verifies the log soon if a listing has failed, as it does after a change to the latest writes.
+    pub(crate) fn observe_listing(&mut self, done: &OpResult) {
+        self.suspects_log |= done.result.as_ref().is_err_and(|it| it.kind == DiskErrorKind::Other);
     }
 
     /// Compares a listing with the files that it must show.
     pub(crate) fn handle_listing(&mut self, cx: &Context, done: &OpResult) {
+        self.observe_listing(done);
         let Some(dir) = self.listings.remove(&done.ticket) else { return };
         let Ok(OpOutput::Entries(entries)) = &done.result else { return };
         let lengths: BTreeMap<&str, u64> = entries.iter().map(|it| (&*it.name, it.len)).collect();
@@ -127,10 +138,8 @@ impl Scrubber {
                         && self.snapshots.insert(file.clone(), *len) != Some(*len);
                     self.queue.extend(has_changed.then(|| file.clone()));
                 }
-                Some(len) if !cx.damage.files.contains(file) && !planted!(IgnoreMissingFile) => {
-                    // A shortened file has lost the values beyond its end. A deleted file stays
-                    // mapped, so all its values can still be read, and it reports no length.
-                    self.found.push((file.clone(), len.copied().unwrap_or(u64::MAX)));
+                Some(_) if !cx.damage.files.contains(file) && !planted!(IgnoreMissingFile) => {
+                    self.found.push(file.clone());
                 }
                 _ => {}
             }

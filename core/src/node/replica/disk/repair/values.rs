@@ -82,7 +82,7 @@ impl ValueRepair {
                 Owner::ValueRepair,
                 TaskKind::FindDamagedValues { keys, suspects: suspects.clone() },
             );
-            self.scan = Some((suspects.into_keys().collect(), cx.now));
+            self.scan = Some((suspects, cx.now));
         }
     }
 
@@ -93,13 +93,13 @@ impl ValueRepair {
         fx: &mut Effects<'_>,
     ) {
         let Some((scanned, since)) = self.scan.take() else { return };
-        cx.damage.suspects.retain(|id, _| !scanned.contains(id) || found.segments.contains(id));
+        cx.damage.suspects.retain(|id| !scanned.contains(id) || found.segments.contains(id));
         self.failures = if self.missing == found.queries { self.failures + 1 } else { 0 };
         self.missing = found.queries;
         if self.missing.is_empty() {
             return;
         }
-        // A round asks each peer once, and the step after the last peer is the pause.
+        // A round asks each peer once, and then pauses. Meanwhile, it tries the disk again.
         let mut peers: Vec<_> = peer_urls(cx.members().iter(), cx.owner.member).collect();
         // The leader is known to be reachable, so it is asked first.
         peers.sort_by_key(|(_, id)| Some(*id) != cx.raft.leader());
@@ -111,6 +111,14 @@ impl ValueRepair {
         if let Some((url, _)) = peers.get(step) {
             self.fetch = Some(RecordFetch::new(url.clone(), self.missing.clone()));
             return;
+        }
+        let round = self.failures / (peers.len() + 1);
+        if let Some(&id) = found.segments.iter().nth(round % found.segments.len().max(1)) {
+            fx.compute_for(
+                Owner::ValueRepair,
+                TaskKind::RereadValues { keys: cx.state.keys.image(), id },
+            );
+            self.is_restoring = true;
         }
         let pause = cx.now.since(since) * PAUSE_FACTOR;
         self.retry.schedule_at(cx.now + pause.clamp(RETRY_INTERVAL, REPORT_INTERVAL));

@@ -60,7 +60,7 @@ impl Snapshots {
             StoredFile::Small(_) => false,
             StoredFile::Log(path) => log.wal().active_file().is_some_and(|it| *it.0 != **path),
             StoredFile::Snapshot(_) => true,
-            StoredFile::Segment(id) => !cx.damage.suspects.contains_key(id),
+            StoredFile::Segment(id) => !cx.damage.suspects.contains(id),
         });
         replaceable.map(|file| !self.newest_uses(file)).min()
     }

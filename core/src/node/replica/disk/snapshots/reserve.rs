@@ -14,6 +14,7 @@ use crate::base::retry::Retry;
 use crate::base::time::Instant;
 use crate::config::Config;
 use crate::storage::disk_state::ROOT;
+use crate::storage::wal::allocation_chunk;
 
 /// The number of steps up to the largest size.
 const STEPS: u64 = 8;
@@ -36,6 +37,7 @@ enum ReserveState {
     Growing {
         file: FileId,
         len: u64,
+        step: u64,
         ticket: Ticket,
     },
     Lent,
@@ -103,14 +105,17 @@ impl CheckpointReserve {
             let file = ops.file();
             ops.extend([Op::Create { file, path: path() }, Op::Close { file }]);
         }
-        let (file, len, ticket) = (ops.file(), self.held + step_bytes(config), ops.ticket());
+        let step = step_bytes(config);
+        let len = (self.held + allocation_chunk(config.wal_segment_bytes))
+            .min((self.held / step + 1) * step);
+        let (file, ticket) = (ops.file(), ops.ticket());
         ops.extend([Op::Open { file, path: path() }, Op::Preallocate { file, len, ticket }]);
-        self.state = ReserveState::Growing { file, len, ticket };
+        self.state = ReserveState::Growing { file, len, step, ticket };
     }
 
     /// Returns whether the result belongs to the reserve.
     pub(super) fn handle(&mut self, now: Instant, done: &OpResult, ops: &mut DiskOps) -> bool {
-        let ReserveState::Growing { file, len, ticket } = self.state else { return false };
+        let ReserveState::Growing { file, len, step, ticket } = self.state else { return false };
         if ticket != done.ticket {
             return false;
         }
@@ -121,7 +126,8 @@ impl CheckpointReserve {
         match &done.result {
             Ok(_) => self.held = len,
             Err(error) if error.kind == DiskErrorKind::NoSpace => {
-                // ext4 keeps a partial allocation, which would leave nothing for the small files.
+                // A part of a step would leave nothing for the small files.
+                self.held -= self.held % step;
                 ops.push(Op::Truncate { file, len: self.held });
                 self.is_depleted = true;
             }

@@ -69,6 +69,10 @@ impl Hashing {
         self.report.take_if(|report| report.index == index);
     }
 
+    pub(super) const fn abandon(&mut self) {
+        self.running = None;
+    }
+
     /// Starts the next step. After the last one, returns the index and the duration of the hash.
     pub(super) fn handle_step(
         &mut self,

@@ -49,6 +49,8 @@ pub(super) enum Outcome {
         term: u64,
         /// False while a member leads. It could still commit with a forgotten acknowledgement.
         is_final: bool,
+        /// Whether enough voters have their data after all, but lack the end of this repaired log.
+        is_optional: bool,
     },
     /// Too few voters have their data, and any choice may undo a commit. The operator must make it.
     Conflict { newest: MemberId, other: MemberId },
@@ -78,25 +80,36 @@ pub(super) fn compare(logs: &Logs<'_>) -> Outcome {
         return Outcome::Incomplete;
     };
     let summary = |id: &MemberId| logs.get(id).map(|log| &log.summary);
-    let has_log = |id| summary(id).is_some_and(|it| !it.is_discarded);
+
     // A learner cannot be elected. If it has the newest log, the status names it for a forced start.
-    if !voters.contains(&newest) || !voters.iter().all(has_log) {
+    if !voters.contains(&newest) || !voters.iter().all(|id| logs.contains_key(id)) {
         return Outcome::Incomplete;
     }
     let intact = voters.iter().filter_map(summary).filter(|it| !it.has_lost_data);
     let intact_end = intact.clone().map(|it| it.last).max().unwrap_or_default();
     let has_all_commits = logs.values().all(|log| log.summary.committed <= intact_end);
-    if intact.count() >= majority(voters.len()) && has_all_commits {
+    let is_optional = intact.count() >= majority(voters.len()) && has_all_commits;
+    // A zeroed end can go unnoticed too, and a repaired log may have the only other copy of it.
+    let has_last_copy = best.is_discarded
+        && best.last > intact_end
+        && logs.values().all(|log| best.supersedes(&log.summary));
+    if is_optional && !has_last_copy {
         return Outcome::Prefer(intact_end);
     }
     if let Some((&other, _)) = logs.iter().find(|(_, log)| !best.supersedes(&log.summary)) {
         return Outcome::Conflict { newest, other };
+    }
+    // A roster outlasts the entries that have added a voter, and that voter may still have them.
+    let latest_list = logs.values().max_by_key(|log| log.summary.members_index);
+    if latest_list.is_some_and(|log| !log.voters.iter().all(|id| logs.contains_key(id))) {
+        return Outcome::Incomplete;
     }
     Outcome::Require {
         newest,
         last: best.last,
         term: logs.values().map(|log| log.summary.term).max().unwrap_or(0),
         is_final: logs.values().all(|log| !log.summary.is_leader),
+        is_optional,
     }
 }
 
@@ -125,8 +138,13 @@ mod tests {
 
     #[test]
     fn newest_log_wins_once_all_voters_have_shown_theirs() {
-        let required =
-            |term, is_final| Outcome::Require { newest: MemberId(1), last: LAST, term, is_final };
+        let required = |term, is_final| Outcome::Require {
+            newest: MemberId(1),
+            last: LAST,
+            term,
+            is_final,
+            is_optional: false,
+        };
         let later = LogSummary { term: 7, ..lost(&[1]) };
         assert_eq!(outcome([newest(), lost(&[1, 2]), later]), required(7, true));
         let leader = LogSummary { is_leader: true, ..newest() };
@@ -134,10 +152,56 @@ mod tests {
     }
 
     #[test]
+    fn log_that_a_repair_has_cut_is_not_waited_for() {
+        let discarded = LogSummary { is_discarded: true, ..lost(&[]) };
+        let required = Outcome::Require {
+            newest: MemberId(1),
+            last: LAST,
+            term: 2,
+            is_final: true,
+            is_optional: false,
+        };
+        assert_eq!(outcome([newest(), lost(&[1]), discarded]), required);
+    }
+
+    #[test]
+    fn repaired_log_is_preferred_if_it_alone_has_the_last_entry() {
+        let intact = || LogSummary::of_terms(&[1]);
+        let repaired = LogSummary {
+            has_lost_data: true,
+            is_discarded: true,
+            committed: intact().last,
+            ..newest()
+        };
+        let preferred = Outcome::Require {
+            newest: MemberId(1),
+            last: LAST,
+            term: 2,
+            is_final: true,
+            is_optional: true,
+        };
+        assert_eq!(outcome([repaired, intact(), intact()]), preferred);
+    }
+
+    #[test]
+    fn voter_that_only_a_roster_lists_is_waited_for_unless_the_roster_is_older() {
+        let outcome = |members_index| {
+            let log = |summary, voters| MemberLog {
+                summary,
+                voters: (1..=voters).map(MemberId).collect(),
+            };
+            let cut = log(LogSummary { is_discarded: true, members_index, ..lost(&[1]) }, 4);
+            let intact = log(LogSummary { members_index: LAST.index, ..newest() }, 3);
+            compare(&(1..).map(MemberId).zip([&intact, &cut, &cut]).collect())
+        };
+        assert_eq!(outcome(LAST.index + 1), Outcome::Incomplete);
+        assert!(matches!(outcome(LAST.index - 1), Outcome::Require { last: LAST, .. }));
+    }
+
+    #[test]
     fn members_wait_while_a_newer_log_may_exist() {
         assert_eq!(outcome([newest(), lost(&[1])]), Outcome::Incomplete);
-        let discarded = LogSummary { is_discarded: true, ..lost(&[]) };
-        assert_eq!(outcome([newest(), lost(&[1]), discarded]), Outcome::Incomplete);
+
         assert_eq!(outcome([lost(&[1]), lost(&[1]), lost(&[1]), newest()]), Outcome::Incomplete);
     }
 

@@ -120,7 +120,10 @@ impl DecodedKeys {
     /// Reads a key with all its records. Returns false after the last one.
     fn read_key(&mut self, input: &mut SectionReader<'_>) -> Result<bool, KeyspaceDecodeError> {
         let common = input.varint()?;
-        let Some(len) = input.varint()?.checked_sub(1) else { return Ok(false) };
+        let Some(len) = input.varint()?.checked_sub(1) else {
+            self.lacks_compacted |= common == 1;
+            return Ok(false);
+        };
         let before = self.keys.last().map_or(&b""[..], KeyRecord::key);
         let common = usize::try_from(common).ok().and_then(|common| before.get(..common));
         let common = input.expect(common, "an invalid shared prefix length")?;

@@ -58,7 +58,8 @@ impl RecordImporter {
             compacted: compacted.max(-1),
             builder: KeyspaceBuilder::new(),
             last: (0, 0),
-            lacks_compacted: false,
+            // The rows do not show whether etcd has dropped deletions of the compacted revision.
+            lacks_compacted: compacted > 1,
             leases: BTreeMap::new(),
             is_exact: false,
         }
@@ -67,8 +68,7 @@ impl RecordImporter {
     /// Creates an importer for a member that must stay equal to etcd members. It repairs nothing: a
     /// missing lease stays missing, and the row of a [bump](Self::add_bump) is kept.
     pub(crate) fn exact(compacted: i64) -> Self {
-        // The rows do not show whether etcd has dropped deletions of the compacted revision.
-        Self { is_exact: true, lacks_compacted: compacted > 1, ..Self::new(compacted) }
+        Self { is_exact: true, ..Self::new(compacted) }
     }
 
     /// Returns the heap that the records so far need. See [`KeyspaceImage::memory_bytes`].

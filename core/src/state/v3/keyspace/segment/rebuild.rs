@@ -145,16 +145,22 @@ impl SegmentRebuilder {
         let encode_if = |keep: &dyn Fn(&RecordCopy, usize) -> bool| {
             encode(best.clone().filter(|(it, sources)| keep(it, sources.len())).map(|(it, _)| it))
         };
-        let is_same = |segment: &EncodedSegment| segment.id == self.id;
-        encode_if(&|copy, _| copy.is_certain && self.dropped.binary_search(&copy.id()).is_err())
+        let if_same = |encoder: SegmentEncoder| {
+            let formats = [encoder.clone().finish(), encoder.finish_as_before_0_4()];
+            formats.into_iter().flatten().find(|segment| segment.id == self.id)
+        };
+        let live = encode_if(&|copy, _| {
+            copy.is_certain && self.dropped.binary_search(&copy.id()).is_err()
+        });
+        live.finish()
             .filter(|it| it.records == self.live_records || planted!(RebuildWithoutAllRecords))
-            .or_else(|| encode_if(&|copy, _| self.indexed.contains(&copy.id())).filter(is_same))
-            .or_else(|| encode_if(&|copy, sources| copy.is_certain || sources > 1).filter(is_same))
-            .or_else(|| encode_if(&|_, _| true).filter(is_same))
+            .or_else(|| if_same(encode_if(&|copy, _| self.indexed.contains(&copy.id()))))
+            .or_else(|| if_same(encode_if(&|copy, sources| copy.is_certain || sources > 1)))
+            .or_else(|| if_same(encode_if(&|_, _| true)))
     }
 }
 
-fn encode<'a>(copies: impl Iterator<Item = &'a RecordCopy>) -> Option<EncodedSegment> {
+fn encode<'a>(copies: impl Iterator<Item = &'a RecordCopy>) -> SegmentEncoder {
     let mut writer = SegmentEncoder::new(0);
     for copy in copies {
         let KeyValue { ref key, create_revision, version, ref value, lease, .. } = copy.kv;
@@ -162,5 +168,5 @@ fn encode<'a>(copies: impl Iterator<Item = &'a RecordCopy>) -> Option<EncodedSeg
             SegmentRecord { id: copy.id(), key, version, create_revision, lease, stored: b"" };
         writer.push(&item, value);
     }
-    writer.finish()
+    writer
 }

@@ -123,7 +123,7 @@ fn visit_records(
 ) -> Result<(), &'static str> {
     let items = SegmentReader::new(bytes).ok_or(DAMAGED_SEGMENT)?;
     let index = items.index;
-    let segment = Arc::new(MappedSegment { id, bytes: bytes.clone(), readable: u64::MAX.into() });
+    let segment = Arc::new(MappedSegment { id, bytes: bytes.clone() });
     let mut hasher = SipHasher13::new();
     let mut offset = MAGIC.len();
     for item in items {

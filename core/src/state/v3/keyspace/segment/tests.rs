@@ -32,15 +32,32 @@ fn value_of(keys: &crate::state::v3::keyspace::KeyspaceImage) -> Bytes {
 /// Segments outlive releases, so a format change needs a new version of the snapshot file.
 #[test]
 fn segment_matches_golden_bytes() {
-    let expected = b"QUORSEG\none\xf1\x86\x6c\x7a\0\0\0\0\
+    let released = b"QUORSEG\none\xf1\x86\x6c\x7a\0\0\0\0\
         \x02\x00\x01a\x01\x00\x00\x03\
         \x01\x00\x01a\x02\x01\x07\x00\
         \x01\x00\x01a\x00\
         \x13\0\0\0\0\0\0\0";
+    assert!(verify(SegmentId::parse("04c3c644a7b58c94.seg").unwrap(), released));
+
+    // The copy of the CRCs is hidden from earlier releases, so they read these bytes too.
+    let (content, trailer) = released.split_at(released.len() - 8);
+    let expected = [content, &[0xff; 9], b"\x01\xf1\x86\x6c\x7a\0\0\0\0", trailer].concat();
     let segment = small_segment();
     assert_eq!(segment.bytes.escape_ascii().to_string(), expected.escape_ascii().to_string());
-    assert_eq!(segment.id.name(), "04c3c644a7b58c94.seg");
     assert_eq!(SegmentId::parse(&segment.id.name()), Some(segment.id));
+}
+
+#[test]
+fn lost_or_misplaced_block_costs_only_its_own_values() {
+    let mut keys = Keyspace::new();
+    (1..=4).for_each(|number| put(&mut keys, "a", &[number; 96], 0));
+    let EncodedSegment { id, bytes, .. } = segment_of(&keys);
+    for block in [&[0; 100], &bytes[8..108]] {
+        let file = [&bytes[..108], block, &bytes[208..]].concat();
+        let checked = salvage::CheckedSegment::new(id, file.into());
+        assert!(checked.is_verified);
+        assert_eq!(checked.damaged, [RecordId { revision: 3, sub: 0 }].into());
+    }
 }
 
 #[test]

@@ -19,9 +19,9 @@ use crate::state::v3::keyspace::encode::MAX_REVISION;
 use crate::state::v3::keyspace::lease::MISSING_TTL;
 use crate::state::v3::keyspace::record::{KeyRecord, Payload, RecordId};
 use crate::state::v3::keyspace::segment::{
-    MAGIC, SegmentId, SegmentReader, SegmentRecord, segment_id, verify,
+    MAGIC, SegmentId, SegmentReader, SegmentRecord, id_of, segment_id, verify,
 };
-use crate::state::v3::keyspace::value::is_intact;
+use crate::state::v3::keyspace::value::{CRC_LEN, is_intact};
 use crate::state::v3::keyspace::write::WriteTxn;
 
 /// A segment file with the result of its verification. The default stands for a missing file.
@@ -41,6 +41,7 @@ impl CheckedSegment {
         if verify(id, &file) {
             return Self { file, is_intact: true, is_verified: true, damaged };
         }
+        let file = with_crcs_from_index(id, &file).unwrap_or(file);
         let Some(items) = read_ignoring_magic(&file) else { return Self::default() };
         let index = items.index;
         let [mut stored, mut computed] = [SipHasher13::new(); 2];
@@ -58,6 +59,22 @@ impl CheckedSegment {
         }
         Self { file, is_intact: false, is_verified: has_crcs || has_values, damaged }
     }
+}
+
+/// Restores the CRCs after the values, if the index is intact and has a copy of them.
+fn with_crcs_from_index(id: SegmentId, file: &[u8]) -> Option<Bytes> {
+    let mut items = read_ignoring_magic(file)?;
+    let index = items.index;
+    let lengths: Vec<_> =
+        items.by_ref().filter(|it| it.version > 0).map(|it| it.stored.len()).collect();
+    let crcs = Some(items.index).filter(|crcs| id_of(crcs, index) == id)?;
+    let mut restored = file.to_vec();
+    let mut end = MAGIC.len();
+    for (len, crc) in lengths.into_iter().zip(crcs.chunks_exact(CRC_LEN)) {
+        end += len;
+        restored[end - CRC_LEN..end].copy_from_slice(crc);
+    }
+    (restored != file).then(|| restored.into())
 }
 
 pub(in crate::state::v3::keyspace::segment) fn read_ignoring_magic(
