@@ -221,7 +221,7 @@ impl LogComparison {
                 }
             }
             Outcome::Require { is_optional: true, .. } if !may_prefer() => {}
-            // Whoever has noticed the loss is missing from this list, and will call.
+            // The peer that has noticed the loss is missing from this list, and will call.
             Outcome::Require { .. } if logs.len() == 1 && cx.members().members.len() == 1 => {}
             Outcome::Require { newest, last, term, is_final, is_optional } => {
                 self.vote_floor = last;
