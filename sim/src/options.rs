@@ -368,6 +368,8 @@ options! {
     v3_tenants,
     /// Whether those clients create users and enable auth.
     v3_users,
+    /// Whether the members have `-root-password-file`, so that the cluster forms with auth on.
+    root_password,
     /// The TTL of an auth token; 0 for the default.
     v3_session_s,
     /// The lowest quota of a member. Others have up to twice as much; 0 for none.

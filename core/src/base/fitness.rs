@@ -17,7 +17,8 @@ pub(crate) enum Impairment {
     DataUnverified,
     /// The member's state differs from that of the majority.
     OutOfService,
-    /// The member has not yet applied everything that clients may have read from it.
+    /// The member has not yet applied everything that clients may have read from it, or the
+    /// entries that enable auth for `-root-password-file`.
     CatchingUp,
     /// Not even one more entry fits into the log.
     LogExhausted,

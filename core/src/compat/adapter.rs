@@ -15,6 +15,7 @@
 //! | send etcd a snapshot | an order in the view |
 //! | the newest log wins | the note for a refusal, without a peer |
 //! | a forced start has found a quorum | the note for an ignored flag |
+//! | auth stays off despite `-root-password-file` | the note for a failed reset of root's password |
 //! | the memory limit is reached | the note for the quota, with another limit |
 //! | a call failed because of a certificate | a word in its message |
 //! | which error a gRPC status is | its text, as in etcd's protocol |
@@ -215,6 +216,7 @@ impl From<Notice> for Note {
             Notice::ForceDeclined { data_dir, .. } => {
                 Self::FlagIgnored { flag: "force-new-cluster", data_dir }
             }
+            Notice::AuthLeftOff => Self::RootUnchanged { cause: "root exists, and auth is disabled".into() },
             Notice::MemoryFull { bytes, limit } => Self::StoreFull { bytes, limit },
             Notice::MemoryFilling { bytes, limit, largest } => {
                 Self::StoreFilling { bytes, limit, largest }

@@ -59,6 +59,9 @@ pub struct Settings {
     /// No flag sets them. They are here because a `Config` cannot gain a field.
     #[serde(default)]
     pub(super) thresholds: Thresholds,
+    /// The hash of the password in `-root-password-file`. A recording redacts it like any other.
+    #[serde(default)]
+    pub(crate) root_hash: Option<String>,
     #[serde(skip)]
     parsed: ParsedCache,
 }
@@ -126,6 +129,7 @@ impl Settings {
             proxy_address: None,
             rejoin_cause: None,
             thresholds: Thresholds::DEFAULT,
+            root_hash: None,
             parsed: ParsedCache(OnceBox::new()),
         }
     }

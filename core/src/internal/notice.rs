@@ -26,6 +26,8 @@ pub enum Notice {
         /// The data directory.
         data_dir: String,
     },
+    /// `-root-password-file` has no effect, because root is set up already and auth is disabled.
+    AuthLeftOff,
     /// The store has reached the memory limit, so writes that would grow it are refused.
     MemoryFull {
         /// The approximate size of the part of the store that stays in memory, in bytes.
@@ -54,6 +56,7 @@ impl Notice {
             }
             Self::NewestLogWins { .. }
             | Self::ForceDeclined { .. }
+            | Self::AuthLeftOff
             | Self::MemoryFull { .. }
             | Self::MemoryFilling { .. } => None,
         }

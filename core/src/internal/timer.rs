@@ -53,7 +53,7 @@ pub enum Timer {
     CorruptionCheck,
     /// The member proposes its name and client URLs again.
     Publish,
-    /// The member proposes root's new password again.
+    /// The member proposes root's new password again, or the next entry that enables auth.
     RootReset,
     /// A leadership transfer, or the shutdown of this member, times out.
     Stop,

@@ -240,6 +240,8 @@ impl Replica {
         self.run_housekeeping(now, fx);
         self.propose_requests(now, fx);
         self.apply_committed(fx);
+        // After applying, so that each entry of the setup follows the last one at once.
+        self.lifecycle.auth_setup.advance(&mut self.cx, fx);
         // Before the state is sent to a client or a peer.
         self.check_corruption(now, fx);
         // After applying, so that snapshots and reads see the newest state.
@@ -556,6 +558,7 @@ impl Replica {
             (self.space.deadline(cx), Timer::Space),
             (self.corruption.deadline(cx), Timer::CorruptionCheck),
             (self.lifecycle.root_reset.deadline(cx), Timer::RootReset),
+            (self.lifecycle.auth_setup.deadline(cx), Timer::RootReset),
             (self.repair.values.deadline(), Timer::ValueRepair),
             (self.repair.roster.deadline(cx), Timer::Roster),
             (self.repair.restart.deadline(), Timer::RestartCheck),

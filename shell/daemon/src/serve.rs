@@ -123,6 +123,8 @@ pub(crate) fn config(cli: &CommandLine) -> Result<Config, Refusal> {
     }
     let mut config = Config::validate(cli.settings.clone(), TokioPlatform::random())?;
     resolve_wal_dir(&mut config);
+    let read = |path: &str| std::fs::read(path).map_err(|error| error.to_string());
+    internal::load_root_password(&mut config, &cli.settings, read, TokioPlatform::random())?;
     config.environment_proxy = environment_proxy();
     match cli.command {
         Command::Join => {

@@ -10,17 +10,21 @@ pub(crate) use auto_join::PodFlags;
 pub use auto_join::WrongFlag;
 pub(crate) use host::HostProfile;
 use host::SimHost;
+use std::sync::LazyLock;
+
 use quorate_core::Config;
 use quorate_core::base::id::MemberId;
 use quorate_core::base::time::Duration;
 use quorate_core::base::url::Url;
 use quorate_core::config::{Bounds, Settings};
-use quorate_core::internal::probe_host;
+use quorate_core::internal::{probe_host, set_root_hash};
 use quorate_core::raft::RaftLimits;
 use quorate_core::state::cluster::list::InitialCluster;
+use quorate_core::state::v2::auth::password::{COST_MIN, hash_with_cost};
 use serde::{Deserialize, Serialize};
 
 use super::disk::{FileSystem, WAL_DIR};
+use crate::environment::requests::v3::PASSWORDS;
 use crate::options::Options;
 use crate::rng::{RngStream, SimRng};
 
@@ -261,6 +265,10 @@ pub(crate) fn flags(
     }
 }
 
+/// The hash for `-root-password-file`. It is a real one, because the driver in `world` verifies it.
+pub(crate) static ROOT_HASH: LazyLock<String> =
+    LazyLock::new(|| hash_with_cost(COST_MIN, PASSWORDS[0], [1; 16]));
+
 /// Configures a process as the daemon does: it probes the host `at`, whose data directory is
 /// `files`, and validates the flags. Only then are the limits lowered that no flag sets.
 pub(crate) fn config(
@@ -285,6 +293,9 @@ pub(crate) fn config(
     }
     probe_host(&mut settings, &SimHost { size, files });
     let mut config = Config::validate(settings, entropy).expect("the simulator's flags are valid");
+    if options.root_password > 0 {
+        set_root_hash(&mut config, ROOT_HASH.clone());
+    }
     files.mount(&config);
     config.wal_segment_bytes = options.segment_bytes;
     config.bounds = bounds(options, config.bounds);

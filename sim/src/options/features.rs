@@ -30,6 +30,7 @@ impl Options {
         self.operations = if rng.below(3) == 0 || self.manual_learners > 0 { 80 } else { 0 };
         self.lasting_faults = u64::from(rng.below(3) > 0);
         self.careless_changes = rng.below(2);
+        self.root_password = self.v3_users * u64::from(rng.below(3) == 0);
     }
 
     /// Replaces some v2 clients with tenants, who have users, a quota, or both.
@@ -62,6 +63,7 @@ impl Options {
         if self.v3_tenants == 0 {
             (self.v3_users, self.v3_session_s, self.quota_bytes) = (0, 0, 0);
         }
+        self.root_password = self.root_password.min(self.v3_users);
         let allows_old_release = !self.writes_v3() && others + self.imported == 0;
         self.old_release_ms =
             self.old_release_ms.min(self.safety_ms) * u64::from(allows_old_release);
@@ -74,6 +76,7 @@ impl Options {
         }
         self.v3_tenants = 0;
         self.v3_users = 0;
+        self.root_password = 0;
         self.v3_session_s = 0;
         self.v3_candidates = 0;
         self.quota_bytes = 0;

@@ -66,6 +66,12 @@ pub const V3: &[Flag] = &[
         "Type of the authentication tokens of the v3 API: 'simple', or 'jwt' with its options, as in \
          'jwt,sign-method=RS256,priv-key=FILE,pub-key=FILE,ttl=5m'.",
     ),
+    Flag::text(
+        "root-password-file",
+        "PATH",
+        "Path to a file with the first password of the v3 user root. The member creates root and \
+         enables auth before it serves any client, unless that was done before.",
+    ),
     Flag::count(
         "bcrypt-cost",
         "10",

@@ -12,6 +12,12 @@ pub(crate) fn log_notice(notice: &Notice) {
         Notice::FormingBlocked { missing } => {
             info!(event = "bootstrap_waiting", "{}", describe_forming(missing));
         }
+        Notice::AuthLeftOff => warn!(
+            event = "flag_ignored",
+            flag = "root-password-file",
+            "auth stays disabled despite -root-password-file, because the user and the role root \
+             exist already. To enable it, run 'quorate auth enable'"
+        ),
         Notice::NewestLogWins { warning } => warn!(event = "newest_log_wins", "{warning}"),
         Notice::ForceDeclined { cause, .. } => warn!(
             event = "flag_ignored",

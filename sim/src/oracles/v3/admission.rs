@@ -41,6 +41,8 @@ pub(crate) struct Admission {
     hosts: Vec<Host>,
     /// Whether a member may regard a session as expired that the log has not removed.
     sessions_expire: bool,
+    /// Whether no member may serve before the log has enabled auth.
+    forms_with_auth: bool,
     /// The last index that the model has applied.
     index: u64,
     /// The v3 entries up to that index.
@@ -106,6 +108,7 @@ impl Admission {
             hosts: (0..hosts).map(|_| Host::default()).collect(),
             sessions_expire: options.v3_session_s + options.jump_mean_ms > 0
                 || options.skew_ms > 10_000,
+            forms_with_auth: options.root_password > 0,
             ..Self::default()
         }
     }
@@ -213,6 +216,15 @@ impl Admission {
             self.hosts.clear();
         }
         let Some(member) = view.member.filter(|_| !self.hosts.is_empty()) else { return Ok(()) };
+        let enables_auth = |it: &Entry| {
+            it.index <= view.applied
+                && matches!(it.proposal, Proposal::AuthEnable(_))
+                && it.result.is_ok()
+        };
+        if self.forms_with_auth && view.ready && !self.entries.iter().any(enables_auth) {
+            let detail = "it serves clients before auth is enabled".to_owned();
+            return Err(Violation::safety(NAME, node, detail).at(view.applied));
+        }
         self.end_view(node, now);
         let state = self.state_at(view.applied);
         let host = &mut self.hosts[node];

@@ -5,6 +5,7 @@
 
 mod advertised;
 mod auth_index;
+mod auth_setup;
 mod root_reset;
 mod stale_flags;
 mod stop;
@@ -21,6 +22,7 @@ use crate::raft::{Integrity, Log};
 use crate::state::cluster::entry::ClusterEntry;
 use crate::state::cluster::json::Attributes;
 use crate::state::machine::Record;
+use auth_setup::AuthSetup;
 use root_reset::RootReset;
 use stale_flags::FlagCheck;
 use stop::StopState;
@@ -37,6 +39,7 @@ pub(crate) struct Lifecycle {
     /// The last index in the log at a restart. An earlier run has logged the events up to it.
     replayed_index: u64,
     flag_check: FlagCheck,
+    pub(crate) auth_setup: AuthSetup,
     pub(crate) root_reset: RootReset,
     pub(crate) stop: StopState,
 }
@@ -53,6 +56,7 @@ impl Lifecycle {
             auth_known_at: auth_index::auth_known_at(log, commit),
             replayed_index,
             flag_check,
+            auth_setup: AuthSetup::default(),
             root_reset: RootReset::default(),
             stop: StopState::Running,
         }
@@ -60,7 +64,7 @@ impl Lifecycle {
 
     /// Whether the applied state shows if authentication is enabled.
     pub(crate) fn knows_auth(&self, cx: &Context) -> bool {
-        cx.raft.applied_index() >= self.auth_known_at
+        cx.raft.applied_index() >= self.auth_known_at && !self.auth_setup.is_pending(cx)
     }
 
     /// Logs an event of the last applied entry, unless an earlier run has logged it.

@@ -20,7 +20,7 @@ impl Replica {
             )
             .with(Impairment::DataUnverified, data_loss.integrity() == Integrity::Unsure)
             .with(Impairment::OutOfService, corruption.has_diverged(cx))
-            .with(Impairment::CatchingUp, !cx.ready)
+            .with(Impairment::CatchingUp, !cx.ready || self.lifecycle.auth_setup.is_pending(cx))
             .with(Impairment::LogExhausted, log.was_exhausted())
             .with(Impairment::NoRoomForEntries, log.wants_handover())
             .with(Impairment::NoRoomForCheckpoint, snapshots.wants_handover())

@@ -1,0 +1,96 @@
+//! Creates root and enables v3 auth for `-root-password-file`. The member serves no client until then.
+//!
+//! The entries are those of `user add` and `auth enable`, so every release applies them. Each is
+//! harmless if repeated, so all members propose them, and any one completes an interrupted setup.
+//!
+//! The role `root` is added last. `auth enable` adds it too. So if it exists while auth is off, an
+//! operator has disabled auth, and a restart must not undo that.
+
+use serde::{Deserialize, Serialize};
+
+use crate::base::time::Instant;
+use crate::internal::{Effects, Notice, Output};
+use crate::node::replica::context::Context;
+use crate::proto::auth::{
+    EmptyRequest, RoleAddRequest, RoleRequest, UserAddRequest, UserGrantRoleRequest, UserRequest,
+};
+use crate::proto::log::Proposal;
+use crate::proto::maintenance::AlarmType;
+use crate::state::v3::auth::{ROOT, UsersImage, password};
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+enum Step {
+    AddUser,
+    GrantRole,
+    Enable,
+    AddRole,
+}
+
+impl Step {
+    fn next(users: &UsersImage) -> Option<Self> {
+        match users.user(&UserRequest { name: ROOT.into() }) {
+            Err(_) => Some(Self::AddUser),
+            Ok(root) if !root.roles.iter().any(|role| role == ROOT) => Some(Self::GrantRole),
+            Ok(_) if users.role(&RoleRequest { role: ROOT.into() }).is_ok() => None,
+            Ok(_) if users.enabled() => Some(Self::AddRole),
+            Ok(_) => Some(Self::Enable),
+        }
+    }
+
+    fn proposal(self, hash: &str) -> Proposal {
+        let name = ROOT.into();
+        match self {
+            Self::AddUser => {
+                let mut proposal = Proposal::UserAdd(UserAddRequest { name, ..Default::default() });
+                password::set_hash(&mut proposal, hash);
+                proposal
+            }
+            Self::GrantRole => {
+                Proposal::UserGrantRole(UserGrantRoleRequest { user: name, role: ROOT.into() })
+            }
+            Self::Enable => Proposal::AuthEnable(EmptyRequest {}),
+            Self::AddRole => Proposal::RoleAdd(RoleAddRequest { name }),
+        }
+    }
+}
+
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+pub(crate) struct AuthSetup {
+    is_done: bool,
+    /// The last proposed step, and when to propose it again.
+    retry: Option<(Step, Instant)>,
+}
+
+impl AuthSetup {
+    fn hash<'a>(&self, cx: &'a Context) -> Option<&'a str> {
+        let hash = cx.config.first_start.root_hash.as_deref();
+        // This alarm refuses all writes, the setup too, and only a client can disarm it.
+        hash.filter(|_| !self.is_done && !cx.state.alarms.has(AlarmType::Corrupt))
+    }
+
+    /// Whether the applied state would let in clients that this member must refuse.
+    pub(crate) fn is_pending(&self, cx: &Context) -> bool {
+        self.hash(cx).is_some() && Step::next(cx.state.users.as_image()).is_some()
+    }
+
+    /// `None` until the member has caught up, because an old state may lack a finished setup.
+    pub(crate) fn deadline(&self, cx: &Context) -> Option<Instant> {
+        self.hash(cx).filter(|_| cx.ready && cx.state.mode().has_v3())?;
+        let next = Step::next(cx.state.users.as_image());
+        Some(self.retry.filter(|(step, _)| Some(*step) == next).map_or(cx.now, |(_, at)| at))
+    }
+
+    pub(crate) fn advance(&mut self, cx: &mut Context, fx: &mut Effects<'_>) {
+        let is_due = self.deadline(cx).is_some_and(|at| at <= cx.now);
+        let Some(hash) = self.hash(cx).filter(|_| is_due) else { return };
+        let users = cx.state.users.as_image();
+        let Some(step) = Step::next(users) else {
+            self.is_done = true;
+            return fx
+                .out
+                .extend((!users.enabled()).then_some(Output::Notice(Notice::AuthLeftOff)));
+        };
+        cx.propose(step.proposal(hash));
+        self.retry = Some((step, cx.now + cx.config.election_timeout));
+    }
+}
