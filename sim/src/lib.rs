@@ -106,10 +106,6 @@
 //! - `outdated_rosters`: the membership has changed so much that a damaged member finds no quorum.
 //!   It then counts as lost.
 //!
-//! # Known faults
-//! - `known_late_changes`: a continuous backup gives a change the time at which the followed member
-//!   applied it. If that member was catching up, a restore to a time silently lacks older changes.
-//!
 //! # Not modelled
 //! - In `lockstep`: HTTP, streams, TLS, the encoding of requests; merged syncs; the metrics and the
 //!   linearizable read that the status asks for.

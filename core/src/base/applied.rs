@@ -29,6 +29,9 @@ pub(crate) struct AppliedEntry {
     /// When the member published its effect, in Unix nanoseconds. 0 until then.
     #[prost(sfixed64, tag = "6")]
     pub(crate) time: i64,
+    /// Set by a continuous backup if `time` may be late: the entry took effect between the two.
+    #[prost(sfixed64, optional, tag = "7")]
+    pub(crate) earliest: Option<i64>,
 }
 
 impl AppliedEntry {

@@ -69,6 +69,14 @@ pub(super) fn manifest(dump: &[u8]) -> Option<&[u8]> {
     }
 }
 
+/// Returns the encoded v2 store, if the `start` of an encoding of `len` bytes has all of it.
+pub(crate) fn leading_store(start: &[u8], len: u64) -> Option<&[u8]> {
+    match start.strip_prefix(&[SECTIONS_TAG]) {
+        Some(sections) => split_section(sections).map(|(_, content, _)| content),
+        None => (start.len() as u64 == len).then_some(start),
+    }
+}
+
 /// Classifies the failure to decode a section whose first byte is its format version.
 fn section_error(content: &[u8], supported: u8, message: String) -> DecodeError {
     match content.first() {

@@ -15,10 +15,15 @@ pub mod continuous;
 mod etcd;
 pub mod fetch;
 mod file;
+#[doc(hidden)]
+pub mod internal;
+mod lineage;
 mod refusals;
 mod restore;
 pub mod retention;
+mod seed;
 mod snapshot;
+mod source;
 #[cfg(test)]
 mod tests;
 
@@ -46,7 +51,7 @@ pub use snapshot::{SnapshotStatus, SnapshotVerifier};
 /// The metadata of a backup.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct BackupHeader {
-    /// A random ID, which makes the IDs of a restored cluster unique to this backup.
+    /// A partly random ID, which makes the IDs of a restored cluster unique to this backup.
     pub id: [u8; 16],
     /// The member that the backup was taken from.
     pub member: MemberId,
@@ -66,10 +71,8 @@ impl BackupHeader {
     /// The header for a backup of `view`, whose encoded state has `len` bytes. `entropy` is random
     /// bytes from the platform. Returns `None` while the member has no ID.
     pub fn of(view: &View, len: usize, entropy: [u8; 32], taken: WallTime) -> Option<Self> {
-        let mut id = [0; 16];
-        id.copy_from_slice(&entropy[..16]);
         Some(Self {
-            id,
+            id: lineage::Lineage::of(view.cluster_id?, &view.cluster).backup_id(entropy),
             member: view.member?,
             cluster: view.cluster_id?,
             last: LogId { term: view.term, index: view.applied },

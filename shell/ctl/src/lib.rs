@@ -38,7 +38,9 @@ use std::path::PathBuf;
 use bytes::Bytes;
 use quorate_core::base::error::Refusal;
 use quorate_core::state::v3::keyspace::KeyspaceImage;
+use quorate_core::tools::backup::BackupHeader;
 use quorate_core::tools::backup::continuous::RestorePoint;
+use quorate_core::tools::backup::continuous::internal::HistoryReader;
 use quorate_shell::Platform;
 use tokio::signal::ctrl_c;
 
@@ -77,7 +79,7 @@ pub trait Host {
     /// The file cannot be mapped.
     fn map(&self, file: &File) -> io::Result<Bytes>;
 
-    /// Returns a description of a backup, and its v3 keys with a history that includes `point`.
+    /// Returns the header of a backup, and its v3 keys with a history that includes `point`.
     ///
     /// # Errors
     /// The backup cannot be read, or cannot be restored to that point.
@@ -85,7 +87,13 @@ pub trait Host {
         &self,
         path: &str,
         point: RestorePoint,
-    ) -> Result<(String, KeyspaceImage), Refusal>;
+    ) -> Result<(BackupHeader, KeyspaceImage), Refusal>;
+
+    /// Lets `reader` read the changes in a backup.
+    ///
+    /// # Errors
+    /// The backup cannot be read completely.
+    fn read_history(&self, path: &str, reader: HistoryReader<'_>) -> Result<(), Refusal>;
 
     /// Returns the directory for large temporary files.
     fn temp_dir(&self) -> PathBuf;

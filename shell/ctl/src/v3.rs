@@ -16,6 +16,7 @@ mod kv;
 mod lease;
 mod lock;
 mod lookup;
+mod member_sync;
 mod members;
 pub(crate) mod migrate;
 mod process;
@@ -79,6 +80,9 @@ pub(crate) async fn run(
         "version" => return printer.line(version().trim_end()),
         "snapshot status" => return snapshot::status(line, host, printer),
         "snapshot restore" => return snapshot::restore(line, host, printer),
+        "history" if line.flags.value("from").is_some() => {
+            return undo::history::of_backup(line, host, printer);
+        }
         _ => {}
     }
     check_readable(&settings.common.tls)?;
@@ -146,6 +150,7 @@ async fn execute<P: Platform>(
         ("lease", command) => lease::run(context, command).await,
         ("lock", _) => lock::lock(context).await,
         ("elect", _) => lock::elect(context).await,
+        ("member", "sync") => member_sync::run(context).await,
         ("member", command) => members::run(context, command).await,
         ("move-leader", _) => members::move_leader(context).await,
         ("downgrade", command) => members::downgrade(context, command).await,

@@ -16,7 +16,9 @@ use quorate_core::Config;
 use quorate_core::base::error::Refusal;
 use quorate_core::base::http::{Call, CallResponse};
 use quorate_core::base::units::format_bytes;
+use quorate_core::internal::DiskSpace;
 use quorate_core::tools::backup::continuous::BackupFollower;
+use quorate_core::tools::backup::continuous::internal::check_reserve;
 use quorate_core::tools::backup::fetch::BackupSources;
 use quorate_core::tools::backup::{self, BackupError, BackupHeader, BackupReader, BackupWriter};
 use quorate_shell::{FetchResult, fetch_with_head};
@@ -90,7 +92,7 @@ pub(crate) fn run(cli: &CommandLine) -> Result<Vec<String>, Refusal> {
             let header = file.download_from_any(sources, &config)?;
             file.persist(&header, Path::new(to))
         }
-        Target::Follow(to, keep_for) => match follow::run(to, keep_for, sources, &config)? {},
+        Target::Follow(to, keep_for) => match follow::run(to, keep_for, &sources, &config)? {},
         Target::Dir(to, keep) => {
             let dir = BackupDir::open(to, keep)?;
             let mut file = BackupFile::new(to, dir.create_partial())?;
@@ -122,12 +124,14 @@ pub(crate) struct BackupFile<'a> {
     file: NamedTempFile,
     /// The member's description of the keys. Releases before 0.3.0 send none.
     keys: Option<String>,
+    /// The space before the download, if the file must leave the reserve of a continuous backup.
+    space: Option<DiskSpace>,
 }
 
 impl<'a> BackupFile<'a> {
     fn new(target: &'a str, created: io::Result<NamedTempFile>) -> Result<Self, Refusal> {
         let file = created.map_err(|error| backup::unwritable(target, &error.to_string()))?;
-        Ok(Self { target, file, keys: None })
+        Ok(Self { target, file, keys: None, space: None })
     }
 
     /// Begins the file `to`, which must not exist.
@@ -194,6 +198,8 @@ impl<'a> BackupFile<'a> {
             bar.inc_length(bytes.len() as u64);
             bar.inc(bytes.len() as u64);
             reader.push(bytes).map_err(AbortReason::Damaged)?;
+            let has_room = check_reserve(self.space, reader.header().map_or(0, |it| it.len));
+            has_room.map_err(|cause| AbortReason::Unwritable(Error::other(cause)))?;
             file.write_all(bytes).map_err(AbortReason::Unwritable)
         });
         let fetched = fetched.await;
@@ -218,7 +224,7 @@ impl<'a> BackupFile<'a> {
         header: &BackupHeader,
         path: &Path,
     ) -> Result<Vec<String>, Refusal> {
-        let Self { target, file, keys } = self;
+        let Self { target, file, keys, .. } = self;
         let unwritable = |error: &Error| backup::unwritable(target, &error.to_string());
         sync_and_verify(file.as_file()).map_err(|error| unwritable(&error))?;
         let size = file.as_file().metadata().map_err(|error| unwritable(&error))?.len();

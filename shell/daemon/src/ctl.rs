@@ -12,7 +12,9 @@ use quorate_core::base::error::Refusal;
 use quorate_core::base::tls::TlsRole;
 use quorate_core::config::Settings;
 use quorate_core::state::v3::keyspace::KeyspaceImage;
+use quorate_core::tools::backup::BackupHeader;
 use quorate_core::tools::backup::continuous::RestorePoint;
+use quorate_core::tools::backup::continuous::internal::HistoryReader;
 use quorate_ctl::{Host, ProgramName, TlsFiles};
 use tokio::runtime::Runtime;
 
@@ -78,8 +80,12 @@ impl Host for Binary {
         &self,
         path: &str,
         point: RestorePoint,
-    ) -> Result<(String, KeyspaceImage), Refusal> {
-        restore::read_keys(path, point)
+    ) -> Result<(BackupHeader, KeyspaceImage), Refusal> {
+        restore::keys::read(path, point)
+    }
+
+    fn read_history(&self, path: &str, reader: HistoryReader<'_>) -> Result<(), Refusal> {
+        restore::keys::read_history(path, reader)
     }
 
     fn temp_dir(&self) -> PathBuf {

@@ -51,10 +51,7 @@ impl<'a> DataDirBuilder<'a> {
     ) -> Result<Self, Refusal> {
         let inner_wal_dir = wal_dir.and_then(|wal_dir| relative_to(dir, wal_dir));
         let is_nested = Path::new(dir).is_dir() || inner_wal_dir.is_some();
-        let staging = match is_nested {
-            true => Path::new(dir).join(format!("quorate.{operation}")),
-            false => PathBuf::from(format!("{}.{operation}", dir.trim_end_matches('/'))),
-        };
+        let staging = staging_dir(dir, operation, is_nested);
         if staging.exists() {
             return Err(staging_exists(&staging));
         }
@@ -161,6 +158,25 @@ impl<'a> DataDirBuilder<'a> {
         fs::remove_dir_all(&self.staging)?;
         sync_dir(dir)
     }
+}
+
+fn staging_dir(dir: &str, operation: &str, is_nested: bool) -> PathBuf {
+    match is_nested {
+        true => Path::new(dir).join(format!("quorate.{operation}")),
+        false => PathBuf::from(format!("{}.{operation}", dir.trim_end_matches('/'))),
+    }
+}
+
+/// Deletes what an interrupted `operation` has left.
+pub(crate) fn discard_staging(dir: &str, operation: &str) -> Result<(), Refusal> {
+    let all = [true, false].map(|is_nested| staging_dir(dir, operation, is_nested));
+    let removed = all.iter().filter(|path| path.exists()).try_for_each(fs::remove_dir_all);
+    removed.map_err(|error| create_error(dir, &error))
+}
+
+/// Whether a directory is readable, and has files that no new data directory may replace.
+pub(crate) fn is_occupied(dir: &str) -> bool {
+    DataDir::new(dir.into()).list("").is_ok_and(|listing| !is_vacant(&listing))
 }
 
 /// Returns the path of `inner` within `dir`, if it is there. Neither needs to exist.

@@ -3,9 +3,13 @@
 //! `quorate_core::tools::backup` decides the directory's contents. This module does the I/O.
 
 pub(crate) mod archive;
+pub(crate) mod keys;
+mod seed;
+pub(crate) mod source;
 
 use std::fs::File;
 use std::io::{self, Read as _, Write as _};
+use std::ops::ControlFlow;
 use std::path::{Path, PathBuf};
 
 use bytes::Bytes;
@@ -13,10 +17,10 @@ use quorate_core::Config;
 use quorate_core::base::error::Refusal;
 use quorate_core::base::units::format_bytes;
 use quorate_core::proto::bbolt::read::Database;
-use quorate_core::state::v3::keyspace::KeyspaceImage;
 use quorate_core::storage::dump::StateSnapshot;
 use quorate_core::storage::provenance::Provenance;
 use quorate_core::tools::backup::continuous::RestorePoint;
+use quorate_core::tools::backup::internal::BackupSource;
 use quorate_core::tools::backup::{
     self, BackupError, BackupHeader, BackupReader, RestoredMember, RevisionBump,
 };
@@ -33,8 +37,12 @@ const CHUNK_BYTES: usize = 1 << 20;
 /// Backups up to this size stay in memory, and need no temporary file.
 const MAX_IN_MEMORY_BYTES: usize = if cfg!(test) { CHUNK_BYTES } else { 8 << 20 };
 
-/// Where `-check` puts its temporary file unless `TMPDIR` is set. `/tmp` is often in memory.
-const DEFAULT_TMPDIR: &str = "/var/tmp";
+/// The places for large temporary files unless `TMPDIR` is set. `/tmp` is often in memory. In the
+/// image, the working directory is the volume.
+const TEMP_DIRS: [&str; 3] = ["/var/tmp", ".", "/tmp"];
+
+/// Part of the name of the directory that is being written.
+const OPERATION: &str = "restoring";
 
 /// Restores the backup, or with `-check` verifies it. Returns the lines to print.
 pub(crate) fn run(cli: &CommandLine) -> Result<Vec<String>, Refusal> {
@@ -46,14 +54,26 @@ pub(crate) fn run(cli: &CommandLine) -> Result<Vec<String>, Refusal> {
     let bump = RevisionBump::parse(revisions, cli.is_subcommand_flag_set("mark-compacted"))?;
     let skips_hash = cli.is_subcommand_flag_set("skip-hash-check");
     let point = RestorePoint::parse(cli.subcommand_flag("rev"), cli.subcommand_flag("time"))?;
-    let is_dir = Path::new(from).is_dir();
+    let mut settings = cli.settings.clone();
+    if cli.is_subcommand_flag_set("seed") && !cli.is_subcommand_flag_set("check") {
+        let config = Config::validate(locate_data(settings.clone()), TokioPlatform::random())?;
+        match seed::decide(&config)? {
+            ControlFlow::Continue(list) => settings = settings.flag("initial-cluster", list),
+            ControlFlow::Break(reason) => {
+                return Ok(vec![format!("nothing is restored: {reason}")]);
+            }
+        }
+    }
+    let source = source::find(from, point)?;
+    let (BackupSource::File(from) | BackupSource::Continuous(from)) = &source;
+    let is_dir = matches!(source, BackupSource::Continuous(_));
     if cli.is_subcommand_flag_set("check") {
         let dir = temp_dir();
         let spool = SpoolFile::new(&dir, "TMPDIR");
         if is_dir && point == RestorePoint::Latest {
             return archive::check(from, &spool);
         }
-        let (header, state) = read_at(from, point, skips_hash, spool)?;
+        let (header, state) = read_at(&source, point, skips_hash, spool)?;
         let verdict = match skips_hash && etcd_snapshot(from).is_some() {
             true => "it is readable; its checksum was not verified",
             false if is_dir => "that state can be restored",
@@ -66,12 +86,11 @@ pub(crate) fn run(cli: &CommandLine) -> Result<Vec<String>, Refusal> {
             verdict.to_owned(),
         ]);
     }
-    let mut config = Config::validate(locate_data(cli.settings.clone()), TokioPlatform::random())?;
+    let mut config = Config::validate(locate_data(settings), TokioPlatform::random())?;
     resolve_wal_dir(&mut config);
-    let dir =
-        DataDirBuilder::new(&config.data_dir, config.storage.wal_dir.as_deref(), "restoring")?;
+    let dir = DataDirBuilder::new(&config.data_dir, config.storage.wal_dir.as_deref(), OPERATION)?;
     let spool = SpoolFile::new(dir.nearest_existing_dir(), "-data-dir");
-    let (mut header, mut state) = read_at(from, point, skips_hash, spool)?;
+    let (mut header, mut state) = read_at(&source, point, skips_hash, spool)?;
     let snapshot = etcd_snapshot(from);
     if let Some(file) = &snapshot {
         backup::keep_way_back(&config, file, &mut header, &mut state);
@@ -103,6 +122,9 @@ pub(crate) fn run(cli: &CommandLine) -> Result<Vec<String>, Refusal> {
     ];
     lines.extend(revision);
     lines.extend(way_back.map(str::to_owned));
+    if cli.is_subcommand_flag_set("seed") {
+        return Ok(lines);
+    }
     let source = if is_dir { "files and point, so that they get this cluster ID" } else { "file" };
     lines.push(format!(
         "restore the other members of the list from the same {source}, then start them all"
@@ -129,40 +151,24 @@ pub(crate) fn verify(mut file: &File) -> io::Result<Result<(), BackupError>> {
 /// The directory for large temporary files.
 pub(crate) fn temp_dir() -> PathBuf {
     let dir = std::env::var_os("TMPDIR").filter(|dir| !dir.is_empty());
-    dir.map_or_else(|| DEFAULT_TMPDIR.into(), PathBuf::from)
-}
-
-/// Reads the v3 keys of a backup for `quorate revert`, and describes them.
-pub(crate) fn read_keys(
-    from: &str,
-    point: RestorePoint,
-) -> Result<(String, KeyspaceImage), Refusal> {
-    let point = match point {
-        // The caller finds the revision in the file's own history.
-        RestorePoint::Revision(_) if !Path::new(from).is_dir() => RestorePoint::Latest,
-        point => point,
-    };
-    let (header, state) = read_at(from, point, false, SpoolFile::new(&temp_dir(), "TMPDIR"))?;
-    let v3 = state.v3.ok_or_else(|| {
-        Refusal::new(format!("{from} has no v3 keys")).hint("'quorate restore' recovers v2 keys")
-    })?;
-    Ok((format!("{from} is {header}, revision {}", v3.keys.revision()), v3.keys))
+    let writable = || TEMP_DIRS.into_iter().find(|dir| tempfile::tempfile_in(dir).is_ok());
+    dir.map_or_else(|| writable().unwrap_or(TEMP_DIRS[0]).into(), PathBuf::from)
 }
 
 /// Reads a file, or one state of a continuous backup.
 fn read_at(
-    path: &str,
+    source: &BackupSource,
     point: RestorePoint,
     skips_hash: bool,
     spool: SpoolFile<'_>,
 ) -> Result<(BackupHeader, StateSnapshot), Refusal> {
-    match std::fs::metadata(path) {
-        Ok(found) if found.is_dir() => archive::load(path, point, &spool),
-        Ok(_) if point != RestorePoint::Latest => {
+    match source {
+        BackupSource::Continuous(path) => archive::load(path, point, &spool),
+        BackupSource::File(path) if point != RestorePoint::Latest && Path::new(path).exists() => {
             Err(Refusal::new(format!("{path} is one backup, so it cannot be restored to {point}"))
                 .hint("omit that flag, or name a directory of 'quorate backup -follow'"))
         }
-        _ => read(path, skips_hash, spool),
+        BackupSource::File(path) => read(path, skips_hash, spool),
     }
 }
 

@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 
 use bytes::Bytes;
+use quorate_core::internal::DiskSpace;
 use quorate_core::tools::backup::continuous::Archive;
 use quorate_core::tools::backup::continuous::internal::{ArchiveDir, ArchiveFiles};
 
@@ -145,6 +146,10 @@ impl ArchiveDir for ArchiveDisk {
         self.begin_operation()?;
         self.files.sync_dir("");
         Ok(())
+    }
+
+    fn space(&self) -> Option<DiskSpace> {
+        None
     }
 
     fn print(&mut self, line: &str) {

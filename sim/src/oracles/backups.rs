@@ -7,6 +7,7 @@
 mod catalog;
 pub(crate) mod follower;
 mod format;
+pub(crate) mod lineages;
 pub(crate) mod responses;
 pub(crate) mod restored_member;
 pub(crate) mod restores;

@@ -440,8 +440,8 @@ counters! {
     restores_refused,
     /// Members that started on a restored directory.
     restored_members,
-    /// Restores to a time that lack an older change, because the followed member applied it late.
-    known_late_changes,
+    /// Pairs of clusters with one ID, whose backups were kept apart.
+    lineages_compared,
     /// Renewals of leases.
     leases_renewed,
     /// Batches with several renewals that a leader has received.
@@ -557,7 +557,6 @@ pub const CEILINGS: &[(&str, u64)] = &[
     ("divergences_copied", 6),
     ("early_ttls", 5),
     ("late_leases", 1),
-    ("known_late_changes", 5),
     ("slow_leaders", 1),
     ("missing_names", 18),
 ];

@@ -22,6 +22,7 @@ use crate::environment::members::{CLIENT_PORT, host_name, host_number};
 use crate::options::Options;
 use crate::oracles::Oracles;
 use crate::oracles::backups::follower::{FollowerOracle, FollowerTurn, Progress};
+use crate::oracles::backups::lineages::check_lineages;
 use crate::oracles::backups::responses::BackupRequest;
 use crate::oracles::backups::restores::{damage, draw_point, start_restored_member};
 use crate::oracles::backups::violation;
@@ -295,6 +296,11 @@ impl BackupClient {
         let is_downloading =
             std::mem::take(&mut process.has_downloaded) || process.download.is_some();
         let printed = &self.take_printed(cx);
+        let is_foreign =
+            |it: &String| it.contains("history differs") || it.contains("it is a member of");
+        if next.successor.is_some() || printed.iter().any(is_foreign) {
+            return Err(format!("takes its cluster for another one: {printed:?}"));
+        }
         let (request, body) = (&request, body.as_ref());
         let turn = FollowerTurn { request, body, printed, begins_download, is_downloading };
         let truth = cx.oracles.backup_truth(cx.now);
@@ -356,7 +362,12 @@ impl BackupClient {
         }
         truth.check_damage(&self.oracle, files, &mut self.rng, cx.stats)?;
         if let Some(latest) = truth.check_restore(files, RestorePoint::Latest, cx.stats)? {
-            start_restored_member(&latest.header, &latest.state, &mut self.rng)?;
+            let first = start_restored_member(&latest.header, &latest.state, &mut self.rng)?;
+            if first.cluster.nonce.is_some() && self.rng.coin() {
+                let second = start_restored_member(&latest.header, &latest.state, &mut self.rng)?;
+                check_lineages([&first, &second], cx.clocks(), &mut self.rng)?;
+                cx.stats.lineages_compared += 1;
+            }
             cx.stats.restored_members += 1;
         }
         cx.record(|| "has caught up, and is stopped".to_owned());

@@ -12,9 +12,12 @@ mod batch;
 mod directory;
 mod feed;
 mod follower;
+mod history;
 #[doc(hidden)]
 pub mod internal;
+mod lineages;
 mod replay;
+mod reserve;
 mod restore;
 mod run;
 

@@ -55,14 +55,24 @@ impl fmt::Display for BackupName {
 /// of 0 keeps all.
 ///
 /// `earlier` has the other backups, each with the cluster in its header. Those of another cluster
-/// stay and do not count, because that cluster may have no newer backup.
+/// stay and do not count, because that cluster may have no newer backup. A cluster that has formed
+/// again has the same ID, so the caller must leave out the backups from before that.
 pub fn expired(
     new: &BackupHeader,
     earlier: &[(BackupName, ClusterId)],
     keep: usize,
 ) -> Vec<BackupName> {
+    expired_of(&new.cluster, earlier, keep)
+}
+
+/// Like [`expired`], for any value that identifies a cluster.
+pub(super) fn expired_of<C: PartialEq>(
+    new: &C,
+    earlier: &[(BackupName, C)],
+    keep: usize,
+) -> Vec<BackupName> {
     let Some(keep_earlier) = keep.checked_sub(1) else { return Vec::new() };
-    let own = earlier.iter().filter(|(_, cluster)| *cluster == new.cluster);
+    let own = earlier.iter().filter(|(_, cluster)| cluster == new);
     let mut names: Vec<BackupName> = own.map(|(name, _)| *name).collect();
     names.sort_unstable();
     names.truncate(names.len().saturating_sub(keep_earlier));

@@ -12,12 +12,14 @@ use crate::base::error::Refusal;
 use crate::base::id::{ClusterId, LogId, LogOwner, MemberId};
 use crate::base::time::WallTime;
 use crate::raft::{Entry, Snapshot};
+use crate::state::cluster::Cluster;
 use crate::state::entry::request::EntryRequest;
 use crate::state::v3::keyspace::segment::salvage::{RecordDamage, RecordRange, SuspectKey};
 use crate::storage::checkpoint;
 use crate::storage::dump::StateSnapshot;
 use crate::storage::error::DecodeError;
 use crate::storage::wal::salvage::SalvagedLog;
+use crate::tools::backup::internal::Lineage;
 use crate::tools::backup::{BackupHeader, BackupWriter};
 
 /// Stands for an owner that no intact file names. In a backup, the ID 0 means etcd.
@@ -212,7 +214,7 @@ impl Salvage {
     pub fn backup(&self, entropy: [u8; 32], taken: WallTime) -> (BackupHeader, BackupWriter) {
         let LogOwner { member, cluster } = self.owner.unwrap_or(UNKNOWN_OWNER);
         let header = BackupHeader {
-            id: core::array::from_fn(|at| entropy[at]),
+            id: Lineage::of(cluster, &Cluster::from_image(&self.state.store)).backup_id(entropy),
             member,
             cluster,
             last: self.last,

@@ -96,6 +96,12 @@ impl<P: Platform> Client<P> {
         Self { token: self.token.clone(), ..client }
     }
 
+    /// Makes all calls without a login.
+    pub(super) fn without_user(mut self) -> Self {
+        self.settings.user = None;
+        self
+    }
+
     /// Extends the timeout of each call, if there is one.
     pub(super) fn with_more_time(mut self, more: Duration) -> Self {
         let timeout = nonzero(self.settings.total_timeout);
@@ -268,10 +274,21 @@ impl<P: Platform> Client<P> {
         if let Some(token) = known {
             return Ok(token);
         }
-        let login = AuthenticateRequest { name: name.clone(), password: password.clone() };
-        let request = RpcRequest::Authenticate(login);
-        let policy = RetryPolicy { is_single_round, ..self.policy(&request) };
-        let token = match self.fail_over::<AuthenticateResponse>(&request, "", policy).await {
+        let log_in = async |password: &str| {
+            let login = AuthenticateRequest { name: name.clone(), password: password.to_owned() };
+            let request = RpcRequest::Authenticate(login);
+            let policy = RetryPolicy { is_single_round, ..self.policy(&request) };
+            self.fail_over::<AuthenticateResponse>(&request, "", policy).await
+        };
+        // A Secret from a file has its line end, which `-root-password-file` drops.
+        let line = password.trim_start_matches('\u{feff}').trim_matches(['\r', '\n']);
+        let login = match log_in(password).await {
+            Err(error) if line != password && error.is(RpcError::AuthenticationFailed) => {
+                log_in(line).await
+            }
+            login => login,
+        };
+        let token = match login {
             Ok((response, stream)) => {
                 stream.finish().await;
                 response.token

@@ -144,7 +144,13 @@ const MEMBER: [Command; 6] = [
     command("promote", "promote a learner to a voter", "<memberID>", &[Member], &[]),
     command("update", "change a member's peer URLs", "<memberID>", &[Member], &[flags::PEER_URLS]),
     command("remove", "remove a member", "<memberID or name>", &[Member], &[]),
-    command("sync", "add or remove members, to leave exactly these", "<peerURL>...", &[Text], &[]),
+    command(
+        "sync",
+        "add or remove members, to leave exactly these",
+        "<peerURL>...",
+        &[Text],
+        &flags::SYNC,
+    ),
 ];
 
 const ENDPOINT: [Command; 3] = [

@@ -1,7 +1,6 @@
 //! `member`, `move-leader` and `downgrade`: changes of the cluster as a whole.
 
 use quorate_core::api::v3::RpcRequest;
-use quorate_core::base::url::Url;
 use quorate_core::proto::ResponseHeader;
 use quorate_core::proto::cluster::{
     Member, MemberAddRequest, MemberAddResponse, MemberListRequest, MemberPromoteRequest,
@@ -35,9 +34,6 @@ pub(super) async fn run<P: Platform>(
     if command == "add" {
         return add(context).await;
     }
-    if command == "sync" {
-        return sync(context).await;
-    }
     let [id] = line.texts("member ID is not provided")?;
     let id = find_member(context, &id).await?;
     let (request, change) = match command {
@@ -53,7 +49,7 @@ pub(super) async fn run<P: Platform>(
     printer.print(&Report::MemberChange { response: &response, summary })
 }
 
-async fn list<P: Platform>(
+pub(super) async fn list<P: Platform>(
     context: &Context<'_, P>,
     linearizable: bool,
 ) -> Result<Vec<Member>, CliError> {
@@ -80,53 +76,7 @@ async fn find_member<P: Platform>(context: &Context<'_, P>, text: &str) -> Resul
     }
 }
 
-/// Grows or shrinks the cluster to the members with the given peer URLs. It can be repeated.
-async fn sync<P: Platform>(context: &Context<'_, P>) -> Result<(), CliError> {
-    let Context { line, client, printer, .. } = context;
-    let mut wanted = Vec::new();
-    for argument in &line.arguments {
-        wanted
-            .push(Url::parse(&args::text(argument)?).map_err(|it| bad_arguments(it.to_string()))?);
-    }
-    if wanted.is_empty() {
-        return Err(bad_arguments("member peer urls not provided"));
-    }
-    let has_url = |member: &Member, url: &Url| {
-        let mut urls = member.peer_ur_ls.iter().filter_map(|it| Url::parse(it).ok());
-        urls.any(|it| it.canonical() == url.canonical())
-    };
-    let members = list(context, true).await?;
-    let extra: Vec<_> =
-        members.iter().filter(|it| !wanted.iter().any(|url| has_url(it, url))).collect();
-    wanted.retain(|url| !members.iter().any(|member| has_url(member, url)));
-    // A misspelt URL must not remove its member.
-    if let (Some(url), Some(member)) = (wanted.first(), extra.first()) {
-        return Err(bad_arguments(format!(
-            "this would both add {url} and remove member {:x}",
-            member.id
-        ))
-        .hint("nothing was changed; compare the URLs with 'member list'"));
-    }
-    for url in wanted {
-        let request = MemberAddRequest { peer_ur_ls: vec![url.as_str().into()], is_learner: false };
-        let added: MemberAddResponse = client.call(RpcRequest::MemberAdd(request)).await?;
-        printer.line(summary(added.member.map_or(0, |it| it.id), "added to", added.header))?;
-    }
-    // The cluster may refuse to remove a healthy member before a dead one.
-    let mut result = Ok(());
-    for &Member { id, .. } in extra {
-        match client
-            .call::<MembersResponse>(RpcRequest::MemberRemove(MemberRemoveRequest { id }))
-            .await
-        {
-            Ok(response) => printer.line(summary(id, "removed from", response.header))?,
-            Err(error) => result = Err(error.into()),
-        }
-    }
-    result
-}
-
-fn summary(id: u64, change: &str, header: Option<ResponseHeader>) -> String {
+pub(super) fn summary(id: u64, change: &str, header: Option<ResponseHeader>) -> String {
     format!("Member {id:16x} {change} cluster {:16x}", header.unwrap_or_default().cluster_id)
 }
 

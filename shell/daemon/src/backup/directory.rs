@@ -3,27 +3,25 @@
 //! `quorate_core::tools::backup::retention` names the files, and chooses the ones to delete.
 
 use std::fs::{self, File, OpenOptions, TryLockError};
-use std::io::{self, ErrorKind, Read as _};
+use std::io::{self, ErrorKind};
 use std::os::unix::fs::OpenOptionsExt as _;
 use std::path::{Path, PathBuf};
 
 use quorate_core::base::error::Refusal;
-use quorate_core::base::id::ClusterId;
-use quorate_core::tools::backup::retention::{self, BackupName};
-use quorate_core::tools::backup::{self, BackupHeader, BackupReader};
+use quorate_core::tools::backup::internal::{Lineage, expired};
+use quorate_core::tools::backup::retention::BackupName;
+use quorate_core::tools::backup::{self, BackupHeader};
 use quorate_shell::FileOps as _;
 use tempfile::NamedTempFile;
 
 use crate::platform::DataDir;
+use crate::restore::source::identify;
 
 /// Locked during a run. It is never deleted, because two runs could then lock different files.
 const LOCK: &str = ".quorate-backup.lock";
 
 /// The backup that is being written. Under the lock, an existing one is left from a killed run.
 const PARTIAL: &str = ".quorate-backup.partial";
-
-/// Enough bytes for the header of a backup.
-const HEADER_BYTES: u64 = 4096;
 
 /// A directory that this process has locked.
 pub(super) struct BackupDir {
@@ -74,20 +72,21 @@ impl BackupDir {
     /// A file cannot be deleted.
     pub(super) fn delete_expired(&self, new: &BackupHeader) -> Result<Vec<String>, Refusal> {
         let path = |name: &BackupName| self.path.join(name.to_string());
-        let with_cluster = |name: &BackupName| Some((*name, read_cluster(&path(name))?));
-        let earlier: Vec<_> = self.earlier.iter().filter_map(with_cluster).collect();
+        let own = read_lineage(&self.path_for(new)).filter(|_| self.keep > 0);
+        let Some(own) = own else { return Ok(Vec::new()) };
+        let with_lineage = |name: &BackupName| Some((*name, read_lineage(&path(name))?));
+        let earlier: Vec<_> = self.earlier.iter().filter_map(with_lineage).collect();
         let mut lines = Vec::new();
-        for name in retention::expired(new, &earlier, self.keep) {
+        for name in expired(own, &earlier, self.keep) {
             let file = path(&name).display().to_string();
             remove(&path(&name)).map_err(|error| backup::undeletable(&file, &error.to_string()))?;
             lines.push(format!("{file} was deleted"));
         }
-        let own = earlier.iter().filter(|(_, cluster)| *cluster == new.cluster).count();
-        let others = self.earlier.len() - own;
-        if others > 0 && self.keep > 0 {
+        let others = self.earlier.len() - earlier.iter().filter(|(_, it)| *it == own).count();
+        if others > 0 {
             lines.push(format!(
                 "-keep does not count or delete {others} more: those files are not backups of \
-                 cluster {}",
+                 cluster {}, or are from before it formed again",
                 new.cluster
             ));
         }
@@ -96,13 +95,9 @@ impl BackupDir {
 }
 
 /// The cluster whose backup is at `path`. `None` unless that is a regular file with a valid header.
-fn read_cluster(path: &Path) -> Option<ClusterId> {
+fn read_lineage(path: &Path) -> Option<Lineage> {
     path.symlink_metadata().ok().filter(fs::Metadata::is_file)?;
-    let mut start = Vec::new();
-    File::open(path).ok()?.take(HEADER_BYTES).read_to_end(&mut start).ok()?;
-    let mut reader = BackupReader::checking();
-    reader.push(&start).ok()?;
-    Some(reader.header()?.cluster)
+    Some(identify(path)?.1)
 }
 
 pub(super) fn remove(path: &Path) -> io::Result<()> {

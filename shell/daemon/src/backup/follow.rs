@@ -13,11 +13,13 @@ use bytes::Bytes;
 use quorate_core::Config;
 use quorate_core::base::error::Refusal;
 use quorate_core::base::http::Call;
+use quorate_core::internal::{DiskSpace, HostSyscalls as _};
 use quorate_core::tools::backup::BackupHeader;
 use quorate_core::tools::backup::continuous::internal::{
-    ArchiveDir, ArchiveFiles, FollowRun, FollowerLimits, PollResponse, unwritable,
+    ArchiveDir, ArchiveFiles, FollowRun, FollowerLimits, LineageDir, PollResponse, unwritable,
 };
 use quorate_core::tools::backup::fetch::BackupSources;
+use quorate_core::tools::backup::internal::Lineage;
 use quorate_shell::{FetchResult, Platform as _, fetch};
 use tempfile::NamedTempFile;
 use tokio::runtime::Runtime;
@@ -26,6 +28,7 @@ use tokio::signal::unix::{SignalKind, signal};
 use super::directory::{BackupDir, remove};
 use super::{BackupFile, sync_and_verify};
 use crate::console;
+use crate::host::LocalHost;
 use crate::platform::{TokioPlatform, sync_dir};
 use crate::restore::archive::ContinuousDir;
 use crate::serve::runtime;
@@ -37,31 +40,63 @@ type Download = JoinHandle<Result<(BackupHeader, NamedTempFile), Refusal>>;
 pub(super) fn run(
     to: &str,
     keep_for: Duration,
-    sources: BackupSources,
+    sources: &BackupSources,
     config: &Config,
 ) -> Result<Infallible, Refusal> {
     let runtime = runtime()?;
     exit_on_signal(&runtime);
-    let locked = BackupDir::open(to, 0)?;
-    // This frees the space of a base that a killed run has left.
-    locked.create_partial().map_err(|error| unwritable(to, &error.to_string()))?;
+    let root = BackupDir::open(to, 0)?;
     let platform = TokioPlatform::new(runtime.handle().clone(), config, None);
+    let mut current = LineageDir::all(&ContinuousDir::new(to))?.pop().unwrap_or(LineageDir::FIRST);
+    let mut expected = None;
+    loop {
+        let path = current.path(to);
+        let own = (current != LineageDir::FIRST).then(|| BackupDir::open(&path, 0)).transpose()?;
+        let locked = own.as_ref().unwrap_or(&root);
+        // This frees the space of a base that a killed run has left.
+        locked.create_partial().map_err(|error| unwritable(&path, &error.to_string()))?;
+        let (dir, limits) = (&mut ContinuousDir::new(&path), FollowerLimits::default());
+        let mut run = FollowRun::start(dir, sources.clone(), keep_for, limits, platform.now())?;
+        run.expect(expected);
+        let lineage = follow(run, &path, locked, &runtime, &platform, config)?;
+        let next = current.successor(to, lineage, ContinuousDir::new)?;
+        console::line(format!(
+            "the cluster was restored, forced or formed again, so its backup continues in {}. The \
+             earlier files stay, and can be restored as {}",
+            next.path(to),
+            current.name_in(to)
+        ));
+        (current, expected) = (next, Some(lineage));
+    }
+}
+
+/// Follows one lineage into the directory `to`. Returns the one that has replaced it.
+fn follow(
+    mut run: FollowRun<NamedTempFile>,
+    to: &str,
+    locked: &BackupDir,
+    runtime: &Runtime,
+    platform: &TokioPlatform,
+    config: &Config,
+) -> Result<Lineage, Refusal> {
     let mut dir = ContinuousDir::new(to);
-    let limits = FollowerLimits::default();
-    let mut run = FollowRun::start(&mut dir, sources, keep_for, limits, platform.now())?;
     let mut download: Option<Download> = None;
     loop {
         let call = run.begin_poll(platform.mono())?;
-        let response = runtime.block_on(poll(&platform, &call));
+        let response = runtime.block_on(poll(platform, &call));
         if let Some(download) = download.take_if(|download| download.is_finished()) {
             let result = download.join().unwrap_or_else(|panic| resume_unwind(panic));
             run.handle_download(&mut dir, result, platform.mono());
         }
         let next = run.handle_response(&mut dir, response, platform.now())?;
         if let Some(sources) = next.download {
-            download = Some(begin_download(to, &locked, sources, config)?);
+            download = Some(begin_download(to, locked, sources, config)?);
         }
         thread::sleep(next.at.since(platform.mono()));
+        // A download owns a file in this directory, so it must end first.
+        if let (Some(lineage), None) = (next.successor, &download) {
+            return Ok(lineage);
+        }
     }
 }
 
@@ -84,6 +119,7 @@ fn begin_download(
     let (to, config, file) = (to.to_owned(), config.clone(), dir.create_partial());
     let download = thread::Builder::new().spawn(move || {
         let mut base = BackupFile::new(&to, file)?;
+        base.space = LocalHost.disk_space(&to);
         let header = base.download_from_any(sources, &config)?;
         sync_and_verify(base.file.as_file())
             .map_err(|error| unwritable(&to, &error.to_string()))?;
@@ -92,7 +128,7 @@ fn begin_download(
     download.map_err(|error| Refusal::new(format!("cannot start a thread: {error}")))
 }
 
-impl ArchiveDir for ContinuousDir<'_> {
+impl ArchiveDir for ContinuousDir {
     type Base = NamedTempFile;
 
     fn create(&mut self, name: &str, content: &Bytes) -> Result<(), String> {
@@ -113,6 +149,10 @@ impl ArchiveDir for ContinuousDir<'_> {
 
     fn sync(&mut self) -> Result<(), String> {
         sync_dir(Path::new(ArchiveFiles::path(self))).map_err(|error| error.to_string())
+    }
+
+    fn space(&self) -> Option<DiskSpace> {
+        LocalHost.disk_space(ArchiveFiles::path(self))
     }
 
     fn print(&mut self, line: &str) {

@@ -117,10 +117,13 @@ static BACKUP_FLAGS: [Flag; 7] = [
 ];
 
 /// The member flags that `quorate restore` accepts.
-const RESTORE_MEMBER_FLAGS: [&str; 8] = [
+const RESTORE_MEMBER_FLAGS: [&str; 11] = [
     "name",
     "data-dir",
     "wal-dir",
+    "peer-cert-file",
+    "peer-key-file",
+    "peer-trusted-ca-file",
     "initial-cluster",
     "initial-cluster-token",
     "initial-advertise-peer-urls",
@@ -128,14 +131,22 @@ const RESTORE_MEMBER_FLAGS: [&str; 8] = [
     "help",
 ];
 
-static RESTORE_FLAGS: [Flag; 7] = [
+static RESTORE_FLAGS: [Flag; 8] = [
     Flag::new(
         "from",
         "FILE",
         Grammar::Text,
         "",
         "File written by 'quorate backup', or by 'etcdctl snapshot save' from Quorate or from etcd \
-         up to 3.7. Or the directory of 'quorate backup -follow'.",
+         up to 3.7. Or a directory of scheduled or continuous backups.",
+    ),
+    Flag::new(
+        "seed",
+        "",
+        Grammar::Bool,
+        "false",
+        "For a step before each start with -auto-join: restore only the first founder, and only \
+         if all founders are empty. The others then join it. It asks them at their peer URLs.",
     ),
     Flag::new(
         "rev",

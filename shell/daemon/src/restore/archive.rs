@@ -18,21 +18,21 @@ use crate::console;
 use crate::new_dir::progress_bar;
 
 /// The directory of a continuous backup.
-pub(crate) struct ContinuousDir<'a> {
-    path: &'a str,
+pub(crate) struct ContinuousDir {
+    path: String,
     /// The label of the progress bar for reading changes, and their bytes if those are known.
     progress: Option<(&'static str, Option<u64>)>,
     /// It appears with the first changes, because a base has a bar of its own.
     bar: OnceCell<Progress>,
 }
 
-impl<'a> ContinuousDir<'a> {
-    pub(crate) const fn new(path: &'a str) -> Self {
-        Self { path, progress: None, bar: OnceCell::new() }
+impl ContinuousDir {
+    pub(crate) fn new(path: &str) -> Self {
+        Self { path: path.to_owned(), progress: None, bar: OnceCell::new() }
     }
 
     pub(crate) fn file(&self, name: &str) -> PathBuf {
-        Path::new(self.path).join(name)
+        Path::new(&self.path).join(name)
     }
 
     fn clear_bar(&self) {
@@ -41,7 +41,7 @@ impl<'a> ContinuousDir<'a> {
         }
     }
 
-    fn load_base(&self, name: &str, spool: &SpoolFile<'_>) -> LoadedBase {
+    pub(super) fn load_base(&self, name: &str, spool: &SpoolFile<'_>) -> LoadedBase {
         self.clear_bar();
         let path = self.file(name);
         let spool = SpoolFile::new(spool.dir, spool.setting);
@@ -56,15 +56,15 @@ impl<'a> ContinuousDir<'a> {
     }
 }
 
-impl ArchiveFiles for ContinuousDir<'_> {
+impl ArchiveFiles for ContinuousDir {
     fn path(&self) -> &str {
-        self.path
+        &self.path
     }
 
     fn list(&self) -> Result<Vec<String>, String> {
         let name = |entry: fs::DirEntry| entry.file_name().to_string_lossy().into_owned();
         let names: io::Result<Vec<String>> =
-            fs::read_dir(self.path).and_then(|all| all.map(|entry| entry.map(name)).collect());
+            fs::read_dir(&self.path).and_then(|all| all.map(|entry| entry.map(name)).collect());
         names.map_err(|error| error.to_string())
     }
 

@@ -4,8 +4,11 @@ use std::collections::BTreeMap;
 
 use quorate_core::tools::backup::continuous::{POSITION_FILE, RestorePoint};
 
-use super::format::{Batch, base_header};
+use super::format::{Batch, BatchEntry, base_header};
 use crate::environment::archive::ArchiveCopy;
+
+/// A restore to a time may lack changes of this age, in nanoseconds.
+pub(super) const TIME_PRECISION: i64 = 2_000_000_000;
 
 /// The files of a directory.
 #[derive(Clone, Debug, Default)]
@@ -90,12 +93,24 @@ impl Catalog {
 
     /// The index of the last entry that a restore to `point` applies.
     pub(super) fn index_of(&self, point: RestorePoint) -> Option<u64> {
+        let span = self.span_of(point).filter(|_| !self.is_undated(point))?;
+        Some(self.entry_after(point).map_or(span.last, |entry| entry.index - 1))
+    }
+
+    /// Whether `point` is a time at which the backup was out of date for too long to restore it.
+    pub(super) fn is_undated(&self, point: RestorePoint) -> bool {
+        let RestorePoint::Time(time) = point else { return false };
+        self.entry_after(point).is_some_and(|next| {
+            next.earliest.is_some_and(|it| it < time && next.time - it > TIME_PRECISION)
+        })
+    }
+
+    fn entry_after(&self, point: RestorePoint) -> Option<BatchEntry> {
         let span = self.span_of(point)?;
         let batches = self.changes.iter().filter(|batch| batch.last > span.base.index);
         let entries = batches.flat_map(Batch::entries);
         let mut entries = entries.filter(|it| span.base.index < it.index && it.index <= span.last);
-        let later = entries.find(|entry| !is_included(point, entry.revision, entry.time));
-        Some(later.map_or(span.last, |entry| entry.index - 1))
+        entries.find(|entry| !is_included(point, entry.revision, entry.time))
     }
 
     /// The first missing entries that no file marks as a gap.

@@ -152,6 +152,12 @@ impl FollowerOracle {
             return Err(format!("the entries {first} to {last} are missing, and no gap is marked"));
         }
         let progress = self.check_progress(turn, &catalog)?;
+        if let Some(Batch { last, until, .. }) = catalog.position
+            && let Some((next, _)) = truth.history.published(last + 1)
+            && until > next + truth.clock_error
+        {
+            return Err(format!("stores that entry {last} was the last until {until}, not {next}"));
+        }
         let expiry = truth.now.saturating_sub(self.keep_for);
         let is_base_due = self.is_base_due(&catalog, expiry);
         if turn.begins_download && !is_base_due {
@@ -193,10 +199,13 @@ impl FollowerOracle {
         let progress = match body.and_then(Batch::parse) {
             Some(it) if Some(it.after) == request.after && (it.is_confirmed || !it.is_empty()) => {
                 let is_stored = it.is_empty() || catalog.end() >= Some(it.last);
-                if !is_stored || position != Some((it.last, it.until)) {
+                // Only a current member knows up to when the cluster had nothing more.
+                let is_current = it.is_confirmed && !it.has_more;
+                let is_at = |(last, until)| last == it.last && (until == it.until || !is_current);
+                if !is_stored || !position.is_some_and(is_at) {
                     return Err(format!("got the entries up to {}, but has {position:?}", it.last));
                 }
-                Progress::Stored { is_current: it.is_confirmed && !it.has_more }
+                Progress::Stored { is_current }
             }
             batch => {
                 let is_ahead = |it: Batch| it.is_confirmed && Some(it.after) > request.after;

@@ -36,6 +36,8 @@ pub(super) struct BatchEntry {
     pub(super) revision: i64,
     #[prost(sfixed64, tag = "6")]
     pub(super) time: i64,
+    #[prost(sfixed64, optional, tag = "7")]
+    pub(super) earliest: Option<i64>,
 }
 
 impl Batch {

@@ -89,7 +89,7 @@ impl Truth<'_> {
     }
 
     fn check_entry(&self, entry: BatchEntry) -> Result<(), String> {
-        let BatchEntry { is_conf_change, term, index, data, revision, time } = entry;
+        let BatchEntry { is_conf_change, term, index, data, revision, time, .. } = entry;
         let Some((first, last)) = self.history.published(index) else {
             return Err("was never published".to_owned());
         };

@@ -1,6 +1,7 @@
 //! Writes the data directory that `quorate restore` writes, cuts its power, and starts a member on it.
 
 use std::collections::VecDeque;
+use std::sync::Arc;
 
 use quorate_core::base::disk::DiskOps;
 use quorate_core::base::time::{Duration, Instant, Now};
@@ -29,11 +30,12 @@ const MAX_ITERATIONS: usize = 2000;
 const V2_DATA: [&str; 2] = ["/1", "/2"];
 
 /// Restores a backup as a new cluster of one member, which must serve the data of the backup.
+/// Returns its view, once it has a nonce or needs none.
 pub(crate) fn start_restored_member(
     header: &BackupHeader,
     state: &StateSnapshot,
     rng: &mut SimRng,
-) -> Result<(), String> {
+) -> Result<Arc<View>, String> {
     let settings = Settings::default()
         .flag("name", "restored")
         .flag("initial-cluster", format!("restored={PEER_URL}"))
@@ -47,7 +49,7 @@ pub(crate) fn start_restored_member(
     disk.lose_power(rng);
     let mut now = Now { mono: Instant::default(), wall: header.taken };
     let mut node = Node::new(config, rng.seed(), now);
-    let (mut inputs, mut is_compared) = (VecDeque::new(), false);
+    let (mut inputs, mut is_compared, mut has_served) = (VecDeque::new(), false, false);
     for _ in 0..MAX_ITERATIONS {
         let mut outputs = Vec::new();
         for input in inputs.drain(..).chain([Input::Wake]) {
@@ -69,7 +71,12 @@ pub(crate) fn start_restored_member(
                 }
                 Output::Listen { .. } => inputs.push_back(Input::Listening { result: Ok(()) }),
                 Output::Publish(view) if view.ready && view.leader.is_some() => {
-                    return check_view(&view, header, state);
+                    if !std::mem::replace(&mut has_served, true) {
+                        check_view(&view, header, state)?;
+                    }
+                    if view.cluster.nonce.is_some() || view.store.is_migrating() {
+                        return Ok(view);
+                    }
                 }
                 Output::Halt(exit) => return Err(format!("the restored member exits: {exit:?}")),
                 _ => {}

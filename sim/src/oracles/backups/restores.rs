@@ -8,7 +8,7 @@ use quorate_core::tools::backup::continuous::internal::{
     self, ArchiveFiles as _, LoadedBase, RestoredState,
 };
 
-use super::catalog::Catalog;
+use super::catalog::{Catalog, TIME_PRECISION};
 use super::follower::FollowerOracle;
 use super::format::read_base;
 pub(crate) use super::restored_member::start_restored_member;
@@ -18,9 +18,6 @@ use crate::report::stats::Stats;
 use crate::rng::SimRng;
 
 const SECOND: i64 = 1_000_000_000;
-
-/// A member that keeps up applies an entry at most this long after the first member.
-const USUAL_LAG: i64 = 2 * SECOND;
 
 /// Draws a point in or just beside what a directory can restore.
 pub(crate) fn draw_point(files: &ArchiveCopy, rng: &mut SimRng) -> Result<RestorePoint, String> {
@@ -92,11 +89,15 @@ impl Truth<'_> {
         let is_compared = self.compare(index, &restored.state);
         let is_compared = is_compared.map_err(|cause| format!("a restore to {point}: {cause}"))?;
         stats.restores_compared += u64::from(is_compared);
-        // Each entry has a time at which a member applied it. But that member may have lagged.
+        // The followed member may have applied the next entry long after clients saw its effect.
         if let (RestorePoint::Time(time), Some((next, _))) =
             (point, self.history.published(index + 1))
+            && next + TIME_PRECISION + self.clock_error < time
         {
-            stats.known_late_changes += u64::from(next + USUAL_LAG + self.clock_error < time);
+            return Err(format!(
+                "a restore to {point} lacks entry {}, which took effect at {next}",
+                index + 1
+            ));
         }
         Ok(())
     }
@@ -152,6 +153,7 @@ impl Truth<'_> {
                 verdict.map_err(|cause| format!("{what}: {cause}"))
             }
             Err(_) if end(intact).is_none() => Ok(()),
+            Err(_) if intact.is_undated(point) || usable.is_undated(point) => Ok(()),
             Err(refusal)
                 if end(intact) == end(&usable) || is_damaged && !is_named(name, &refusal) =>
             {

@@ -17,7 +17,15 @@ impl AppliedEntries {
             self.after = Position { index: index - 1, term: state.term, revision };
         }
         let is_conf_change = kind == EntryKind::ConfChange;
-        self.entries.push(AppliedEntry { is_conf_change, term, index, data, revision, time: 0 });
+        self.entries.push(AppliedEntry {
+            is_conf_change,
+            term,
+            index,
+            data,
+            revision,
+            time: 0,
+            earliest: None,
+        });
     }
 
     /// Records the effect of that entry.

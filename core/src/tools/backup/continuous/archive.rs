@@ -8,15 +8,19 @@ use alloc::string::{String, ToString as _};
 use alloc::vec::Vec;
 use core::fmt;
 
-use super::batch::{BatchHeader, Lineage};
+use super::batch::BatchHeader;
 use crate::base::error::Refusal;
 use crate::base::escape::escape;
 use crate::base::time::rfc3339::{self, Rfc3339};
+use crate::tools::backup::lineage::Lineage;
 use crate::tools::backup::{BackupError, BackupHeader, BackupReader};
 
 /// An empty batch at the end of the backup. It is the only file that is ever replaced. It shows up
 /// to when an idle cluster was followed, and reveals the loss of the newest files.
 pub const POSITION_FILE: &str = "position";
+
+/// Begins the name of the subdirectory of a later lineage.
+pub(super) const LINEAGE_STEM: &str = "lineage-";
 
 /// The state to restore.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -96,7 +100,7 @@ struct ChangesFile {
 pub(super) struct Span<'a> {
     pub(super) base: &'a Base,
     pub(super) index: u64,
-    revision: i64,
+    pub(super) revision: i64,
     until: i64,
 }
 
@@ -118,7 +122,7 @@ impl Archive {
 
     /// Adds a file. `read` returns its first bytes and its length, if its name is of interest.
     pub fn add(&mut self, name: &str, read: impl FnOnce() -> Result<(Vec<u8>, u64), String>) {
-        if name.starts_with('.') || name == "lost+found" {
+        if name.starts_with('.') || name == "lost+found" || name.starts_with(LINEAGE_STEM) {
             return;
         }
         let base = parse_base_name(name);
@@ -208,16 +212,42 @@ impl Archive {
         self.headers().max_by_key(|header| header.last.index).copied()
     }
 
+    /// Like [`last_changes`](Self::last_changes), with the last time at which it was current.
+    pub(super) fn end(&self) -> Option<BatchHeader> {
+        let last = self.last_changes()?;
+        Some(self.position.filter(|position| position.last == last.last).unwrap_or(last))
+    }
+
+    /// The index of the last entry that any file of changes knows of.
+    pub(crate) fn last_index(&self) -> u64 {
+        self.headers().chain(&self.position).map(|it| it.last.index).max().unwrap_or(0)
+    }
+
+    /// The last revision that any file knows of.
+    pub(super) fn last_revision(&self) -> i64 {
+        let changes = self.headers().chain(&self.position).map(|it| it.last.revision);
+        changes.chain(self.bases.values().map(|base| base.revision)).max().unwrap_or(0)
+    }
+
+    /// Whether the directory has any file of a continuous backup.
+    pub(crate) fn has_files(&self) -> bool {
+        self.lineages().next().is_some() || !self.damaged.is_empty()
+    }
+
+    /// The span of the oldest base after `revision`. That base has it, unless it was compacted.
+    pub(super) fn span_after(&self, revision: i64) -> Option<Span<'_>> {
+        self.bases.values().find(|base| base.revision > revision).map(|base| self.span(base))
+    }
+
     fn lineages(&self) -> impl Iterator<Item = (String, Lineage)> {
-        let of_base =
-            |it: &Base| (it.name.clone(), Lineage { cluster: it.header.cluster, nonce: 0 });
+        let of_base = |it: &Base| (it.name.clone(), Lineage::of_header(&it.header));
         let changes = self.headers().map(|header| (header.file_name(), header.lineage));
         let position = self.position.map(|header| (POSITION_FILE.into(), header.lineage));
         self.bases.values().map(of_base).chain(changes).chain(position)
     }
 
     /// The cluster that most files belong to.
-    pub(super) fn lineage(&self) -> Option<Lineage> {
+    pub(crate) fn lineage(&self) -> Option<Lineage> {
         let mut counts = BTreeMap::<Lineage, usize>::new();
         self.lineages().for_each(|(_, lineage)| *counts.entry(lineage).or_default() += 1);
         counts.into_iter().max_by_key(|(it, count)| (it.nonce != 0, *count)).map(|(it, _)| it)
@@ -340,7 +370,7 @@ impl Archive {
     pub fn refusal(&self, message: String) -> Refusal {
         let (problems, spans) = (self.problems(), self.spans());
         let remedy = match (problems.is_empty(), spans.is_empty()) {
-            (true, true) => "name a backup file, or a directory of 'quorate backup -follow'",
+            (true, true) => "name a backup file, or a directory of 'quorate backup -to-dir'",
             (true, false) => "choose one of those with --rev or --time",
             (false, true) => "get these files from another copy of the directory",
             (false, false) => {

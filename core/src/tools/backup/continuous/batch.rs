@@ -6,58 +6,40 @@
 //! entries, each as a protobuf message after its length.
 
 use alloc::format;
-use alloc::string::{String, ToString as _};
+use alloc::string::String;
 use alloc::vec::Vec;
 
 use bytes::{BufMut as _, Bytes};
 use prost::Message as _;
-use sha2::{Digest as _, Sha256};
 
 use crate::base::applied::{AppliedEntry, Position};
 use crate::base::id::ClusterId;
-use crate::state::cluster::Cluster;
 use crate::storage::wal::cursor::Cursor;
 use crate::tools::backup::BackupError;
+use crate::tools::backup::lineage::Lineage;
 
 const MAGIC: [u8; 8] = *b"QUORCHG\n";
 const VERSION: u32 = 1;
 const HEADER_LEN: usize = 8 + 4 + 11 * 8 + 2 * 4;
 
-/// Identifies a cluster. One that is formed again with the same flags differs only in its nonce.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) struct Lineage {
-    pub(super) cluster: ClusterId,
-    /// 0 if it is unknown, or the cluster has none yet.
-    pub(super) nonce: u64,
-}
-
-impl Lineage {
-    pub(super) fn of(id: ClusterId, cluster: &Cluster) -> Self {
-        let hash = cluster.nonce.map(|nonce| Sha256::digest(nonce.to_string()));
-        Self { cluster: id, nonce: hash.and_then(|hash| Cursor::new(&hash).u64()).unwrap_or(0) }
-    }
-
-    /// Describes this cluster, unless it may be the `expected` one.
-    pub(super) fn mismatch(self, expected: Self) -> Option<String> {
-        if self.cluster != expected.cluster {
-            return Some(format!("cluster {}, and not {}", self.cluster, expected.cluster));
-        }
-        (self.nonce != expected.nonce && self.nonce != 0 && expected.nonce != 0)
-            .then(|| format!("another cluster with the same ID, {}", self.cluster))
-    }
-}
+/// An entry is *late* if it was applied more than this after the backup was last known to be current,
+/// in nanoseconds. It is twice the time between two requests.
+const MAX_TIME_ERROR: i64 = 2_000_000_000;
 
 #[derive(Clone, Copy, Debug, Default)]
 pub(super) struct BatchHeader {
     pub(super) lineage: Lineage,
     pub(super) after: Position,
     pub(super) last: Position,
-    /// The member had applied no later entry before this time, in Unix nanoseconds.
+    /// The cluster had acknowledged no later entry before this time, in Unix nanoseconds. In a
+    /// response that is not [current](Self::is_current), it holds only for that member.
     pub(super) until: i64,
     /// Whether a quorum has confirmed that the member is up to date.
     pub(super) is_confirmed: bool,
     /// Whether the member had more entries than fit.
     pub(super) has_more: bool,
+    /// Whether the member has another entry than the one that the request has named.
+    pub(super) has_diverged: bool,
 }
 
 impl BatchHeader {
@@ -92,7 +74,13 @@ impl BatchHeader {
             return Err(BackupError::Long { at: end });
         }
         let (is_confirmed, has_more) = (flags & 1 != 0, flags & 2 != 0);
-        Ok((Self { lineage, after, last, until, is_confirmed, has_more }, crc))
+        let has_diverged = flags & 4 != 0;
+        Ok((Self { lineage, after, last, until, is_confirmed, has_more, has_diverged }, crc))
+    }
+
+    /// Whether the batch ends with the last entry that the cluster had acknowledged.
+    pub(super) const fn is_current(&self) -> bool {
+        self.is_confirmed && !self.has_more
     }
 
     /// Whether the batch has no entries. As a file, it marks the start after a gap.
@@ -129,7 +117,8 @@ impl ChangeBatch {
 
     /// Encodes the batch.
     pub fn encode(&self) -> Bytes {
-        let BatchHeader { lineage, after, last, until, is_confirmed, has_more } = self.header;
+        let BatchHeader { lineage, after, last, until, is_confirmed, has_more, has_diverged } =
+            self.header;
         let mut out = Vec::with_capacity(self.encoded_len());
         out.put_slice(&MAGIC);
         out.put_u32_le(VERSION);
@@ -141,7 +130,9 @@ impl ChangeBatch {
             out.put_i64_le(position.revision);
         }
         out.put_i64_le(until);
-        out.put_u64_le(u64::from(is_confirmed) | u64::from(has_more) << 1);
+        out.put_u64_le(
+            u64::from(is_confirmed) | u64::from(has_more) << 1 | u64::from(has_diverged) << 2,
+        );
         out.put_u64_le((self.encoded_len() - HEADER_LEN) as u64);
         let mut crc = crc32fast::Hasher::new();
         self.chunks.iter().for_each(|chunk| crc.update(chunk));
@@ -161,12 +152,50 @@ impl ChangeBatch {
         chunks.flat_map(|mut rest| core::iter::from_fn(move || take_entry(&mut rest)))
     }
 
+    /// Limits the times to what is proven, given that the cluster had none of these entries at
+    /// `current`. A member that catches up applies old entries now, and cannot know their age.
+    pub(super) fn bound_times(&mut self, current: i64) {
+        if !self.header.is_current() {
+            self.header.until = current;
+        }
+        let is_late = |entry: &AppliedEntry| entry.time.saturating_sub(current) > MAX_TIME_ERROR;
+        if self.entries().any(|entry| is_late(&entry)) {
+            let mut encoded = Vec::with_capacity(self.encoded_len());
+            for mut entry in self.entries() {
+                entry.earliest = is_late(&entry).then_some(current);
+                // A vector has room for any message.
+                let _ = entry.encode_length_delimited(&mut encoded);
+            }
+            self.chunks = [encoded.into()].into();
+        }
+    }
+
+    /// The fingerprint of the last entry that has one.
+    pub(super) fn fingerprint(&self) -> Option<Fingerprint> {
+        Fingerprint::of(&self.entries().filter(|entry| !entry.data.is_empty()).last()?)
+    }
+
     /// The file name for a base with all entries up to `index`, if this batch knows its revision.
     pub fn base_name(&self, index: u64) -> Option<String> {
         let positions = self.entries().map(|entry| entry.position());
         let position =
             [self.header.after].into_iter().chain(positions).find(|it| it.index == index);
         Some(format!("{index:012}-revision-{}.backup", position?.revision))
+    }
+}
+
+/// Identifies the history up to an entry. A member that runs on an older copy of its files can reach
+/// the same index, term and revision again, but each entry with data has a unique request ID.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) struct Fingerprint {
+    pub(super) index: u64,
+    pub(super) hash: u64,
+}
+
+impl Fingerprint {
+    pub(super) fn of(entry: &AppliedEntry) -> Option<Self> {
+        let hash = crc32fast::hash(&entry.data).into();
+        (!entry.data.is_empty()).then_some(Self { index: entry.index, hash })
     }
 }
 

@@ -2,6 +2,7 @@
 //!
 //! A follower may write to the directory while a restore reads it, and may be killed at any time.
 
+use alloc::format;
 use alloc::string::{String, ToString as _};
 use alloc::vec::Vec;
 
@@ -10,6 +11,7 @@ use bytes::Bytes;
 use super::archive::{Archive, POSITION_FILE};
 use super::batch::ChangeBatch;
 use crate::base::error::Refusal;
+use crate::internal::DiskSpace;
 use crate::tools::backup::refusals;
 
 /// The file of changes that is being written.
@@ -53,6 +55,9 @@ pub trait ArchiveDir: ArchiveFiles {
     /// Makes all names durable.
     fn sync(&mut self) -> Result<(), String>;
 
+    /// The space on the volume, if it is known.
+    fn space(&self) -> Option<DiskSpace>;
+
     /// Prints a line for the operator.
     fn print(&mut self, line: &str);
 }
@@ -91,4 +96,9 @@ pub(super) fn write(dir: &mut impl ArchiveDir, name: &str, content: &Bytes) -> R
     dir.create(PARTIAL, content)?;
     dir.rename(PARTIAL, name)?;
     dir.sync()
+}
+
+/// The path of `name` in `dir`.
+pub fn path_of(dir: &str, name: &str) -> String {
+    format!("{}/{name}", dir.strip_suffix('/').unwrap_or(dir))
 }

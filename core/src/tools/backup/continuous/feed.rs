@@ -9,11 +9,12 @@ use alloc::vec::Vec;
 use bytes::Bytes;
 use prost::Message as _;
 
-use super::batch::{BatchHeader, ChangeBatch, Lineage, take_entry};
+use super::batch::{BatchHeader, ChangeBatch, Fingerprint, take_entry};
 use crate::base::applied::{AppliedEntry, Position};
 use crate::base::http::{Method, RequestHead};
 use crate::base::time::{Duration, Instant, Now, WallTime};
 use crate::interface::View;
+use crate::tools::backup::lineage::Lineage;
 
 pub(super) const CHANGES_PATH: &str = "/quorate/backup/changes";
 
@@ -57,6 +58,8 @@ impl Default for FeedLimits {
 #[non_exhaustive]
 pub struct ChangesRequest {
     after: Option<u64>,
+    /// An entry that the client has stored.
+    fingerprint: Option<Fingerprint>,
     /// The Unix time in seconds up to which the client's directory can be restored.
     pub stored: Option<i64>,
 }
@@ -70,6 +73,9 @@ impl ChangesRequest {
         };
         (head.method == Method::Get && head.path == CHANGES_PATH).then(|| Self {
             after: number("after"),
+            fingerprint: number("entry")
+                .zip(number("hash"))
+                .map(|(index, hash)| Fingerprint { index, hash }),
             stored: number("stored").map(u64::cast_signed),
         })
     }
@@ -154,6 +160,14 @@ impl ChangeFeed {
         }
     }
 
+    fn fingerprint(&self, index: u64) -> Option<Fingerprint> {
+        let chunk = self.chunks.get(self.chunks.partition_point(|it| it.last.index < index))?;
+        let mut rest = chunk.encoded.clone();
+        Fingerprint::of(
+            &core::iter::from_fn(|| take_entry(&mut rest)).find(|it| it.index == index)?,
+        )
+    }
+
     /// Returns the requested entries. If the feed lacks them, the batch is empty and has the current
     /// position. `confirmed` is the start of a linearizable read that has completed.
     pub fn read(
@@ -169,9 +183,12 @@ impl ChangeFeed {
             lineage: Lineage::of(view.cluster_id.unwrap_or_default(), &view.cluster),
             after: self.last,
             last: self.last,
-            until: confirmed.map_or(0, WallTime::unix_nanos).max(self.last_time),
+            until: confirmed.map_or(self.last_time, WallTime::unix_nanos),
             is_confirmed: confirmed.is_some(),
             has_more: false,
+            has_diverged: request
+                .fingerprint
+                .is_some_and(|it| self.fingerprint(it.index).is_some_and(|own| own != it)),
         };
         let oldest = self.chunks.front().map_or(u64::MAX, |chunk| chunk.after.index);
         let after = request.after.filter(|after| *after >= oldest).unwrap_or(u64::MAX);

@@ -10,7 +10,7 @@ use alloc::vec::Vec;
 use bytes::Bytes;
 
 use super::archive::{Archive, POSITION_FILE};
-use super::batch::{BatchHeader, ChangeBatch, Lineage};
+use super::batch::{BatchHeader, ChangeBatch, Fingerprint};
 use super::feed::{BATCH_BYTES, CHANGES_PATH};
 use crate::base::error::Refusal;
 use crate::base::http::{Call, CallResponse};
@@ -18,6 +18,7 @@ use crate::base::time::{Duration, WallTime};
 use crate::config::grammar;
 use crate::tools::backup::BackupHeader;
 use crate::tools::backup::fetch::{BackupSources, refusal_cause};
+use crate::tools::backup::lineage::Lineage;
 
 /// How long a member may send nothing, before the next one is asked.
 const IDLE_TIMEOUT: Duration = Duration::from_secs(3);
@@ -62,7 +63,8 @@ struct Round {
     causes: Vec<String>,
     /// The position of a member that no longer has the next entry.
     restart: Option<BatchHeader>,
-    has_other_cluster: bool,
+    /// The lineage of each member that has another history.
+    others: Vec<Lineage>,
     is_unauthorized: bool,
 }
 
@@ -72,14 +74,20 @@ pub struct BackupFollower {
     sources: BackupSources,
     keep_for: Duration,
     limits: FollowerLimits,
-    lineage: Option<Lineage>,
+    pub(super) lineage: Option<Lineage>,
+    pub(super) fingerprint: Option<Fingerprint>,
+    /// Whether the caller handles `successor`. Otherwise another cluster is an error.
+    has_successors: bool,
+    /// The other history that most members have.
+    pub(super) successor: Option<Lineage>,
     /// The last stored batch.
     end: Option<BatchHeader>,
     has_base: bool,
     /// The last files, which may yet be merged.
     recent: Vec<ChangeBatch>,
     round: Round,
-    is_interrupted: bool,
+    /// Set while no member sends changes: how many were last reported to have another history.
+    interruption: Option<usize>,
     /// Whether the span begins at a position from before a round of all members, and has no entries.
     is_span_stale: bool,
 }
@@ -110,17 +118,20 @@ impl BackupFollower {
             keep_for,
             limits: FollowerLimits::default(),
             lineage: archive.lineage(),
-            end: archive.last_changes(),
+            fingerprint: None,
+            has_successors: false,
+            successor: None,
+            end: archive.end(),
             has_base: archive.current_base().is_some(),
             recent: Vec::new(),
             round: Round::default(),
-            is_interrupted: false,
+            interruption: None,
             is_span_stale: false,
         }
     }
 
-    pub(super) fn with_limits(self, limits: FollowerLimits) -> Self {
-        Self { limits, ..self }
+    pub(super) fn for_run(self, limits: FollowerLimits) -> Self {
+        Self { limits, has_successors: true, ..self }
     }
 
     /// The request for the next changes.
@@ -134,6 +145,9 @@ impl BackupFollower {
             if self.has_base && end.is_confirmed {
                 path += &format!("&stored={}", end.until / 1_000_000_000);
             }
+        }
+        if let Some(Fingerprint { index, hash }) = self.fingerprint {
+            path += &format!("&entry={index}&hash={hash}");
         }
         self.sources.call(&path, IDLE_TIMEOUT)
     }
@@ -161,13 +175,18 @@ impl BackupFollower {
         };
         let header = batch.header;
         if let Some(other) = self.lineage.and_then(|own| header.lineage.mismatch(own)) {
-            self.round.has_other_cluster = true;
+            self.round.others.push(header.lineage);
             return self.handle_failure(&format!("it is a member of {other}"));
+        }
+        if header.has_diverged {
+            self.round.others.push(header.lineage);
+            return self
+                .handle_failure("its history differs: it has other entries than the backup");
         }
         let after = header.after;
         match self.end.map(|end| end.last) {
             Some(end) if end == after && (header.is_confirmed || !header.is_empty()) => {
-                Ok(self.store(batch, body))
+                Ok(self.store(batch))
             }
             _ if !header.is_confirmed => self.handle_failure("it cannot reach a quorum"),
             None => Ok(self.restart(header)),
@@ -182,7 +201,7 @@ impl BackupFollower {
                 self.handle_failure("it no longer has the next changes")
             }
             Some(end) => {
-                self.round.has_other_cluster = true;
+                self.round.others.push(header.lineage);
                 self.handle_failure(&format!(
                     "its history differs: it has revision {} at entry {} of term {}, and the backup \
                      has revision {} at entry {} of term {}",
@@ -208,7 +227,15 @@ impl BackupFollower {
             return Ok(step);
         }
         let refusal = |text| round.causes.iter().cloned().fold(Refusal::new(text), Refusal::hint);
-        if round.has_other_cluster {
+        // One stale address must not take the backup away from a cluster that is briefly down.
+        let is_majority = |it: &Lineage| {
+            round.others.iter().filter(|other| *other == it).count() * 2 > self.sources.count()
+        };
+        self.successor = round.others.iter().copied().find(is_majority);
+        if self.has_successors && self.successor.is_some() {
+            return Ok(FollowerStep { notices: round.causes, ..FollowerStep::default() });
+        }
+        if !self.has_successors && !round.others.is_empty() {
             return Err(refusal("the directory has the backup of another cluster").hint(
                 "check -endpoints. If the cluster was restored, forced or formed again, use another \
                  -to-dir",
@@ -218,7 +245,8 @@ impl BackupFollower {
             return Err(refusal("no member sent a backup"));
         }
         let mut step = FollowerStep::default();
-        if !core::mem::replace(&mut self.is_interrupted, true) {
+        let others = Some(round.others.len());
+        if core::mem::replace(&mut self.interruption, others) != others {
             step.notices
                 .push(format!("no member sends changes; retrying. {}", round.causes.join("; ")));
         }
@@ -244,7 +272,9 @@ impl BackupFollower {
         self.advance(header, step)
     }
 
-    fn store(&mut self, batch: ChangeBatch, encoded: &Bytes) -> FollowerStep {
+    fn store(&mut self, mut batch: ChangeBatch) -> FollowerStep {
+        batch.bound_times(self.end.map_or(0, |end| end.until));
+        self.fingerprint = batch.fingerprint().or(self.fingerprint);
         let header = batch.header;
         self.is_span_stale = false;
         let mut step = FollowerStep { is_urgent: header.has_more, ..FollowerStep::default() };
@@ -260,7 +290,7 @@ impl BackupFollower {
             self.recent.clear();
         }
         if self.recent.len() < self.limits.merged_files {
-            step.write.push((header.file_name(), encoded.clone()));
+            step.write.push((header.file_name(), batch.encode()));
             self.recent.push(batch);
         } else {
             let header = BatchHeader { after: self.recent[0].header.after, ..header };
@@ -275,7 +305,7 @@ impl BackupFollower {
     fn advance(&mut self, header: BatchHeader, mut step: FollowerStep) -> FollowerStep {
         (self.end, self.lineage, self.round) =
             (Some(header), Some(header.lineage), Round::default());
-        if core::mem::take(&mut self.is_interrupted) {
+        if self.interruption.take().is_some() {
             step.notices.push(format!("the backup continues at revision {}", header.last.revision));
         }
         let header = BatchHeader { after: header.last, ..header };
@@ -291,7 +321,7 @@ impl BackupFollower {
 
     /// Whether a base is of the cluster that is followed.
     pub fn is_own(&self, base: &BackupHeader) -> bool {
-        self.lineage.is_some_and(|lineage| lineage.cluster == base.cluster)
+        self.lineage.is_some_and(|lineage| Lineage::of_header(base).mismatch(lineage).is_none())
     }
 
     /// The time between two regular reviews.

@@ -6,14 +6,16 @@ use alloc::string::{String, ToString as _};
 use sha2::{Digest as _, Sha256};
 
 use super::archive::{Archive, RestorePoint};
-use super::batch::{ChangeBatch, Lineage};
+use super::batch::ChangeBatch;
 use crate::base::applied::AppliedEntry;
 use crate::base::id::LogId;
 use crate::base::time::WallTime;
 use crate::raft::{Entry, EntryKind};
 use crate::state::machine::State;
+use crate::state::v3::keyspace::KeyspaceImage;
 use crate::storage::dump::StateSnapshot;
 use crate::tools::backup::BackupHeader;
+use crate::tools::backup::lineage::Lineage;
 
 /// A state on its way from a base to a [`RestorePoint`].
 #[derive(Debug)]
@@ -23,7 +25,9 @@ pub struct ChangeReplay {
     state: State,
     point: RestorePoint,
     /// The index of the last entry to apply, as far as it is known.
-    end: u64,
+    pub(super) end: u64,
+    /// The next entry, if it may have taken effect before or after the point.
+    pub(super) undated: Option<AppliedEntry>,
 }
 
 impl ChangeReplay {
@@ -48,7 +52,7 @@ impl ChangeReplay {
             return Err(format!("it has revision {revision}, and not the one in its name"));
         }
         let end = archive.span_for(point).map_or(0, |span| span.index);
-        Ok(Self { header, state, point, end })
+        Ok(Self { header, state, point, end, undated: None })
     }
 
     /// Whether the point is reached.
@@ -64,17 +68,39 @@ impl ChangeReplay {
     /// Applies the new entries of a batch.
     ///
     /// # Errors
-    /// They do not have the effect that they had in the cluster. The replay must be abandoned.
+    /// They do not have the effect that they had in the cluster, or it is unknown whether they
+    /// precede the point. The replay must be abandoned.
     pub fn apply(&mut self, batch: &ChangeBatch) -> Result<(), String> {
+        self.apply_observed(batch, &mut |_, _| {})
+    }
+
+    pub(super) fn keys(&self) -> &KeyspaceImage {
+        self.state.keys.as_image()
+    }
+
+    /// Like [`apply`](Self::apply), and passes each entry and the keys after it to `observe`.
+    pub(super) fn apply_observed(
+        &mut self,
+        batch: &ChangeBatch,
+        observe: &mut impl FnMut(&AppliedEntry, &KeyspaceImage),
+    ) -> Result<(), String> {
         let start = self.header.last.index;
         for entry in batch.entries().filter(|entry| entry.index > start) {
-            let AppliedEntry { is_conf_change, term, index, data, revision, time } = entry;
+            let AppliedEntry { is_conf_change, term, index, data, revision, time, earliest } =
+                entry.clone();
             if index - 1 != self.header.last.index {
                 break;
             }
             let stops_early = planted!(RestoreFirstOfRevision)
                 && self.point == RestorePoint::Revision(self.state.keys.as_image().revision());
             if stops_early || !self.point.includes(revision, time) {
+                if matches!((self.point, earliest), (RestorePoint::Time(at), Some(it)) if it < at) {
+                    self.undated = Some(entry);
+                    return Err(format!(
+                        "it is unknown whether entry {index} precedes {}",
+                        self.point
+                    ));
+                }
                 self.end = self.header.last.index;
                 return Ok(());
             }
@@ -86,6 +112,7 @@ impl ChangeReplay {
             if found != revision {
                 return Err(format!("entry {index} leads to revision {found}, not to {revision}"));
             }
+            observe(&entry, self.keys());
             self.header.last = LogId { term, index };
             self.header.taken = WallTime::from_unix_nanos(time);
         }

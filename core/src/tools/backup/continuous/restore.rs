@@ -7,7 +7,10 @@ use alloc::vec::Vec;
 use super::archive::{Archive, RestorePoint};
 use super::directory::{ArchiveFiles, read_changes, scan};
 use super::replay::ChangeReplay;
+use crate::base::applied::AppliedEntry;
 use crate::base::error::Refusal;
+use crate::base::time::rfc3339::Rfc3339;
+use crate::state::v3::keyspace::KeyspaceImage;
 use crate::storage::dump::StateSnapshot;
 use crate::tools::backup::BackupHeader;
 
@@ -43,27 +46,87 @@ pub fn restore(
             Err(cause) => archive.reject(&name, cause),
         }
     };
-    let refuse =
-        |archive: &Archive| archive.refusal(format!("{path} cannot be restored to {point}"));
     while !replay.is_done() {
-        let name = replay.next_file(&archive).ok_or_else(|| refuse(&archive))?;
-        match read_changes(dir, &name) {
-            Ok(batch) => replay.apply(&batch).map_err(|cause| {
-                archive.reject(&name, cause);
-                refuse(&archive)
-            })?,
-            // Files overlap after a merge, so another one may have the same entries.
-            Err(cause) if dir.exists(&name) => archive.reject(&name, cause),
-            // The follower has merged it into another file.
-            Err(_) => {
-                archive = scan(dir)?;
-                archive.check_lineage(path)?;
-            }
+        if apply_next_file(dir, &mut archive, &mut replay, &mut |_, _| {})? {
+            continue;
         }
+        let message = format!("{path} cannot be restored to {point}");
+        return Err(match &replay.undated {
+            Some(entry) => refuse_undated(dir, &archive, &message, replay.keys().revision(), entry),
+            None => archive.refusal(message),
+        });
     }
     let (header, state) = replay.finish();
     let warnings = archive.problems().into_iter().chain(archive.notices()).collect();
     Ok(RestoredState { header, state, warnings })
+}
+
+/// The point to restore, so that the history of the keys has `point`. A base has the uncompacted
+/// revisions before it, but not the users and leases of that time.
+pub fn point_with_keys(archive: &Archive, point: RestorePoint) -> RestorePoint {
+    match point {
+        RestorePoint::Revision(revision) if archive.span_for(point).is_none() => archive
+            .span_after(revision)
+            .map_or(point, |it| RestorePoint::Revision(it.base.revision)),
+        _ => point,
+    }
+}
+
+/// Tries the file with the next entry. Returns false if the replay cannot continue.
+pub(super) fn apply_next_file(
+    dir: &impl ArchiveFiles,
+    archive: &mut Archive,
+    replay: &mut ChangeReplay,
+    observe: &mut impl FnMut(&AppliedEntry, &KeyspaceImage),
+) -> Result<bool, Refusal> {
+    let Some(name) = replay.next_file(archive) else { return Ok(false) };
+    match read_changes(dir, &name).map(|batch| replay.apply_observed(&batch, observe)) {
+        Ok(Ok(())) => {}
+        Ok(Err(cause)) => {
+            if replay.undated.is_none() {
+                archive.reject(&name, cause);
+            }
+            return Ok(false);
+        }
+        // Files overlap after a merge, so another one may have the same entries.
+        Err(cause) if dir.exists(&name) => archive.reject(&name, cause),
+        // The follower has merged it into another file.
+        Err(_) => {
+            *archive = scan(dir)?;
+            archive.check_lineage(dir.path())?;
+        }
+    }
+    Ok(true)
+}
+
+/// Names the states before and after the late entries that begin with `first`.
+fn refuse_undated(
+    dir: &impl ArchiveFiles,
+    archive: &Archive,
+    message: &str,
+    before: i64,
+    first: &AppliedEntry,
+) -> Refusal {
+    let last_in_next_file = |previous: &AppliedEntry| {
+        let name = archive.find(previous.index, previous.index.saturating_add(1))?;
+        let batch = read_changes(dir, &name).ok()?;
+        let later = batch.entries().filter(|entry| entry.index > previous.index);
+        later.take_while(|entry| entry.earliest == first.earliest).last()
+    };
+    let last = core::iter::successors(Some(first.clone()), last_in_next_file).last();
+    let AppliedEntry { revision: after, time, .. } = last.as_ref().unwrap_or(first);
+    let (from, to) = (Rfc3339(first.earliest.unwrap_or_default()), Rfc3339(*time));
+    Refusal::new(format!(
+        "{message}: the cluster was then between revision {before} and revision {after}"
+    ))
+    .hint(format!(
+        "the backup was not up to date from {from} to {to}, so it lacks the times of those changes"
+    ))
+    .hint(format!(
+        "choose another time, or a revision with --rev. 'quorate history --from {} --rev {before} \
+             --prefix KEY' lists them",
+        dir.path()
+    ))
 }
 
 /// Verifies all files that a [`scan`] has found. Returns the lines to print.

@@ -7,12 +7,14 @@ use alloc::string::String;
 
 use bytes::Bytes;
 
-use super::directory::{ArchiveDir, read_changes, scan, write};
+use super::directory::{ArchiveDir, path_of, read_changes, scan, write};
 use super::follower::{BackupFollower, FollowerLimits};
+use super::reserve::check_reserve;
 use crate::base::error::Refusal;
 use crate::base::http::{Call, CallResponse};
 use crate::base::time::{Duration, Instant, Now};
 use crate::tools::backup::fetch::BackupSources;
+use crate::tools::backup::lineage::Lineage;
 use crate::tools::backup::{BackupHeader, refusals};
 
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
@@ -35,6 +37,8 @@ pub struct NextPoll {
     pub at: Instant,
     /// If set, the members to ask for a base. The result goes to [`FollowRun::handle_download`].
     pub download: Option<BackupSources>,
+    /// If set, this run has ended, and the members have this history. It needs another directory.
+    pub successor: Option<Lineage>,
 }
 
 #[derive(Debug)]
@@ -74,7 +78,9 @@ impl<B> FollowRun<B> {
         let archive = scan(dir)?;
         archive.check_lineage(dir.path())?;
         archive.problems().into_iter().chain(archive.spans()).for_each(|line| dir.print(&line));
-        let mut follower = BackupFollower::new(sources, keep_for, &archive).with_limits(limits);
+        let mut follower = BackupFollower::new(sources, keep_for, &archive).for_run(limits);
+        let last = archive.last_changes().and_then(|it| read_changes(dir, &it.file_name()).ok());
+        follower.fingerprint = last.and_then(|batch| batch.fingerprint());
         // A full disk may have ended the last run.
         let (expired, _) = follower.review(&archive, now.wall);
         delete(dir, &expired)?;
@@ -86,6 +92,11 @@ impl<B> FollowRun<B> {
             base: NextBase::NotDue,
             backoff: POLL_INTERVAL,
         })
+    }
+
+    /// Lets an empty directory follow only the cluster for which it was created.
+    pub fn expect(&mut self, lineage: Option<Lineage>) {
+        self.follower.lineage = self.follower.lineage.or(lineage);
     }
 
     /// The request for the next changes, which the caller sends `now`.
@@ -113,7 +124,9 @@ impl<B> FollowRun<B> {
             PollResponse::Broken(cause) => self.follower.handle_failure(&cause),
         }?;
         for (name, content) in &step.write {
-            write(dir, name, content).map_err(|cause| unwritable(dir.path(), &cause))?;
+            let has_room = check_reserve(dir.space(), content.len() as u64);
+            let written = has_room.and_then(|()| write(dir, name, content));
+            written.map_err(|cause| with_deletable_files(dir, unwritable(dir.path(), &cause)))?;
         }
         delete(dir, &step.delete)?;
         step.notices.iter().for_each(|line| dir.print(line));
@@ -121,7 +134,7 @@ impl<B> FollowRun<B> {
         let is_due = step.needs_review || !step.write.is_empty() && now.mono >= self.next_review;
         let download = if is_due { self.review(dir, now)? } else { None };
         let at = if step.is_urgent { now.mono } else { self.last_poll + POLL_INTERVAL };
-        Ok(NextPoll { at, download })
+        Ok(NextPoll { at, download, successor: self.follower.successor.take() })
     }
 
     /// Handles the result of the download that a [`NextPoll`] has asked for.
@@ -206,13 +219,21 @@ fn delete(dir: &mut impl ArchiveDir, names: &[String]) -> Result<(), Refusal> {
     })
 }
 
-fn path_of(dir: &str, name: &str) -> String {
-    format!("{}/{name}", dir.strip_suffix('/').unwrap_or(dir))
+/// Names the files that can go. A shorter `-keep-for` may free none, because it first needs a base.
+fn with_deletable_files(dir: &impl ArchiveDir, refusal: Refusal) -> Refusal {
+    match scan(dir).unwrap_or_default().current_base() {
+        Some(base) => refusal.hint(format!(
+            "the latest state needs only {}, position, and the changes that end at {:012} or later. \
+             To free those too, move all files to another disk; the backup then begins again",
+            base.name, base.header.last.index
+        )),
+        None => refusal,
+    }
 }
 
 /// The directory of a continuous backup cannot be written.
 pub fn unwritable(dir: &str, cause: &str) -> Refusal {
     Refusal::new(format!("cannot write to {dir}: {cause}"))
         .hint("make it writable, or free space on its disk; the same command then continues the backup")
-        .hint("a shorter -keep-for needs less space")
+        .hint("from then on, a shorter -keep-for needs less space")
 }

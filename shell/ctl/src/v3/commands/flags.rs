@@ -57,6 +57,18 @@ pub(super) const CLUSTER: Flag =
 pub(super) const PEER_URLS: Flag =
     flag(&["peer-urls"], Text(""), "the member's peer URLs, separated by commas");
 pub(super) const LEARNER: Flag = flag(&["learner"], Switch, "add it as a learner, without a vote");
+pub(super) const SYNC: [Flag; 2] = [
+    flag(
+        &["rollout"],
+        Text(""),
+        "the version to roll out next: fail if its restarts would cost the quorum; succeed without one",
+    ),
+    flag(
+        &["deployed"],
+        Text(""),
+        "the current version; if it equals --rollout, no member restarts",
+    ),
+];
 pub(super) const CREATE_ROOT: Flag = flag(
     &["create-root"],
     Switch,

@@ -6,9 +6,18 @@ use crate::args::FlagKind::{Integer, Switch, Text};
 use crate::args::{Command, Flag};
 use crate::commands::{command, flag};
 
-const HISTORY_FLAGS: [Flag; 2] = [PREFIX, flag(&["rev"], Integer(""), "begin at this revision")];
-const REVERT_FLAGS: [Flag; 8] = [
+const SEGMENT: Flag =
+    flag(&["segment"], Text(""), "only keys with this part between slashes, such as a namespace");
+const HISTORY_FLAGS: [Flag; 5] = [
     PREFIX,
+    SEGMENT,
+    flag(&["rev"], Integer(""), "begin at this revision"),
+    flag(&["from"], Text(""), "read this backup or backup directory; a continuous one has times"),
+    flag(&["deletions"], Integer(""), "list only the revisions that deleted at least so many keys"),
+];
+const REVERT_FLAGS: [Flag; 9] = [
+    PREFIX,
+    SEGMENT,
     flag(&["rev"], Integer(""), "the revision to return to"),
     flag(&["from"], Text(""), "read the keys from this backup, snapshot or backup directory"),
     flag(&["time"], Text(""), "the time to return to, such as 2026-01-31T12:00:00Z; needs --from"),
@@ -24,7 +33,7 @@ pub(super) static COMMANDS: [Command; 2] = [
                       -w json prints whole values.",
         ..command(
             "history",
-            "list the changes of keys since the last compaction",
+            "list the changes of keys since the last compaction, or in a backup",
             "<key>",
             &[Key],
             &HISTORY_FLAGS,
@@ -33,7 +42,7 @@ pub(super) static COMMANDS: [Command; 2] = [
     Command {
         description: "It shows the changes, and asks before it writes. It never overwrites a \
                       concurrent write,\n   and an interrupted run can be repeated. The exit status \
-                      is 3 if it has skipped keys.",
+                      is 3 if it has skipped keys,\n   or if they have not stayed.",
         ..command(
             "revert",
             "return keys to an earlier revision, or to a backup",

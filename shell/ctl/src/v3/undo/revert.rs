@@ -4,36 +4,31 @@
 //! compaction can no longer stop it.
 
 use std::cmp::Ordering;
-use std::collections::BTreeMap;
-use std::io::{self, BufReader, BufWriter, Read, Seek as _, Write};
+use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::Bytes;
-use prost::Message as _;
 use quorate_core::api::v3::RpcRequest;
-use quorate_core::base::error::Refusal;
 use quorate_core::proto::kv::KeyValue;
 use quorate_core::proto::lease::{LeaseTimeToLiveRequest, LeaseTimeToLiveResponse};
 use quorate_core::tools::backup::continuous::RestorePoint;
 use quorate_shell::Platform;
-use tempfile::{SpooledTempFile, spooled_tempfile_in};
 
 use super::pages::{KeyPages, KeySource};
+use super::plan_file::{PlanFile, Slot};
 use super::writer::{Change, GuardedWriter, describe_skip, lease_is_gone};
-use super::{current_revision, selected_keys};
+use super::{current_header, has_segment, origin, quote, refused, selected_keys, verify};
 use crate::Host;
 use crate::failure::CliError;
 use crate::progress::{Progress, Unit};
 use crate::v3::Context;
 use crate::v3::confirm::confirm;
-use crate::v3::error::{FAILED, bad_arguments, error};
-use crate::v3::go::quote;
+use crate::v3::error::{bad_arguments, error};
 use crate::v3::settings::Format;
 
-/// The exit status if some keys were not reverted.
+/// The exit status if some keys were not reverted, or have not stayed so.
 const SKIPPED: u8 = 3;
 /// How many changes of each kind are listed without `--dry-run`.
 const SHOWN_CHANGES: u64 = 20;
-const IN_MEMORY_BYTES: usize = 8 << 20;
 const CACHED_LEASES: usize = 1 << 16;
 /// The revision of the last write to a key that does not exist.
 const ABSENT: i64 = 0;
@@ -105,6 +100,22 @@ impl<'a> ComparedKey<'a> {
         }
     }
 
+    const fn earlier(self) -> Option<&'a KeyValue> {
+        match self {
+            Self::OnlyCurrent(_) => None,
+            Self::OnlyEarlier(earlier) | Self::Both { earlier, .. } => Some(earlier),
+        }
+    }
+
+    /// The position among the writes. A key usually refers only to older ones, such as its owner in
+    /// Kubernetes. So keys return in the order of their creation, and then the newest go first.
+    const fn rank(self) -> i64 {
+        match self {
+            Self::OnlyCurrent(current) => i64::MAX.saturating_sub(current.create_revision),
+            Self::OnlyEarlier(earlier) | Self::Both { earlier, .. } => earlier.create_revision,
+        }
+    }
+
     const fn current(self) -> Option<&'a KeyValue> {
         match self {
             Self::OnlyEarlier(_) => None,
@@ -134,7 +145,12 @@ impl<'a> ComparedKey<'a> {
 
 struct Plan<'a, P> {
     context: &'a Context<'a, P>,
-    changes: BufWriter<SpooledTempFile>,
+    file: PlanFile,
+    slots: Vec<Slot>,
+    /// The revision of the earlier state, if that is from a backup.
+    backup_revision: Option<i64>,
+    /// Why that backup is not from this cluster's past.
+    foreign: Option<String>,
     counts: Counts,
     /// The keys that are skipped because their lease is gone.
     orphans: u64,
@@ -147,17 +163,22 @@ pub(in crate::v3) async fn run<P: Platform>(
     host: &impl Host,
 ) -> Result<(), CliError> {
     let Context { client, printer, line, .. } = context;
-    let keys = selected_keys(context, &[Format::Simple])?;
+    let keys = selected_keys(line, printer.format, &[Format::Simple])?;
     let point =
         RestorePoint::parse(line.flags.value("rev"), line.flags.value("time")).map_err(refused)?;
     // A backup is loaded up to any other point, so its newest keys are read: those at revision 0.
     let revision = if let RestorePoint::Revision(revision) = point { revision } else { 0 };
+    let (mut backup_revision, mut foreign) = (None, None);
     let source = match line.flags.value("from") {
         Some(path) => {
             // Loading may take minutes, so a wrong endpoint or password must fail first.
-            current_revision(context, &keys).await?;
-            let (description, image) = host.read_backup(path, point).map_err(refused)?;
-            printer.line(description)?;
+            current_header(context, &keys).await?;
+            let backup = host.read_backup(path, point).map_err(refused)?;
+            let cluster = current_header(context, &keys).await?;
+            foreign = origin::difference(client, cluster, &keys, &backup).await;
+            let (header, image) = backup;
+            printer.line(format!("{path} is {header}, revision {}", image.revision()))?;
+            backup_revision = Some(if revision > 0 { revision } else { image.revision() });
             KeySource::Backup(image)
         }
         None if revision > 0 => KeySource::Cluster(client),
@@ -167,17 +188,30 @@ pub(in crate::v3) async fn run<P: Platform>(
                 .hint("--time needs the directory of a continuous backup in --from"));
         }
     };
-    let before = current_revision(context, &keys).await?;
-    let changes = BufWriter::new(spooled_tempfile_in(IN_MEMORY_BYTES, host.temp_dir()));
+    let before = current_header(context, &keys).await?.revision;
+    let (file, (slots, counts, leases)) = (PlanFile::new(&host.temp_dir()), Default::default());
     let mut plan =
-        Plan { context, changes, counts: Counts::default(), orphans: 0, leases: BTreeMap::new() };
+        Plan { context, file, slots, backup_revision, foreign, counts, orphans: 0, leases };
     let current = KeyPages::new(KeySource::Cluster(client), &keys, before);
     plan.compare(KeyPages::new(source, &keys, revision), current).await?;
-    let Plan { changes, counts: Counts { create, update, delete }, orphans, .. } = plan;
+    let Plan {
+        mut file,
+        mut slots,
+        foreign,
+        counts: Counts { create, update, delete },
+        orphans,
+        ..
+    } = plan;
     let total = create + update + delete;
     printer.line(format!(
         "{create} to create, {update} to update, {delete} to delete, {orphans} to skip"
     ))?;
+    if let Some(evidence) = foreign {
+        printer.console.warn(format!(
+            "the backup is of another cluster, or from before a restore: {evidence}"
+        ));
+        printer.console.hint("check --from and --endpoints; --deleted-only keeps all current keys");
+    }
     if orphans > 0 {
         printer.console.hint("--drop-leases writes the skipped keys without a lease");
     } else if total == 0 {
@@ -190,17 +224,28 @@ pub(in crate::v3) async fn run<P: Platform>(
     }
     let mut skipped = orphans;
     if total > 0 {
-        let mut changes = changes.into_inner().map_err(|it| spool_error(it.error()))?;
-        changes.rewind().map_err(|cause| spool_error(&cause))?;
         confirm(context, "Write these changes?").await?;
-        let written =
-            write_all(context, BufReader::new(changes), total).await.map_err(|cause| {
-                cause.hint("some keys may have been reverted; the same command reverts the rest")
-            })?;
-        skipped += total - written;
+        slots.sort_unstable();
+        let unwritten = write_all(context, &mut file, &slots).await.map_err(|cause| {
+            cause.hint("some keys may have been reverted; the same command reverts the rest")
+        })?;
+        skipped += unwritten.len() as u64;
+        let written = total - unwritten.len() as u64;
         printer.line(format!(
             "reverted {written} of {total} keys; their previous state is at revision {before}"
         ))?;
+        slots.sort_unstable_by_key(|slot| slot.offset);
+        let changes = slots.iter().map(|slot| file.load(*slot));
+        let undone = verify::count_undone(context, &keys, changes, &unwritten).await;
+        let undone =
+            undone.map_err(|it| it.hint("--dry-run shows whether the keys have stayed"))?;
+        if undone > 0 {
+            return Err(error(
+                SKIPPED,
+                format!("keys have not stayed: {undone}; keys were skipped: {skipped}"),
+            )
+            .hint("another client has undone these changes; stop it, and run the command again"));
+        }
     }
     if skipped == 0 { Ok(()) } else { Err(error(SKIPPED, format!("keys were skipped: {skipped}"))) }
 }
@@ -233,8 +278,13 @@ impl<P: Platform> Plan<'_, P> {
     /// Plans the change for one key, unless the key needs none or the flags exclude it.
     async fn add(&mut self, key: ComparedKey<'_>) -> Result<(), CliError> {
         let Context { line, printer, .. } = self.context;
+        if let (Some(revision), Some(current), None) =
+            (self.backup_revision, key.current(), &self.foreign)
+        {
+            self.foreign = origin::key_difference(revision, key.earlier(), current);
+        }
         let (action, mut change) = key.revert();
-        if change.is_met_by(key.current()) {
+        if change.is_met_by(key.current()) || !has_segment(line, &change.key) {
             return Ok(());
         }
         if line.flags.is_set("deleted-only") && action != Action::Create {
@@ -244,7 +294,7 @@ impl<P: Platform> Plan<'_, P> {
             // Without its lease the key would never expire, so the user must ask for that.
             if !line.flags.is_set("drop-leases") {
                 self.orphans += 1;
-                return printer.line(describe_skip(&change, &lease_is_gone(&change)));
+                return printer.line(describe_skip(*printer, &change, &lease_is_gone(&change)));
             }
             change.lease = NO_LEASE;
             // The lease may have been the only difference.
@@ -255,14 +305,15 @@ impl<P: Platform> Plan<'_, P> {
         let is_dry_run = line.flags.is_set("dry-run");
         let count = self.counts.add(action);
         if is_dry_run || count <= SHOWN_CHANGES {
-            printer.line(format!("{} {}", action.verb(), quote(&change.key)))?;
+            printer.line(format!("{} {}", action.verb(), quote(*printer, &change.key)))?;
         } else if count == SHOWN_CHANGES + 1 {
             printer.line(format!("{} more keys, which --dry-run lists", action.verb()))?;
         }
         if is_dry_run {
             return Ok(());
         }
-        store_change(&mut self.changes, &change).map_err(|cause| spool_error(&cause))
+        self.slots.push(self.file.store(key.rank(), &change)?);
+        Ok(())
     }
 
     async fn has_lease(&mut self, id: i64) -> Result<bool, CliError> {
@@ -273,57 +324,37 @@ impl<P: Platform> Plan<'_, P> {
             self.leases.clear();
         }
         let request = RpcRequest::LeaseTimeToLive(LeaseTimeToLiveRequest { id, keys: false });
-        let response: LeaseTimeToLiveResponse = self.context.client.call(request).await?;
-        // The server reports a TTL of -1 for a lease that has expired or was revoked.
-        let exists = response.ttl >= 0;
+        let exists = match self.context.client.call::<LeaseTimeToLiveResponse>(request).await {
+            // The server reports a TTL of -1 for a lease that has expired or was revoked.
+            Ok(response) => response.ttl >= 0,
+            // The lease has a key of another user. The write decides whether that matters.
+            Err(cause) if cause.is_permission_denied() => true,
+            Err(cause) => return Err(cause.into()),
+        };
         self.leases.insert(id, exists);
         Ok(exists)
     }
 }
 
-/// Returns how many keys were reverted.
+/// Returns the keys that were skipped.
 async fn write_all<P: Platform>(
     context: &Context<'_, P>,
-    mut changes: impl Read,
-    total: u64,
-) -> Result<u64, CliError> {
+    file: &mut PlanFile,
+    slots: &[Slot],
+) -> Result<BTreeSet<Bytes>, CliError> {
     let mut writer = GuardedWriter::new(context);
-    let progress = Progress::new("reverting", Unit::Keys, total);
-    for _ in 0..total {
-        let change = load_change(&mut changes).map_err(|cause| spool_error(&cause))?;
-        writer.push(change).await?;
-        progress.inc(1);
+    let progress = Progress::new("reverting", Unit::Keys, slots.len() as u64);
+    // Keys that one transaction has created, such as an earlier revert, have no order among them.
+    for together in slots.chunk_by(|a, b| a.rank == b.rank) {
+        writer.make_room(together.len(), together.iter().map(|slot| slot.len).sum()).await?;
+        for slot in together {
+            writer.push(file.load(*slot)?).await?;
+            progress.inc(1);
+        }
     }
     writer.flush().await?;
     progress.finish_and_clear();
-    Ok(total - writer.skipped)
-}
-
-/// Appends a change to the temporary file, after its length.
-fn store_change(file: &mut impl Write, change: &Change) -> io::Result<()> {
-    let encoded = change.encode_to_vec();
-    file.write_all(&encoded.len().to_ne_bytes())?;
-    file.write_all(&encoded)
-}
-
-/// Reads the next change that [`store_change`] has written.
-fn load_change(file: &mut impl Read) -> io::Result<Change> {
-    let mut len = [0; size_of::<usize>()];
-    file.read_exact(&mut len)?;
-    let mut encoded = vec![0; usize::from_ne_bytes(len)];
-    file.read_exact(&mut encoded)?;
-    Change::decode(Bytes::from(encoded)).map_err(|it| io::Error::other(it.to_string()))
-}
-
-fn refused(refusal: Refusal) -> CliError {
-    let Refusal { message, hints, syntax } = refusal;
-    let error = if syntax { bad_arguments(message) } else { error(FAILED, message) };
-    hints.into_iter().fold(error, CliError::hint)
-}
-
-fn spool_error(cause: &io::Error) -> CliError {
-    error(FAILED, format!("cannot keep the changes in a temporary file: {cause}"))
-        .hint("set TMPDIR to a directory with space for the values to write")
+    Ok(writer.skipped)
 }
 
 #[cfg(test)]

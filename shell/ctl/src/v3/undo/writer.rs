@@ -1,5 +1,7 @@
 //! Writes changes in transactions that succeed only if their keys are unchanged.
 
+use std::collections::BTreeSet;
+
 use bytes::Bytes;
 use prost::Message as _;
 use quorate_core::api::v3::{RpcError, RpcRequest};
@@ -9,10 +11,11 @@ use quorate_core::proto::kv::{
 };
 use quorate_shell::Platform;
 
+use super::quote;
 use crate::failure::CliError;
 use crate::v3::Context;
 use crate::v3::client::CallError;
-use crate::v3::go::quote;
+use crate::v3::report::Printer;
 
 /// The default of `-max-txn-ops`.
 const BATCH_KEYS: usize = 128;
@@ -59,18 +62,24 @@ pub(super) struct GuardedWriter<'a, P> {
     context: &'a Context<'a, P>,
     batch: Vec<Change>,
     bytes: usize,
-    pub(super) skipped: u64,
+    pub(super) skipped: BTreeSet<Bytes>,
 }
 
 impl<'a, P: Platform> GuardedWriter<'a, P> {
     pub(super) const fn new(context: &'a Context<'a, P>) -> Self {
-        Self { context, batch: Vec::new(), bytes: 0, skipped: 0 }
+        Self { context, batch: Vec::new(), bytes: 0, skipped: BTreeSet::new() }
+    }
+
+    /// Begins a new transaction, unless so many keys and bytes fit into this one.
+    pub(super) async fn make_room(&mut self, keys: usize, bytes: usize) -> Result<(), CliError> {
+        if self.batch.len() + keys > BATCH_KEYS || self.bytes + bytes > BATCH_BYTES {
+            self.flush().await?;
+        }
+        Ok(())
     }
 
     pub(super) async fn push(&mut self, change: Change) -> Result<(), CliError> {
-        if self.batch.len() == BATCH_KEYS || self.bytes + change.encoded_len() > BATCH_BYTES {
-            self.flush().await?;
-        }
+        self.make_room(1, change.encoded_len()).await?;
         self.bytes += change.encoded_len();
         self.batch.push(change);
         Ok(())
@@ -98,6 +107,12 @@ impl<'a, P: Platform> GuardedWriter<'a, P> {
             };
             let cause = match refusal {
                 Some(cause) if cause.is(RpcError::LeaseNotFound) => lease_is_gone(change),
+                Some(cause) if cause.is_permission_denied() && change.lease != 0 => {
+                    format!(
+                        "permission denied for it, or for another key of its lease {:x}",
+                        change.lease
+                    )
+                }
                 Some(cause) => cause.summary(),
                 None => {
                     // An attempt whose response was lost may have written it.
@@ -109,8 +124,8 @@ impl<'a, P: Platform> GuardedWriter<'a, P> {
                     "another client has changed it meanwhile".to_owned()
                 }
             };
-            self.skipped += 1;
-            printer.line(describe_skip(change, &cause))?;
+            self.skipped.insert(Bytes::copy_from_slice(&change.key));
+            printer.line(describe_skip(*printer, change, &cause))?;
         }
         Ok(())
     }
@@ -118,13 +133,15 @@ impl<'a, P: Platform> GuardedWriter<'a, P> {
 
 fn depends_on_keys(cause: &CallError) -> bool {
     let errors = [RpcError::LeaseNotFound, RpcError::TooManyOperations, RpcError::RequestTooLarge];
-    errors.into_iter().any(|error| cause.is(error)) || cause.is_message_too_large()
+    errors.into_iter().any(|error| cause.is(error))
+        || cause.is_message_too_large()
+        || cause.is_permission_denied()
 }
 
 pub(super) fn lease_is_gone(change: &Change) -> String {
     format!("its lease {:x} is gone", change.lease)
 }
 
-pub(super) fn describe_skip(change: &Change, cause: &str) -> String {
-    format!("skip {}: {cause}", quote(&change.key))
+pub(super) fn describe_skip(printer: Printer, change: &Change, cause: &str) -> String {
+    format!("skip {}: {cause}", quote(printer, &change.key))
 }
