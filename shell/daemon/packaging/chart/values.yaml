@@ -6,6 +6,7 @@ image:
   tag: "" # the chart's version
   pullSecrets: [] # [{name: …}]
 
+# Kubernetes cannot change these in a StatefulSet.
 storage:
   size: 8Gi
   className: "" # the cluster's default
@@ -25,6 +26,11 @@ backup:
   follow: false # back up continuously instead
   extraArgs: []
 
+# Restore instead of forming an empty cluster. Set it at installation, and unset it afterwards.
+restore:
+  from: "" # /backups, which is backup.claimName, or a path in it
+  extraArgs: [] # such as -time=2026-01-31T12:00:00Z
+
 # A PodMonitor and alerts for the Prometheus operator.
 prometheus:
   enabled: false
@@ -34,6 +40,14 @@ prometheus:
 requireSeparateNodes: false
 nodeSelector: {}
 tolerations: []
+priorityClassName: ""
+podLabels: {}
+podAnnotations: {}
+# Whether the platform assigns the user and the group, as OpenShift does. Otherwise both are 65532.
+platformAssignsUser: false
+# The pause between two restarts of a rollout. It must cover the time for which DNS is cached.
+minReadySeconds: 30
+# For all pods: members, jobs and backups.
 resources:
   requests: {cpu: 100m, memory: 256Mi}
 clusterDomain: cluster.local

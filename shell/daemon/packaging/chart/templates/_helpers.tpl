@@ -19,14 +19,25 @@
 http{{ if include "quorate.tlsSecret" . }}s{{ end }}
 {{- end }}
 
-{{/* Takes the context and a pattern with <name> and <url>. Fills it in for each member, and joins with commas. */}}
+{{/* The path to restore, if any. `--reuse-values` omits the values that an earlier chart lacked. */}}
+{{- define "quorate.restoreFrom" -}}
+{{- with (.Values.restore).from | default "" | trim }}{{ if not (isAbs .) }}/backups/{{ end }}{{ . }}{{ end }}
+{{- end }}
+
+{{/* Takes the context, a count, and a pattern with <name> and <url>. Fills it in for so many members, and joins with commas. */}}
 {{- define "quorate.members" -}}
 {{- $root := first . }}
-{{- range $i := until (int $root.Values.replicas) }}
+{{- range $i := until (int (index . 1)) }}
 {{- $name := print (include "quorate.name" $root) "-" $i }}
 {{- $url := print (include "quorate.scheme" $root) "://" $name "." (include "quorate.domain" $root) }}
 {{- if $i }},{{ end }}{{ last $ | replace "<name>" $name | replace "<url>" $url }}
 {{- end }}
+{{- end }}
+
+{{/* Takes the context, and the labels that a selector needs. */}}
+{{- define "quorate.podMetadata" -}}
+{{- $values := (first .).Values }}
+{{- toJson (dict "labels" (merge (dict) (last .) ($values.podLabels | default dict)) "annotations" ($values.podAnnotations | default dict)) }}
 {{- end }}
 
 {{- define "quorate.pod" -}}
@@ -35,43 +46,58 @@ enableServiceLinks: false
 imagePullSecrets: {{ toJson .Values.image.pullSecrets }}
 nodeSelector: {{ toJson .Values.nodeSelector }}
 tolerations: {{ toJson .Values.tolerations }}
+{{- with .Values.priorityClassName }}
+priorityClassName: {{ quote . }}
+{{- end }}
 securityContext:
   runAsNonRoot: true
+  {{- if not .Values.platformAssignsUser }}
   runAsUser: 65532
   runAsGroup: 65532
   fsGroup: 65532
+  {{- end }}
   fsGroupChangePolicy: OnRootMismatch
   seccompProfile: {type: RuntimeDefault}
 {{- end }}
 
 {{- define "quorate.container" -}}
-name: quorate
 image: "{{ .Values.image.repository }}:{{ .Values.image.tag | default .Chart.AppVersion }}"
 terminationMessagePolicy: FallbackToLogsOnError
+resources: {{ toJson .Values.resources }}
 securityContext:
   allowPrivilegeEscalation: false
   readOnlyRootFilesystem: true
   capabilities: {drop: [ALL]}
 {{- end }}
 
-{{/* The pod of a hook or, with a claim, of a backup. It gets the CA, but not the members' key. */}}
+{{/* The pod of a job or, with a claim, of a backup. It gets the CA, but not the members' key. */}}
 {{- define "quorate.clientPod" -}}
 {{- $tls := include "quorate.tlsSecret" .root }}
 {{- include "quorate.pod" .root }}
 containers:
-- {{- include "quorate.container" .root | nindent 2 }}
+- name: quorate
+  {{- include "quorate.container" .root | nindent 2 }}
   args:
   {{- toYaml .args | nindent 2 }}
-  - --endpoints={{ include "quorate.members" (list .root "<url>:2379") }}
+  - --endpoints={{ include "quorate.members" (list .root (.endpoints | default .root.Values.replicas) "<url>:2379") }}
+  {{- if and $tls .claim }}
+  - --trusted-ca-file=/tls/ca.crt
+  {{- end }}
+  env:
+  - {name: TMPDIR, value: /tmp}
+  {{- if not .claim }}
+  - {name: DEPLOYED, valueFrom: {configMapKeyRef: {name: {{ include "quorate.name" .root }}, key: POD_TEMPLATE, optional: true}}}
   {{- if $tls }}
-  - --{{ if .claim }}trusted-ca-file{{ else }}cacert{{ end }}=/tls/ca.crt
+  # Unlike --cacert, this file may be missing: Argo CD runs the hooks before cert-manager issues it.
+  - {name: SSL_CERT_FILE, value: /tls/ca.crt}
+  {{- end }}
   {{- end }}
   {{- with .root.Values.auth.secretName }}
-  env:
   - {name: PASSWORD, valueFrom: {secretKeyRef: {name: {{ quote . }}, key: password}}}
   - {name: {{ if $.claim }}QUORATE_BACKUP_USER{{ else }}ETCDCTL_USER{{ end }}, value: "root:$(PASSWORD)"}
   {{- end }}
   volumeMounts:
+  - {name: tmp, mountPath: /tmp}
   {{- if $tls }}
   - {name: tls, mountPath: /tls, readOnly: true}
   {{- end }}
@@ -79,29 +105,17 @@ containers:
   - {name: backups, mountPath: /backups}
   {{- end }}
 volumes:
+- {name: tmp, emptyDir: {}}
 {{- if $tls }}
-- {name: tls, secret: {secretName: {{ quote $tls }}, items: [{key: ca.crt, path: ca.crt}]}}
+- name: tls
+  secret:
+    secretName: {{ quote $tls }}
+    items: [{key: ca.crt, path: ca.crt}]
+    {{- if and .isHook .root.Values.tls.issuerRef }}
+    optional: true
+    {{- end }}
 {{- end }}
 {{- with .claim }}
 - {name: backups, persistentVolumeClaim: {claimName: {{ quote . }}}}
 {{- end }}
-{{- end }}
-
-{{- define "quorate.hook" -}}
-apiVersion: batch/v1
-kind: Job
-metadata:
-  name: {{ include "quorate.name" .root }}-{{ first .args }}
-  annotations:
-    helm.sh/hook: {{ .events }}
-    helm.sh/hook-delete-policy: before-hook-creation,hook-succeeded
-spec:
-  {{- with .deadline }}
-  activeDeadlineSeconds: {{ . }}
-  {{- end }}
-  template:
-    spec:
-      restartPolicy: OnFailure
-      {{- $args := concat (list "ctl" "-3" "--command-timeout=60s") .args }}
-      {{- include "quorate.clientPod" (dict "root" .root "args" $args) | nindent 6 }}
 {{- end }}

@@ -3,6 +3,7 @@
 {{- $name := print (include "quorate.name" $) "-backup" }}
 {{- $args := concat (list "backup" "-to-dir=/backups" (ternary "-follow" (print "-keep=" (int .keep)) .follow)) .extraArgs }}
 {{- $pod := include "quorate.clientPod" (dict "root" $ "args" $args "claim" .claimName) }}
+{{- $metadata := include "quorate.podMetadata" (list $ (dict "app.kubernetes.io/name" $name)) }}
 {{- if .follow -}}
 apiVersion: apps/v1
 kind: Deployment
@@ -11,7 +12,7 @@ spec:
   strategy: {type: Recreate}
   selector: {matchLabels: {app.kubernetes.io/name: {{ $name }}}}
   template:
-    metadata: {labels: {app.kubernetes.io/name: {{ $name }}}}
+    metadata: {{ $metadata }}
     spec:
       {{- $pod | nindent 6 }}
 {{- else -}}
@@ -24,6 +25,7 @@ spec:
   jobTemplate:
     spec:
       template:
+        metadata: {{ $metadata }}
         spec:
           restartPolicy: OnFailure
           {{- $pod | nindent 10 }}

@@ -1,0 +1,27 @@
+{{- /* Refuses a release before any hook has changed the cluster. With `helm template`, `lookup` finds nothing. */}}
+{{- $name := include "quorate.name" . }}
+{{- $live := lookup "apps/v1" "StatefulSet" .Release.Namespace $name }}
+
+{{- if and .Values.auth.secretName (not (include "quorate.tlsSecret" .)) }}
+{{- fail "auth needs tls.secretName or tls.issuerRef: with auth, a member joins only with a peer certificate" }}
+{{- end }}
+
+{{- $storage := dig "metadata" "annotations" "quorate/storage" "" $live }}
+{{- if and $storage (ne $storage (toJson .Values.storage)) }}
+{{- fail (printf "storage is %s, and Kubernetes cannot change that. Resize the claims, run 'kubectl delete statefulset %s --cascade=orphan', and upgrade again" $storage $name) }}
+{{- end }}
+
+{{- with include "quorate.restoreFrom" . }}
+{{- if not $.Values.backup.claimName }}
+{{- fail "restore.from needs backup.claimName: the claim with the backups, which is mounted at /backups" }}
+{{- end }}
+{{- /* The value may stay, and a wrong one may be corrected until a member serves. */}}
+{{- $earlier := dig "data" "RESTORE_FROM" "" (lookup "v1" "ConfigMap" $.Release.Namespace $name) }}
+{{- if or (not $earlier) (and (ne $earlier .) (dig "status" "readyReplicas" 0 $live)) }}
+{{- range $claim := include "quorate.members" (list $ 9 "data-<name>") | splitList "," }}
+{{- if lookup "v1" "PersistentVolumeClaim" $.Release.Namespace $claim }}
+{{- fail (printf "restore.from needs new volumes, but the claim %s exists. To give up the current data, uninstall the release, run 'kubectl delete pvc -l app.kubernetes.io/name=quorate,app.kubernetes.io/instance=%s', and install it again" $claim $.Release.Name) }}
+{{- end }}
+{{- end }}
+{{- end }}
+{{- end }}
