@@ -121,6 +121,7 @@ mod security {
     mod both_apis;
     mod certificates;
     mod restrictions;
+    mod root_password;
     mod tls;
     pub(crate) mod v2_users;
     mod v3_logins;
@@ -164,7 +165,9 @@ mod storage {
 mod undo {
     mod audit;
     mod follow;
+    mod history;
     mod large;
+    mod lineages;
     mod revert;
 }
 

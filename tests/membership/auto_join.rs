@@ -13,6 +13,7 @@ use crate::support::cluster::{Cluster, clean_command, copy_dir, dir_contents};
 use crate::support::dns::MockDnsServer;
 use crate::support::membership::{add, id_of, join, list_members, remove};
 use crate::support::refusal::{run, run_explain};
+use crate::support::undo;
 use crate::support::wait::wait_until;
 
 /// Starts three founders with one key. A fourth member is left to the test.
@@ -309,4 +310,23 @@ fn forming_by_majority_is_refused() {
         1,
         "error verifying flags, -auto-join cannot be combined with -initial-cluster-form majority",
     );
+}
+
+#[test]
+fn rollout_is_refused_only_if_it_would_cost_a_working_quorum() {
+    let mut cluster = form(Cluster::new(3));
+    let [a, b, c] = [0, 1, 2].map(|member| cluster.peer_url(member));
+    let sync = |cluster: &Cluster, rest: String, status| {
+        undo::run(cluster, &format!("member sync --rollout new {rest}"), status)
+    };
+    assert_eq!(sync(&cluster, format!("{a} {b} {c}"), 0), "");
+    cluster.kill(0);
+    undo::run(&cluster, "get k --command-timeout 60s", 0);
+    assert!(
+        sync(&cluster, format!("{a} {b} {c} --deployed old"), 1).contains(&format!("{a} is down"))
+    );
+    assert_eq!(sync(&cluster, format!("{a} {b} {c} --deployed new"), 0), "");
+    assert_eq!(sync(&cluster, format!("{c} {b} {a}"), 0), "");
+    cluster.kill_all();
+    assert!(sync(&cluster, format!("{a} {b} {c}"), 0).contains("no quorum to protect"));
 }

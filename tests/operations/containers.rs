@@ -127,9 +127,12 @@ fn helm_template(values: &str) -> Command {
 #[test]
 #[ignore = "needs Helm"]
 fn chart_checks_its_values_and_renders_custom_resources() {
-    for (values, cause) in
-        [("replicas=0", "replicas"), ("replica=3", "replica"), ("auth.secretName=a", "needs tls")]
-    {
+    for (values, cause) in [
+        ("replicas=0", "replicas"),
+        ("replica=3", "replica"),
+        ("auth.secretName=a", "needs tls"),
+        ("restore.from=/backups", "needs backup.claimName"),
+    ] {
         let error = sandbox::run(&mut helm_template(values)).unwrap_err();
         assert!(error.split_once("Error:").is_some_and(|it| it.1.contains(cause)), "{error}");
     }
@@ -139,6 +142,10 @@ fn chart_checks_its_values_and_renders_custom_resources() {
     }
     let allow_list = format!("-peer-cert-allowed-hostname=quorate-0.{POD_DOMAIN}");
     assert!(rendered.contains(&allow_list), "{rendered}");
+    let assigned =
+        stdout_of(&mut helm_template("platformAssignsUser=true,replicas=2,backup.claimName=b"));
+    assert!(!assigned.contains("65532") && assigned.contains("maxUnavailable: 0"), "{assigned}");
+    assert_eq!(assigned.matches(" image: ").count(), assigned.matches("256Mi").count());
     let own_list = "tls.secretName=tls,extraArgs={-peer-cert-allowed-cn=member}";
     assert!(!stdout_of(&mut helm_template(own_list)).contains(&allow_list));
 }
@@ -212,6 +219,7 @@ impl Kubelet<'_> {
                 from if from["secretKeyRef"] == json!({"name": "root", "key": "password"}) => {
                     "root".into()
                 }
+                from if from["configMapKeyRef"]["optional"] == true => continue,
                 _ => expand(&variable["value"], &env),
             };
             env.insert(text(&variable["name"]), value);
@@ -224,7 +232,7 @@ impl Kubelet<'_> {
         for mount in items(&container["volumeMounts"]) {
             let path = text(&mount["mountPath"]);
             command.arg(match text(&mount["name"]) {
-                "tls" => format!("--volume={SCRATCH_DIR}/tls:{path}:ro"),
+                secret @ ("tls" | "auth") => format!("--volume={SCRATCH_DIR}/{secret}:{path}:ro"),
                 claim => format!("--volume={claim}-{name}:{path}:U"),
             });
         }
@@ -285,7 +293,9 @@ impl Kubelet<'_> {
 fn chart_is_admitted_and_scales_with_tls_and_auth() {
     let Some(podman) = Podman::enter() else { return };
     let secure = |replicas| format!("{SECURE_VALUES},replicas={replicas}");
-    let other = "backup.claimName=b,backup.follow=true,requireSeparateNodes=true".to_owned();
+    let other =
+        "backup.claimName=b,backup.follow=true,requireSeparateNodes=true,restore.from=/backups"
+            .to_owned();
     let [one, three, five, _] = admit([secure(1), secure(3), secure(5), other]);
     let template = |objects: &Objects| objects["StatefulSet/quorate"]["spec"]["template"].clone();
     assert_eq!(template(&one), template(&five), "scaling restarts no pod");
@@ -298,12 +308,15 @@ fn chart_is_admitted_and_scales_with_tls_and_auth() {
     {
         fs::write(format!("{SCRATCH_DIR}/tls/{name}"), pem).unwrap();
     }
-    sandbox::sh(&format!("chmod -R a+rX {SCRATCH_DIR}/tls"));
+    sandbox::sh(&format!(
+        "cd {SCRATCH_DIR} && mkdir auth && echo root >auth/password && chmod -R a+rX tls auth"
+    ));
     podman.run("network create pods");
 
     let installed = Kubelet { podman: &podman, objects: &three };
+    // Argo CD runs these before the first installation too.
+    installed.run_hooks("pre-upgrade");
     let mut running = installed.scale(0);
-    installed.run_hooks("post-install");
     let urls: Vec<_> =
         (0..5).map(|it| format!("https://127.0.0.1:{}", host_port(it, 2379))).collect();
     let client = Client::with_tls(&ca, None);
@@ -315,7 +328,6 @@ fn chart_is_admitted_and_scales_with_tls_and_auth() {
         let upgraded = Kubelet { podman: &podman, objects };
         upgraded.run_hooks("pre-upgrade");
         running = upgraded.scale(running);
-        upgraded.run_hooks("post-upgrade");
         writer.verify(running);
     }
     installed.run_job(&three["CronJob/quorate-backup"]["spec"]["jobTemplate"]);

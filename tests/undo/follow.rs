@@ -9,10 +9,12 @@ use serde_json::{Value, json};
 
 use crate::support::backup::restore_command;
 use crate::support::cluster::{Cluster, copy_dir, dir_contents};
-use crate::support::process::Signal;
+use crate::support::process::{Process, Signal};
 use crate::support::rng::{SplitMix64, env_number};
+use crate::support::sandbox;
 use crate::support::undo::{
-    all_keys, archive, assert_prints, await_stored, call, files, follow, put, revision, run,
+    all_keys, archive, assert_prints, await_stored, call, command, files, follow, put, revision,
+    run,
 };
 use crate::support::v3_client::base64;
 use crate::support::wait::{wait_for, wait_until};
@@ -136,7 +138,11 @@ fn missing_damaged_and_foreign_files_are_named() {
     back_up_four_revisions(&cluster, "this cluster");
     for source in [&cluster, &Cluster::started(1)] {
         let line = format!("backup -follow -to-dir {}", foreign.display());
-        assert_prints(source, &line, 1, "has the backup of another cluster");
+        let before = files(&foreign, ".changes");
+        let mut follower = Process::start(command(source, &line), &source.dir().join("other.log"));
+        follower.await_log("the base was saved to");
+        assert!(follower.log().contains("foreign/lineage-"));
+        assert_eq!(files(&foreign, ".changes"), before);
     }
     let assert_named = |text: &str| {
         for line in ["restore -check", "restore -data-dir new", "revert k --yes"] {
@@ -201,6 +207,7 @@ fn gap_is_reported_and_old_files_expire() {
     follower.await_log("the base was saved");
     let spans = run(&cluster, "restore -from archive -check", 0);
     assert!(spans.contains("revisions 2 to 2 ") && spans.contains(&format!(" {last} to {last} ")));
+    assert_prints(&cluster, "history k --from archive", 0, "3 - PUT");
     assert_prints(&cluster, "restore -from archive -rev 3", 1, "cannot be restored to revision 3");
     follower.kill();
 
@@ -285,4 +292,25 @@ fn small_files_are_merged_and_a_copy_may_keep_their_parts() {
         assert_prints(&cluster, &format!("restore -from {from} -check"), 0, "revisions 2 to 67 ");
         assert_prints(&cluster, &format!("revert k --from {from}"), 0, "revision 67\n");
     }
+}
+
+#[test]
+#[ignore = "needs root"]
+fn follower_stops_before_its_volume_is_full() {
+    if !sandbox::enter(&["--mount"], &["mount"]) {
+        return;
+    }
+    let cluster = Cluster::started(1);
+    let dir = archive(&cluster);
+    fs::create_dir(&dir).expect("a directory is created");
+    sandbox::sh(&format!("mount -t tmpfs -o size=1m,mode=700 none {}", dir.display()));
+    let mut follower = follow(&cluster, "");
+    await_stored(&cluster);
+    // This would fit, both as a change and as a base, but not beside the reserve.
+    put(&cluster, "k", &"v".repeat(970_000));
+    assert_eq!(follower.wait().code(), Some(1));
+    assert!(follower.log().contains("the latest state needs only"), "{}", follower.log());
+    run(&cluster, "restore -from archive -check", 0);
+    sandbox::sh(&format!("rm {}/*", dir.display()));
+    follow(&cluster, "").await_log("will be retried: cannot write archive: its volume has");
 }

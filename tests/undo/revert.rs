@@ -102,6 +102,54 @@ fn backup_file_is_reverted_to_within_the_limits_of_the_server() {
 }
 
 #[test]
+fn keys_return_in_the_order_of_creation_and_denied_ones_are_skipped() {
+    let cluster = Cluster::new(1).with_flags(&["-max-txn-ops=1", "-bcrypt-cost=4"]).launch();
+    for key in ["/z/shop", "/denied/shop", "/m/shop/1", "/m/shopping/1", "/a/shop/1", "/z/shop"] {
+        put(&cluster, key, "v");
+    }
+    for line in [
+        "del --prefix /",
+        "user add root:r",
+        "user add app:a",
+        "role add app",
+        "role grant-permission app read / --prefix",
+        "role grant-permission app write /a /b",
+        "role grant-permission app write /m /~",
+        "user grant-role app app",
+        "auth enable",
+    ] {
+        run(&cluster, line, 0);
+    }
+    let revert = "revert --prefix / --segment shop --rev 7 --yes --user app:a";
+    assert_prints(&cluster, revert, 3, "skip \"/denied/shop\": ");
+    let written = run(&cluster, "get --prefix / --sort-by MODIFY --keys-only --user app:a", 0);
+    assert_eq!(Vec::from_iter(written.split_whitespace()), ["/z/shop", "/m/shop/1", "/a/shop/1"]);
+}
+
+#[test]
+fn key_that_is_deleted_again_is_listed() {
+    let cluster = Cluster::started(1);
+    // The lines for this key exceed a pipe's buffer, so the command waits until the test reads on:
+    // first in its plan, and then between its writes and its check.
+    let long = format!("k{}", "\u{7f}".repeat(300_000));
+    let before = ["k1", "k2", &long].map(|key| put(&cluster, key, "old"))[2];
+    run(&cluster, "del --prefix k", 0);
+    let mut revert = command(&cluster, &format!("revert --prefix k --rev {before} --yes"));
+    let mut revert = revert.stdout(Stdio::piped()).stderr(Stdio::piped()).spawn().expect("it runs");
+    let mut lines =
+        BufReader::new(revert.stdout.take().expect("a pipe")).lines().map_while(Result::ok);
+    lines.next();
+    put(&cluster, &long, "concurrent");
+    lines.find(|line| line.contains("to create"));
+    wait_until("the key has returned", || run(&cluster, "del k2", 0) == "1\n");
+    put(&cluster, "k1", "updated");
+    assert_eq!(Vec::from_iter(lines.skip(2)), ["updated since: \"k1\"", "deleted again: \"k2\""]);
+    let output = revert.wait_with_output().expect("it exits");
+    assert!(String::from_utf8_lossy(&output.stderr).contains("keys have not stayed: 1"));
+    assert_eq!(output.status.code(), Some(3));
+}
+
+#[test]
 fn concurrent_writes_are_never_overwritten() {
     let cluster = Cluster::started(1);
     // The line for this key exceeds a pipe's buffer, so the command waits until the test reads on.

@@ -1,0 +1,72 @@
+//! Tests `-root-password-file`.
+
+use std::fs;
+
+use crate::support::cluster::Cluster;
+use crate::support::refusal::assert_refused;
+use crate::support::undo::{assert_prints, command, put, run};
+use crate::support::wait::wait_for;
+
+fn start_with_password(cluster: &mut Cluster, member: usize) {
+    let file = cluster.dir().join(format!("password{member}"));
+    fs::write(&file, "\u{feff}secret\r\n").expect("a file is written");
+    let list = cluster.initial_cluster();
+    cluster.start_with_args(
+        member,
+        &[
+            "-initial-cluster",
+            &list,
+            "-bcrypt-cost=4",
+            "-root-password-file",
+            &file.to_string_lossy(),
+        ],
+    );
+}
+
+#[test]
+fn cluster_with_a_root_password_is_never_open() {
+    for (path, body, cause) in [
+        ("/v3/kv/put", r#"{"key": "YQ=="}"#, "user name is empty"),
+        ("/v3/auth/user/add", r#"{"name": "root", "password": "other"}"#, "user name is empty"),
+        ("/v2/keys/queue?value=a", "", "credentials"),
+    ] {
+        let mut cluster = Cluster::new(3);
+        start_with_password(&mut cluster, 0);
+        let (client, url) = (cluster.client.clone(), cluster.url(0, path));
+        std::thread::scope(|scope| {
+            // The request waits at the first member while the cluster forms.
+            scope.spawn(|| {
+                let first = wait_for("it responds", || {
+                    client.post_json(&url, body).ok().filter(|it| it.status < 500)
+                });
+                assert!(first.status >= 400 && first.body.contains(cause), "{}", first.body);
+            });
+            cluster.await_log(0, "waiting");
+            start_with_password(&mut cluster, 1);
+            start_with_password(&mut cluster, 2);
+        });
+        let mut login = command(&cluster, "put k v --command-timeout 60s");
+        assert!(
+            login.env("ETCDCTL_USER", "root:secret\n").output().expect("it runs").status.success()
+        );
+    }
+}
+
+#[test]
+fn root_password_closes_an_open_cluster_and_undoes_no_later_change() {
+    let mut cluster = Cluster::started(1);
+    put(&cluster, "k", "v");
+    cluster.kill(0);
+    let output = cluster.command(0).arg("-root-password-file=/dev/null").output();
+    assert_refused(
+        &output.expect("it runs"),
+        "cannot use -root-password-file /dev/null: it is empty",
+    );
+    start_with_password(&mut cluster, 0);
+    assert_prints(&cluster, "get k --command-timeout 60s", 1, "user name is empty");
+    run(&cluster, "auth disable --user root:secret", 0);
+    cluster.kill(0);
+    start_with_password(&mut cluster, 0);
+    cluster.await_log(0, "auth stays disabled");
+    assert_eq!(run(&cluster, "get k", 0), "k\nv\n");
+}
