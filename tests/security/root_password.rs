@@ -70,3 +70,14 @@ fn root_password_closes_an_open_cluster_and_undoes_no_later_change() {
     cluster.await_log(0, "auth stays disabled");
     assert_eq!(run(&cluster, "get k", 0), "k\nv\n");
 }
+
+#[test]
+fn root_password_enables_auth_if_only_the_role_exists() {
+    let mut cluster = Cluster::started(1);
+    put(&cluster, "k", "v");
+    run(&cluster, "role add root", 0);
+    cluster.kill(0);
+    start_with_password(&mut cluster, 0);
+    assert_prints(&cluster, "get k --command-timeout 60s", 1, "user name is empty");
+    run(&cluster, "get k --user root:secret", 0);
+}

@@ -4,7 +4,8 @@
 //! harmless if repeated, so all members propose them, and any one completes an interrupted setup.
 //!
 //! The role `root` is added last. `auth enable` adds it too. So if it exists while auth is off, an
-//! operator has disabled auth, and a restart must not undo that.
+//! operator has disabled auth, and a restart must not undo that. A role that is older than root's
+//! grant is no such evidence.
 
 use serde::{Deserialize, Serialize};
 
@@ -26,12 +27,16 @@ enum Step {
     AddRole,
 }
 
+fn has_root_role(users: &UsersImage) -> bool {
+    users.role(&RoleRequest { role: ROOT.into() }).is_ok()
+}
+
 impl Step {
-    fn next(users: &UsersImage) -> Option<Self> {
+    fn next(users: &UsersImage, is_role_older: bool) -> Option<Self> {
         match users.user(&UserRequest { name: ROOT.into() }) {
             Err(_) => Some(Self::AddUser),
             Ok(root) if !root.roles.iter().any(|role| role == ROOT) => Some(Self::GrantRole),
-            Ok(_) if users.role(&RoleRequest { role: ROOT.into() }).is_ok() => None,
+            Ok(_) if has_root_role(users) && (users.enabled() || !is_role_older) => None,
             Ok(_) if users.enabled() => Some(Self::AddRole),
             Ok(_) => Some(Self::Enable),
         }
@@ -57,6 +62,8 @@ impl Step {
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub(crate) struct AuthSetup {
     is_done: bool,
+    /// Whether the role `root` existed while this member still had steps to propose.
+    is_role_older: bool,
     /// The last proposed step, and when to propose it again.
     retry: Option<(Step, Instant)>,
 }
@@ -70,13 +77,14 @@ impl AuthSetup {
 
     /// Whether the applied state would let in clients that this member must refuse.
     pub(crate) fn is_pending(&self, cx: &Context) -> bool {
-        self.hash(cx).is_some() && Step::next(cx.state.users.as_image()).is_some()
+        self.hash(cx).is_some()
+            && Step::next(cx.state.users.as_image(), self.is_role_older).is_some()
     }
 
     /// `None` until the member has caught up, because an old state may lack a finished setup.
     pub(crate) fn deadline(&self, cx: &Context) -> Option<Instant> {
         self.hash(cx).filter(|_| cx.ready && cx.state.mode().has_v3())?;
-        let next = Step::next(cx.state.users.as_image());
+        let next = Step::next(cx.state.users.as_image(), self.is_role_older);
         Some(self.retry.filter(|(step, _)| Some(*step) == next).map_or(cx.now, |(_, at)| at))
     }
 
@@ -84,12 +92,13 @@ impl AuthSetup {
         let is_due = self.deadline(cx).is_some_and(|at| at <= cx.now);
         let Some(hash) = self.hash(cx).filter(|_| is_due) else { return };
         let users = cx.state.users.as_image();
-        let Some(step) = Step::next(users) else {
+        let Some(step) = Step::next(users, self.is_role_older) else {
             self.is_done = true;
             return fx
                 .out
                 .extend((!users.enabled()).then_some(Output::Notice(Notice::AuthLeftOff)));
         };
+        self.is_role_older = has_root_role(users);
         cx.propose(step.proposal(hash));
         self.retry = Some((step, cx.now + cx.config.election_timeout));
     }
