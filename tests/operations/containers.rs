@@ -153,8 +153,8 @@ fn chart_checks_its_values_and_renders_custom_resources() {
 /// The objects of a rendered chart, by `KIND/NAME`.
 type Objects = BTreeMap<String, Value>;
 
-/// Renders the chart with each set of values, and has kube-apiserver validate and complete it.
-fn admit<const N: usize>(values: [String; N]) -> [Objects; N] {
+/// Runs `test` with a kube-apiserver, its store, and a function that makes commands of kubectl.
+fn with_api_server<T>(test: impl FnOnce(&Cluster, &dyn Fn(&str) -> Command) -> T) -> T {
     let (cluster, ca) = (Cluster::started(1), TestCa::new("kubernetes"));
     let release = releases().pop().expect("a release of Kubernetes");
     let _server = ApiServer::start(&release, &cluster, &ca, Duration::from_secs(3600));
@@ -178,14 +178,60 @@ fn admit<const N: usize>(values: [String; N]) -> [Objects; N] {
         let result = sandbox::run(&mut kubectl("create job any --image=any --dry-run=server"));
         result.err().filter(|error| error.contains("PodSecurity"))
     });
-    values.map(|values| {
-        let rendered = stdout_of(&mut helm_template(&values));
-        fs::write(cluster.dir().join("chart.yaml"), rendered).expect("a file is written");
-        let json = stdout_of(&mut kubectl("create -f chart.yaml --dry-run=server -o json"));
-        let objects = serde_json::Deserializer::from_str(&json).into_iter::<Value>();
-        let key = |it: &Value| format!("{}/{}", text(&it["kind"]), text(&it["metadata"]["name"]));
-        objects.map(|it| it.expect("kubectl prints JSON")).map(|it| (key(&it), it)).collect()
+    test(&cluster, &kubectl)
+}
+
+/// Renders the chart with each set of values, and has kube-apiserver validate and complete it.
+fn admit<const N: usize>(values: [String; N]) -> [Objects; N] {
+    with_api_server(|cluster, kubectl| {
+        values.map(|values| {
+            let rendered = stdout_of(&mut helm_template(&values));
+            fs::write(cluster.dir().join("chart.yaml"), rendered).expect("a file is written");
+            let json = stdout_of(&mut kubectl("create -f chart.yaml --dry-run=server -o json"));
+            let objects = serde_json::Deserializer::from_str(&json).into_iter::<Value>();
+            let key =
+                |it: &Value| format!("{}/{}", text(&it["kind"]), text(&it["metadata"]["name"]));
+            objects.map(|it| it.expect("kubectl prints JSON")).map(|it| (key(&it), it)).collect()
+        })
     })
+}
+
+#[test]
+#[ignore = "needs Helm, Kubernetes"]
+fn upgrade_must_reach_a_member_only_while_a_pod_is_ready() {
+    with_api_server(|cluster, kubectl| {
+        let config = json!({
+            "current-context": "it",
+            "contexts": [{"name": "it", "context": {"cluster": "it", "user": "it"}}],
+            "clusters": [{"name": "it", "cluster": {
+                "server": format!("https://{}:6443", cluster.host()),
+                "certificate-authority": "kube-ca.pem",
+            }}],
+            "users": [{"name": "it", "user": {
+                "client-certificate": "kube-root.pem", "client-key": "kube-root.key",
+            }}],
+        });
+        fs::write(cluster.dir().join("config"), config.to_string()).expect("a file is written");
+        let apply = || {
+            let mut helm = helm_template(SECURE_VALUES);
+            helm.current_dir(cluster.dir()).env("KUBECACHEDIR", "cache");
+            let rendered = stdout_of(helm.args([
+                "--kubeconfig=config",
+                "--dry-run=server",
+                "--take-ownership",
+            ]));
+            fs::write(cluster.dir().join("chart.yaml"), rendered).expect("a file is written");
+            stdout_of(&mut kubectl("apply -f chart.yaml"))
+        };
+        apply();
+        assert!(!apply().contains("quorate-reach"));
+        let ready = r#"{"status": {"replicas": 3, "readyReplicas": 2}}"#;
+        stdout_of(kubectl("patch statefulset quorate --subresource=status -p").arg(ready));
+        apply();
+        let job = stdout_of(&mut kubectl("get job quorate-reach -o json"));
+        // A login would need a quorum.
+        assert!(job.contains("https://quorate-2.") && !job.contains("ETCDCTL_USER"), "{job}");
+    });
 }
 
 /// The port at which the test reaches a port of a pod.

@@ -92,7 +92,7 @@ containers:
   - {name: SSL_CERT_FILE, value: /tls/ca.crt}
   {{- end }}
   {{- end }}
-  {{- with .root.Values.auth.secretName }}
+  {{- with and (not .isAnonymous) .root.Values.auth.secretName }}
   - {name: PASSWORD, valueFrom: {secretKeyRef: {name: {{ quote . }}, key: password}}}
   - {name: {{ if $.claim }}QUORATE_BACKUP_USER{{ else }}ETCDCTL_USER{{ end }}, value: "root:$(PASSWORD)"}
   {{- end }}

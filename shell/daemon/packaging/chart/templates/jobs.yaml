@@ -30,6 +30,30 @@ spec:
         - {name: ETCD_NAME, value: {{ $name }}-0}
         - {name: ETCD_INITIAL_CLUSTER, value: {{ include "quorate.members" (list . .Values.replicas "<name>=<url>:2380") | quote }}}
         {{- include "quorate.clientUrlVariables" . | nindent 8 }}
+{{- $live := lookup "apps/v1" "StatefulSet" .Release.Namespace $name }}
+{{- if dig "status" "readyReplicas" 0 $live }}
+---
+# The next job passes if no member responds, but a NetworkPolicy or a wrong CA looks the same. So a
+# member must respond while a pod is ready. That needs no quorum. A rollback would replay this
+# lookup from an earlier time, so it does not run this job.
+apiVersion: batch/v1
+kind: Job
+metadata:
+  name: {{ $name }}-reach
+  annotations:
+    helm.sh/hook: pre-upgrade
+    helm.sh/hook-weight: "-1"
+    helm.sh/hook-delete-policy: before-hook-creation,hook-succeeded
+spec:
+  backoffLimit: 1
+  ttlSecondsAfterFinished: 600
+  template:
+    metadata: {{ $metadata }}
+    spec:
+      restartPolicy: Never
+      {{- $args := list "ctl" "-3" "--dial-timeout=5s" "--command-timeout=30s" "member" "list" }}
+      {{- include "quorate.clientPod" (dict "root" . "args" $args "endpoints" $live.spec.replicas "isHook" true "isAnonymous" true) | nindent 6 }}
+{{- end }}
 ---
 # The membership changes before the pods do, so no vote is lost when a pod goes. The job asks all
 # possible pods, because those that are about to go may be the only ones that run.
