@@ -143,3 +143,58 @@ fn seed_restores_only_the_first_founder_and_only_if_all_are_empty() {
     cluster.await_ready();
     assert_eq!(run(&cluster, "get k", 0), "k\nsaved\n");
 }
+
+#[test]
+fn seed_fails_if_files_without_data_prevent_the_restore() {
+    let mut cluster = Cluster::new(2).with_flags(&["-auto-join"]).launch();
+    run(&cluster, "backup -to-dir scheduled", 0);
+    lose_volumes(&mut cluster);
+    cluster.start(0);
+    wait_until("it has an identity", || cluster.data_dir(0).join("member/identity").exists());
+    cluster.kill(0);
+    cluster.start(1);
+    let assert_fails = || {
+        let mut command = restore_command(&cluster, 0, &cluster.dir().join("scheduled"));
+        command.arg("-seed");
+        let mut seed = Process::start(command, &cluster.dir().join("seed.log"));
+        assert!(!seed.wait().success() && seed.log().contains("is not empty"), "{}", seed.log());
+    };
+    assert_fails();
+    let [own, foreign] = ["member", "notes"].map(|name| cluster.data_dir(0).join(name));
+    fs::remove_dir_all(own).expect("a directory is removed");
+    fs::write(foreign, "").expect("a file is written");
+    assert_fails();
+}
+
+#[test]
+fn history_continues_after_a_gap_only_if_the_cluster_has_not_forked() {
+    for has_forked in [false, true] {
+        let mut cluster = Cluster::new(1).with_flags(&["-snapshot-count=5"]).launch();
+        put(&cluster, "k", "common");
+        cluster.kill(0);
+        let copy = cluster.dir().join("copy");
+        copy_dir(&cluster.data_dir(0), &copy);
+        cluster.start_and_await_all();
+        let mut follower = follow(&cluster, "");
+        await_stored(&cluster);
+        put(&cluster, "k", "first");
+        await_stored(&cluster);
+        follower.kill();
+        if has_forked {
+            lose_volumes(&mut cluster);
+            fs::rename(&copy, cluster.data_dir(0)).expect("a directory is moved");
+            cluster.start_and_await_all();
+        }
+        for _ in 0..20 {
+            put(&cluster, "k", "second");
+        }
+        // The member starts from a snapshot, so it cannot compare the backup's last entry.
+        cluster.kill(0);
+        cluster.start_and_await_all();
+        let _follower = follow(&cluster, "");
+        wait_until("it has a new base", || files(&archive(&cluster), ".backup").len() == 2);
+        let (status, text) = if has_forked { (1, "two histories") } else { (0, "second") };
+        assert_prints(&cluster, "history k --from archive", status, text);
+        assert_prints(&cluster, "history k --from archive --rev 4", 0, "second");
+    }
+}

@@ -174,11 +174,6 @@ pub(crate) fn discard_staging(dir: &str, operation: &str) -> Result<(), Refusal>
     removed.map_err(|error| create_error(dir, &error))
 }
 
-/// Whether a directory is readable, and has files that no new data directory may replace.
-pub(crate) fn is_occupied(dir: &str) -> bool {
-    DataDir::new(dir.into()).list("").is_ok_and(|listing| !is_vacant(&listing))
-}
-
 /// Returns the path of `inner` within `dir`, if it is there. Neither needs to exist.
 fn relative_to(dir: &str, inner: &str) -> Option<PathBuf> {
     let [dir, inner] = [dir, inner].map(|path| path::absolute(path).ok());

@@ -9,6 +9,7 @@ use alloc::string::String;
 use alloc::vec::Vec;
 
 use super::refusals;
+use crate::base::disk::{DirEntry, DiskError};
 use crate::base::error::Refusal;
 use crate::base::http::{Call, CallResponse};
 use crate::base::time::Duration;
@@ -17,6 +18,8 @@ use crate::base::url::Url;
 use crate::config::{Config, MemberSource};
 use crate::node::boot::members_response::MembersResponse;
 use crate::state::cluster::list::InitialCluster;
+use crate::storage::disk_state::{DiskState, ROOT, classify_dir, find_file};
+use crate::storage::wal::location::LOCATION_FILE;
 
 const TIMEOUT: Duration = Duration::from_secs(3);
 
@@ -39,6 +42,19 @@ pub enum SeedStep {
 }
 
 impl Seed {
+    /// Whether the data directory, whose paths `list` lists, keeps its member from forming a cluster.
+    ///
+    /// Not every file does. A start ignores those of other programs, and those of an earlier start
+    /// that only waited. If they skipped the restore, the founders would form an empty cluster.
+    pub fn has_data(mut list: impl FnMut(&str) -> Result<Vec<DirEntry>, DiskError>) -> bool {
+        let has_separate_log = list(ROOT).is_ok_and(|it| find_file(&it, LOCATION_FILE).is_some());
+        has_separate_log
+            || matches!(
+                classify_dir(list),
+                Ok(DiskState::Member | DiskState::Proxy | DiskState::Etcd(_))
+            )
+    }
+
     /// Reads the founders.
     ///
     /// # Errors

@@ -9,12 +9,12 @@ use quorate_core::Config;
 use quorate_core::base::error::Refusal;
 use quorate_core::base::http::{Call, CallResponse};
 use quorate_core::tools::backup::internal::{Seed, SeedStep};
-use quorate_shell::{FetchResult, fetch_with_head};
+use quorate_shell::{FetchResult, FileOps as _, fetch_with_head};
 
 use super::OPERATION;
 use crate::console;
-use crate::new_dir::{discard_staging, is_occupied};
-use crate::platform::TokioPlatform;
+use crate::new_dir::discard_staging;
+use crate::platform::{DataDir, TokioPlatform};
 use crate::serve::runtime;
 
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
@@ -23,7 +23,8 @@ const POLL_INTERVAL: Duration = Duration::from_secs(1);
 pub(super) fn decide(config: &Config) -> Result<ControlFlow<String, String>, Refusal> {
     // The command is retried without an operator, who could delete what a killed run has left.
     discard_staging(&config.data_dir, OPERATION)?;
-    if is_occupied(&config.data_dir) {
+    let mut dir = DataDir::new(config.data_dir.as_str().into());
+    if Seed::has_data(|path| dir.list(path)) {
         return Ok(ControlFlow::Break(format!("{} is not empty", config.data_dir)));
     }
     let (seed, runtime) = (Seed::new(config)?, runtime()?);

@@ -1,14 +1,16 @@
 //! Lists the changes of v3 keys in a backup, for `quorate history`.
 
 use alloc::format;
+use alloc::vec::Vec;
 use core::ops::{ControlFlow, RangeInclusive};
 
 use super::archive::RestorePoint;
-use super::directory::{ArchiveFiles, scan};
+use super::directory::{ArchiveFiles, path_of, scan};
 use super::replay::ChangeReplay;
 use super::restore::{LoadedBase, apply_next_file};
 use crate::base::applied::AppliedEntry;
 use crate::base::error::Refusal;
+use crate::proto::kv::KeyValue;
 use crate::state::v3::keyspace::{KeyChange, KeyspaceImage};
 
 /// The revision of the first write.
@@ -64,8 +66,8 @@ impl<'a> HistoryReader<'a> {
     /// Reads all spans of a continuous backup.
     ///
     /// # Errors
-    /// It ends before the first revision, or files are damaged or missing. In that case, the
-    /// sink has got what the other files have.
+    /// It ends before the first revision, two spans contradict each other, or files are damaged or
+    /// missing. In the last case, the sink has got what the other files have.
     pub fn read_dir(
         mut self,
         dir: &impl ArchiveFiles,
@@ -78,6 +80,7 @@ impl<'a> HistoryReader<'a> {
         }
         let end = archive.last_revision();
         self.check_end(path, end)?;
+        let mut last_changes = None;
         while self.next <= end && !self.is_stopped {
             // An earlier base is preferred, because only the changes after a base have times.
             let (next, earlier) =
@@ -94,6 +97,14 @@ impl<'a> HistoryReader<'a> {
                     continue;
                 }
             };
+            // A member compares the backup's last entry only while it has that entry. So a cluster
+            // that has returned to older files can continue after a gap, in the same lineage.
+            if let (Some(listed), Some(found)) =
+                (&last_changes, changes_at(replay.keys(), next - 1))
+                && *listed != found
+            {
+                return Err(refuse_fork(path, &name, next));
+            }
             replay.end = last;
             self.advance(replay.keys(), None);
             while !replay.is_done() && !self.is_stopped {
@@ -107,6 +118,7 @@ impl<'a> HistoryReader<'a> {
                     break;
                 }
             }
+            last_changes = changes_at(replay.keys(), self.next - 1);
             // A header that promises more revisions than its entries have must not cause a loop.
             if replay.is_done() && self.next == next {
                 break;
@@ -147,4 +159,21 @@ impl<'a> HistoryReader<'a> {
     fn emit(&mut self, event: HistoryEvent<'_>) {
         self.is_stopped = self.is_stopped || (self.sink)(event).is_break();
     }
+}
+
+/// The changes of one revision, if `keys` have them.
+fn changes_at(keys: &KeyspaceImage, revision: i64) -> Option<Vec<KeyValue>> {
+    (keys.compacted() < revision && revision <= keys.revision()).then(|| {
+        let changes = keys.changes(revision).take_while(|it| it.revision() == revision);
+        changes.filter_map(|it| it.event(false).kv).collect()
+    })
+}
+
+fn refuse_fork(dir: &str, base: &str, next: i64) -> Refusal {
+    Refusal::new(format!("{dir} has two histories, which differ at revision {}", next - 1))
+        .hint("the cluster has returned to an older state, and has lost the last listed changes")
+        .hint(format!(
+            "--from {} lists the beginning of the later history, and --rev {next} the rest",
+            path_of(dir, base)
+        ))
 }
