@@ -50,10 +50,9 @@ pub fn restore(
         if apply_next_file(dir, &mut archive, &mut replay, &mut |_, _| {})? {
             continue;
         }
-        let message = format!("{path} cannot be restored to {point}");
         return Err(match &replay.undated {
-            Some(entry) => refuse_undated(dir, &archive, &message, replay.keys().revision(), entry),
-            None => archive.refusal(message),
+            Some(entry) => refuse_undated(dir, &archive, point, replay.keys().revision(), entry),
+            None => archive.refusal(format!("{path} cannot be restored to {point}")),
         });
     }
     let (header, state) = replay.finish();
@@ -99,25 +98,33 @@ pub(super) fn apply_next_file(
     Ok(true)
 }
 
-/// Names the states before and after the late entries that begin with `first`.
+/// Names the states before and after the entries that may precede `point`, from `first` on.
+///
+/// It reads all later files, because the times fall again after a clock was ahead.
 fn refuse_undated(
     dir: &impl ArchiveFiles,
     archive: &Archive,
-    message: &str,
+    point: RestorePoint,
     before: i64,
     first: &AppliedEntry,
 ) -> Refusal {
-    let last_in_next_file = |previous: &AppliedEntry| {
-        let name = archive.find(previous.index, previous.index.saturating_add(1))?;
-        let batch = read_changes(dir, &name).ok()?;
-        let later = batch.entries().filter(|entry| entry.index > previous.index);
-        later.take_while(|entry| entry.earliest == first.earliest).last()
-    };
-    let last = core::iter::successors(Some(first.clone()), last_in_next_file).last();
-    let AppliedEntry { revision: after, time, .. } = last.as_ref().unwrap_or(first);
-    let (from, to) = (Rfc3339(first.earliest.unwrap_or_default()), Rfc3339(*time));
+    let (mut index, mut after, mut time) = (first.index, first.revision, first.time);
+    while let Some(name) = archive.find(index, index.saturating_add(1))
+        && let Ok(batch) = read_changes(dir, &name)
+        && batch.header.last.index > index
+    {
+        for entry in batch.entries().filter(|entry| entry.index > index) {
+            if point.includes(entry.revision, entry.earliest.unwrap_or(entry.time)) {
+                (after, time) = (entry.revision, time.max(entry.time));
+            }
+        }
+        index = batch.header.last.index;
+    }
+    let (from, to) = (Rfc3339(first.earliest.unwrap_or_default()), Rfc3339(time));
     Refusal::new(format!(
-        "{message}: the cluster was then between revision {before} and revision {after}"
+        "{} cannot be restored to {point}: the cluster was then between revision {before} and \
+         revision {after}",
+        dir.path()
     ))
     .hint(format!(
         "the backup was not up to date from {from} to {to}, so it lacks the times of those changes"
@@ -159,4 +166,56 @@ pub fn check(
         return Err(archive.refusal(format!("{path} is not an intact continuous backup")));
     }
     Ok(archive.notices().chain(spans).chain(["it is intact".into()]).collect())
+}
+
+#[cfg(test)]
+mod tests {
+    use bytes::Bytes;
+    use prost::Message as _;
+
+    use super::super::batch::{BatchHeader, ChangeBatch};
+    use super::*;
+
+    struct OneFile(ChangeBatch);
+
+    impl ArchiveFiles for OneFile {
+        fn path(&self) -> &'static str {
+            "continuous"
+        }
+
+        fn list(&self) -> Result<Vec<String>, String> {
+            Ok([self.0.header.file_name()].into())
+        }
+
+        fn exists(&self, name: &str) -> bool {
+            name == self.0.header.file_name()
+        }
+
+        fn read_start(&self, name: &str) -> Result<(Vec<u8>, u64), String> {
+            self.read(name).map(|file| (file.to_vec(), file.len() as u64))
+        }
+
+        fn read(&self, _: &str) -> Result<Bytes, String> {
+            Ok(self.0.encode())
+        }
+    }
+
+    #[test]
+    fn refusal_covers_the_true_revision_after_a_clock_was_ahead() {
+        let entries = [(1, Some(10), 3600), (2, None, 3601), (3, None, 20), (4, Some(30), 50)].map(
+            |(index, earliest, time): (u64, _, _)| {
+                let revision = index.cast_signed() + 1;
+                AppliedEntry { index, revision, time, earliest, ..Default::default() }
+            },
+        );
+        let header = BatchHeader { last: entries[3].position(), ..Default::default() };
+        let chunks = entries.iter().map(|it| it.encode_length_delimited_to_vec().into()).collect();
+        let dir = OneFile(ChangeBatch { header, chunks });
+        let archive = scan(&dir).unwrap();
+        for (time, last) in [(15, 2), (25, 4), (40, 5)] {
+            let refusal = refuse_undated(&dir, &archive, RestorePoint::Time(time), 1, &entries[0]);
+            let expected = format!("between revision 1 and revision {last}");
+            assert!(refusal.message.ends_with(&expected), "{refusal:?}");
+        }
+    }
 }
