@@ -21,11 +21,14 @@ const COSTLY_WINDOW: usize = 4 * MAX_WRITE_COST;
 /// The window of the log grows up to this factor, if the disks or the network have a high latency.
 const MAX_GROWTH: usize = 3;
 
-/// A client is *light* while it has at most this fraction of the minimum window in flight. Once it has
+/// It shrinks down to this fraction during a flood, because every other write waits for a whole window.
+const MIN_DIVISOR: usize = 4;
+
+/// A client is *light* while it has at most this fraction of the base window in flight. Once it has
 /// had to wait, it is light only with nothing in flight.
 const LIGHT_DIVISOR: usize = 4;
 
-/// Light clients may exceed the window by this many times its minimum.
+/// Light clients may exceed the window by this many times its base.
 const OVERDRAFT: usize = 3;
 
 /// The delay that a larger window may add, besides half of the lowest latency.
@@ -82,7 +85,7 @@ pub struct FairQueue<W> {
     in_flight: usize,
     last_number: u64,
     window: usize,
-    min_window: usize,
+    base_window: usize,
     /// The cost by which light clients may exceed the window.
     overdraft: usize,
     probed_at: Instant,
@@ -111,7 +114,7 @@ struct QueuedClient<W> {
 }
 
 impl<W: Default> FairQueue<W> {
-    /// Creates a queue. Only [`record_latency`](Self::record_latency) enlarges its `window`.
+    /// Creates a queue. Only [`record_latency`](Self::record_latency) changes its `window`.
     pub fn new(window: usize) -> Self {
         Self {
             clients: BTreeMap::new(),
@@ -120,7 +123,7 @@ impl<W: Default> FairQueue<W> {
             in_flight: 0,
             last_number: 0,
             window,
-            min_window: window,
+            base_window: window,
             overdraft: window.saturating_mul(OVERDRAFT),
             probed_at: Instant::default(),
             min_latency: Duration::MAX,
@@ -140,7 +143,7 @@ impl<W: Default> FairQueue<W> {
         let number = self.last_number;
         let (in_flight, is_first) =
             self.clients.get(&client).map_or((0, true), |it| (it.in_flight, it.waiting.is_empty()));
-        let is_light = in_flight <= self.min_window / LIGHT_DIVISOR;
+        let is_light = in_flight <= self.base_window / LIGHT_DIVISOR;
         let starts = is_first && self.admits(client, is_light, self.order.is_empty());
         self.update(client, |it| {
             if starts {
@@ -182,8 +185,10 @@ impl<W: Default> FairQueue<W> {
     /// Adapts the window to a request that had to wait, and then ran from `started` until `now`. The
     /// window grows as long as that adds throughput instead of latency. Call this before the removal.
     pub fn record_latency(&mut self, ticket: &QueueTicket, started: Instant, now: Instant) {
+        let min_window =
+            (self.base_window / MIN_DIVISOR).max(ticket.cost * 2).min(self.base_window);
         if now >= self.probed_at + PROBE_INTERVAL {
-            (self.window, self.probed_at, self.min_latency) = (self.min_window, now, Duration::MAX);
+            (self.window, self.probed_at, self.min_latency) = (min_window, now, Duration::MAX);
         }
         if started < self.probed_at {
             return;
@@ -191,9 +196,9 @@ impl<W: Default> FairQueue<W> {
         let latency = now.since(started);
         self.min_latency = self.min_latency.min(latency);
         self.window = if latency <= self.min_latency * 3 / 2 + TOLERATED_DELAY {
-            (self.window + ticket.cost).min(self.min_window * MAX_GROWTH)
+            (self.window + ticket.cost).min(self.base_window * MAX_GROWTH)
         } else {
-            self.window.saturating_sub(ticket.cost / 2).max(self.min_window)
+            self.window.saturating_sub(ticket.cost / 2).max(min_window)
         };
     }
 
@@ -204,7 +209,7 @@ impl<W: Default> FairQueue<W> {
             let of_user = || self.users.get(&client.user).map_or(0, |user| user.in_flight);
             return self.in_flight < self.window
                 || self.in_flight - self.window < self.overdraft
-                    && of_user() < self.window + self.min_window;
+                    && of_user() < self.window + self.base_window;
         }
         is_refilling && self.in_flight < self.window
     }
@@ -312,6 +317,7 @@ mod tests {
         };
         assert_eq!(window_with(|_| 100), 3000);
         assert!(window_with(|window| window / 10) < 1700);
+        assert!(window_with(|window| window) < 500, "a flood shrinks it");
     }
 
     #[test]

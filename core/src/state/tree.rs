@@ -115,6 +115,19 @@ impl<E: TreeEntry> Tree<E> {
         replaced
     }
 
+    /// Returns an entry, to change anything but its key, its revision and whether it is live.
+    pub(crate) fn get_mut(&mut self, key: &[u8]) -> Option<&mut E> {
+        let mut child = &mut self.root;
+        loop {
+            match Arc::make_mut(&mut child.node) {
+                TreeNode::Leaf(entries) => return entries.get_mut(key),
+                TreeNode::Inner { bounds, children } => {
+                    child = &mut children[bounds.partition_point(|bound| bound <= key)];
+                }
+            }
+        }
+    }
+
     /// Replaces existing entries, given in ascending order. Visits each node only once.
     pub(crate) fn replace_sorted(&mut self, entries: &[E]) {
         self.root.replace_sorted(entries);

@@ -69,6 +69,11 @@ impl<E: TreeEntry> Leaf<E> {
         entries.iter().map(|(_, entry)| entry)
     }
 
+    pub(super) fn get_mut(&mut self, key: &[u8]) -> Option<&mut E> {
+        let at = self.search(key).ok()?;
+        Some(&mut self.entries[at].1)
+    }
+
     /// Returns the replaced entry with the same key, or else `Err` with the new entry's index.
     pub(super) fn insert(&mut self, entry: E) -> Result<E, usize> {
         let at = match self.search(entry.key()) {

@@ -132,7 +132,8 @@ impl<P: Platform> ClientPort<P> {
         headers.push((backup::KEYS_HEADER, backup::describe_keys(&state)));
         let chunks =
             self.platform.run_blocking(move || BackupWriter::streaming(header, state)).await;
-        let chunks = ReadAhead::new(self.platform.clone(), chunks);
+        let chunks = ReadAhead::new(self.platform.clone(), chunks)
+            .yielding_to_writes(Arc::clone(&self.shared.published));
         let head = Reply { status: 200, headers, body: Bytes::new() };
         let metrics = Arc::clone(&self.shared.metrics);
         Ok(ServerResponse::streaming(head, BackupBody { chunks, pinned, metrics, _permit: permit }))

@@ -220,16 +220,14 @@ impl KeyspaceState {
         let lease_id = record.lease();
         if before != 0
             && before != lease_id
-            && let Some(mut lease) = self.leases.get(&sort_key(before)).cloned()
+            && let Some(lease) = self.leases.get_mut(&sort_key(before))
         {
             lease.keys.remove(record.key());
-            self.leases.insert(lease);
         }
         if lease_id != 0
-            && let Some(mut lease) = self.leases.get(&sort_key(lease_id)).cloned()
+            && let Some(lease) = self.leases.get_mut(&sort_key(lease_id))
         {
             lease.keys.insert(record.clone());
-            self.leases.insert(lease);
         }
     }
 }

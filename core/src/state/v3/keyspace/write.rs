@@ -163,7 +163,7 @@ impl<'a> WriteTxn<'a> {
             self.state.thresholds.mark_if(Threshold::DeletionBatchKeys, batch.len() == max_keys);
             // Plain reads overlap their cache misses, but updates of reference counts do not.
             for record in batch.iter().map(Borrow::borrow) {
-                black_box((record.key().len(), record.version, record.lease()));
+                black_box((record.key().len(), record.version, record.lease(), record.value_len()));
             }
             let mut tombstones = Vec::with_capacity(batch.len());
             for before in batch.iter().map(Borrow::borrow) {

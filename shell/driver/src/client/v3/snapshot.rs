@@ -56,7 +56,8 @@ impl<P: Platform> ClientPort<P> {
             "sending a snapshot for etcd: revision {revision}, {} bytes",
             file.size()
         );
-        let responses = ReadAhead::new(self.platform.clone(), snapshot::SnapshotStream::new(file));
+        let responses = ReadAhead::new(self.platform.clone(), snapshot::SnapshotStream::new(file))
+            .yielding_to_writes(Arc::clone(&self.shared.published));
         let metrics = Arc::clone(&self.shared.metrics);
         Ok(SnapshotStream { responses, history, closer, metrics, _permit: permit })
     }
