@@ -125,9 +125,14 @@ impl Verdicts {
         }
     }
 
-    /// A late report of an earlier check changes no verdict.
+    /// A late report of an earlier check changes no verdict, unless it decides a dispute. The next
+    /// check may always begin before the reports of distant members complete a majority.
     fn set(&mut self, member: MemberId, verdict: Verdict) {
-        if self.latest.get(&member).is_none_or(|latest| latest.index <= verdict.index) {
+        let replaces = |latest: &Verdict| {
+            let is_disputed = !latest.has_majority && !latest.parts.is_empty();
+            latest.index <= verdict.index || is_disputed && verdict.is_outvoted()
+        };
+        if self.latest.get(&member).is_none_or(replaces) {
             self.latest.insert(member, verdict);
         }
     }
