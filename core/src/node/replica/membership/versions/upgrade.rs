@@ -52,7 +52,8 @@ impl Versions {
         if !is_leader || cx.mode() != ClusterMode::PureV2 || self.enable_v3_term == Some(term) {
             return;
         }
-        let presume_v3_support = if planted!(V3WaitsForAll) { false } else { self.is_first_leader };
+        let presume_v3_support =
+            if planted!(V3WaitsForAll) { false } else { self.is_first_leader || needs_v3_auth(cx) };
         if cx
             .other_members()
             .all(|peer| *self.v3_support.get(&peer.id).unwrap_or(&presume_v3_support))
@@ -63,6 +64,12 @@ impl Versions {
     }
 }
 
+/// Whether this member has `-root-password-file`. It serves no client without v3, not even one that
+/// would replace a lost founder. So it cannot wait for silent members.
+fn needs_v3_auth(cx: &Context) -> bool {
+    cx.config.first_start.root_hash.is_some()
+}
+
 /// Whether a member that has never connected is presumed to run Quorate.
 ///
 /// A cluster with v3 data from a restore or import has no etcd members. A cluster formed by a
@@ -71,5 +78,7 @@ fn expects_no_etcd(cx: &Context) -> bool {
     if planted!(V3WaitsForAll) {
         return false;
     }
-    cx.state.mode().has_v3() || cx.state.cluster.version.is_none() && cx.flags.forms_by_majority
+    needs_v3_auth(cx)
+        || cx.state.mode().has_v3()
+        || cx.state.cluster.version.is_none() && cx.flags.forms_by_majority
 }
