@@ -51,6 +51,7 @@ mod membership {
     mod concurrent;
     pub(crate) mod join;
     mod joining;
+    mod leadership;
     pub(crate) mod learners;
     mod members;
     mod verdicts;
@@ -88,6 +89,7 @@ mod network {
     mod malformed_requests;
     mod proxy;
     mod proxy_v3;
+    mod sites;
 }
 
 /// Packages, installers, logs, metrics and status.

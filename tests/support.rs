@@ -54,6 +54,7 @@ pub(crate) mod undo;
 pub(crate) mod v3_client;
 pub(crate) mod v3_writer;
 pub(crate) mod wait;
+pub(crate) mod wan;
 pub(crate) mod write_gaps;
 pub(crate) mod writer;
 

@@ -46,3 +46,13 @@ use crate::interface::View;
 fn is_learner(view: &View) -> bool {
     view.member.and_then(|id| view.cluster.members.get(&id)).is_some_and(|member| member.learner)
 }
+
+/// Returns whether the local member is a learner that sends clients to the voters.
+fn refuses_as_learner(view: &View) -> bool {
+    is_learner(view) && !view.status().is_some_and(|status| status.learner_serves)
+}
+
+/// Returns whether the local member knows no leader, and expects none from a handover.
+fn lacks_leader(view: &View) -> bool {
+    view.leader.is_none() && !view.status().is_some_and(|status| status.is_handing_over)
+}

@@ -184,6 +184,10 @@ struct ParsedFlags {
     migrates_from_etcd: bool,
     /// `-max-learners`
     max_learners: usize,
+    /// `-leader-priority`
+    leader_priority: u64,
+    /// `-learner-serves`
+    learner_serves: bool,
     /// Whether `-quota-backend-bytes` is unset.
     has_default_quota: bool,
     corruption_checks: CorruptionChecks,

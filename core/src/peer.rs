@@ -3,7 +3,9 @@
 //! The rest of the core sees only the typed messages of [`raft`](crate::raft). The codecs accept
 //! bytes as they arrive. They never panic on input, and never allocate for bytes not yet received.
 
+pub(crate) mod candidacy;
 pub mod channel;
+pub(crate) mod checksum;
 pub mod etcd_transfer;
 pub mod hash;
 pub mod headers;

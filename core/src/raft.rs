@@ -39,11 +39,12 @@ mod read_index;
 mod reorder;
 mod replication;
 mod timers;
+mod transfer;
 
 #[cfg(test)]
 mod tests;
 
-use alloc::collections::BTreeSet;
+use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::vec::Vec;
 use core::mem;
 
@@ -150,6 +151,14 @@ pub struct Raft {
     contradicted_term: Option<u64>,
     /// The members that must not lead.
     ineligible: BTreeSet<MemberId>,
+    /// How much each voter is preferred as the target of a transfer. The default is 0.
+    successor_ranks: BTreeMap<MemberId, u64>,
+    /// Whether this member lets all others campaign first.
+    campaigns_last: bool,
+    /// The last term that is known to begin with a leadership transfer.
+    transfer_term: u64,
+    /// Whether each regular heartbeat confirms the leadership.
+    confirms_by_heartbeat: bool,
     pending_snapshot: Option<Snapshot>,
     /// The responses to this member's read index requests.
     read_states: Vec<(u64, Bytes)>,
@@ -232,6 +241,10 @@ impl Raft {
             skips_terms: false,
             contradicted_term: None,
             ineligible: BTreeSet::new(),
+            successor_ranks: BTreeMap::new(),
+            campaigns_last: false,
+            transfer_term: 0,
+            confirms_by_heartbeat: false,
             pending_snapshot: None,
             read_states: Vec::new(),
             outbox: Vec::new(),
@@ -263,7 +276,12 @@ impl Raft {
             Body::Appended { index } => self.handle_appended(from, index),
             Body::Held { index } => self.handle_non_quorum_ack(from, index),
             Body::AppendRejected { index, hint } => self.handle_append_rejected(from, index, hint),
-            Body::Vote { pre, last, .. } => self.handle_vote(now, from, term, pre, last),
+            Body::Vote { pre, last, transfer } => {
+                if transfer {
+                    self.transfer_term = term;
+                }
+                self.handle_vote(now, from, term, pre, last);
+            }
             // A late grant of an earlier pre-vote could depose the leader elected since then.
             Body::VoteResponse { pre: true, granted: true } if term != self.term + 1 => {}
             Body::VoteResponse { pre, granted } => {
@@ -274,7 +292,7 @@ impl Raft {
                 self.handle_heartbeat(now, from, commit, context);
             }
             Body::HeartbeatResponse { context } => self.handle_heartbeat_response(from, &context),
-            Body::TransferLeader => self.transfer_to(now, from),
+            Body::TransferLeader => self.handle_transfer_leader(now, from),
             Body::TimeoutNow => self.handle_timeout_now(now),
             Body::ReadIndex { context } => self.handle_read_index(from, context),
             Body::ReadIndexResponse { index, context } => self.read_states.push((index, context)),

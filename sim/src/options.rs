@@ -13,6 +13,7 @@ mod hosts;
 mod migration;
 mod neighbours;
 mod outages;
+mod sites;
 mod themes;
 mod thresholds;
 mod transport;
@@ -115,6 +116,18 @@ options! {
     delay_min_us,
     /// Mean of the random delay on top of the shortest.
     delay_mean_us,
+    /// The sites among which the hosts take turns; 0 for one.
+    sites,
+    /// The round trip between two sites. A new connection costs one more, and two with TLS.
+    round_trip_ms,
+    /// The seed from which each member draws its `-leader-priority`; 0 for the default.
+    priority_seed,
+    /// Whether members have `-learner-serves`.
+    learner_serves,
+    /// Probability that a byte of a segment between members without TLS changes; only in `world`.
+    changed_ppm,
+    /// Whether the faults of a resolver hit every new connection to a peer; only in `world`.
+    resolves_dials,
     /// Probability that a message takes a thousand times as long.
     slow_ppm,
     /// Whether the messages of a link keep their order.
@@ -499,6 +512,7 @@ impl Options {
         options.draw_unreadable_values(seed);
         options.prepare_rollback();
         options.draw_neighbours(seed);
+        options.draw_sites(seed);
         // Such a cluster is unavailable most of the time, so its clients hurry when it is not.
         if options.slow_ppm >= 5000 || options.down_ms >= 5000 {
             options.think_mean_ms = options.think_mean_ms.min(50) / 2;

@@ -93,6 +93,8 @@ pub enum RngStream {
     MigrationVariants = 162,
     /// The options for the connections of v3 clients in `world`.
     Transport = 20,
+    /// The options for sites and priorities.
+    SiteOptions = 176,
 }
 
 /// The random streams that a world draws from during a run.

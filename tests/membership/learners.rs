@@ -26,6 +26,34 @@ pub(crate) fn await_learner(cluster: &Cluster, reason: &str) {
 }
 
 #[test]
+fn serving_learner_acts_as_a_follower() {
+    let mut cluster = Cluster::new(2).with_initial(&[0]).with_flags(&["-learner-serves"]);
+    cluster.start(0);
+    cluster.await_ready();
+    let body = json!({"peerURLs": [cluster.peer_url(1)], "isLearner": true});
+    cluster.post_v3(0, "cluster/member/add", &body).ok();
+    join(&mut cluster, 1, &[0, 1]);
+    cluster.await_member(1);
+    let lease = cluster.post_v3(1, "lease/grant", &json!({"TTL": 60})).ok().at("/ID");
+    assert_eq!(
+        cluster.post_v3(1, "lease/keepalive", &json!({"ID": lease})).at("/result/TTL"),
+        "60"
+    );
+    let key = json!({"key": "aw=="});
+    for version in 1..20 {
+        cluster.post_v3(version % 2, "kv/put", &key).ok();
+        assert_eq!(cluster.post_v3(1, "kv/range", &key).at("/kvs/0/version"), version.to_string());
+    }
+    assert_eq!((cluster.get(1, "/readyz").status, learner_count(&cluster, 1)), (200, 1));
+
+    cluster.kill(0);
+    wait_until("the learner has no leader", || {
+        cluster.metric(1, "etcd_server_has_leader") == Some(0.0)
+    });
+    assert_ne!(cluster.post_v3(1, "kv/range", &key).status, 200);
+}
+
+#[test]
 fn learner_is_not_promoted_until_asked() {
     let learner = 3;
     let auto_promoted = 4;

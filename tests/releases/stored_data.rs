@@ -50,6 +50,11 @@ fn data_of_0_4_0_opens() {
     assert_opens("0.4.0");
 }
 
+#[test]
+fn data_of_0_5_0_opens() {
+    assert_opens("0.5.0");
+}
+
 fn assert_opens(release: &str) {
     let mut restarted = Cluster::new(1);
     let files = restarted.dir().to_owned();

@@ -215,7 +215,7 @@ fn member_with_a_corrupt_wal_is_refused_and_replaced() {
 }
 
 #[test]
-fn member_with_a_corrupt_wal_waits_for_a_quorum_and_is_repaired() {
+fn member_with_a_corrupt_wal_waits_for_a_peer_and_is_repaired() {
     let mut cluster = Cluster::started(3);
     fill(&cluster, 2, 20);
     cluster.kill_all();
@@ -223,9 +223,9 @@ fn member_with_a_corrupt_wal_waits_for_a_quorum_and_is_repaired() {
     overwrite(&log, (256 + written_len(&log)) / 2, b"damaged bytes");
     let before = dir_contents(&cluster.data_dir(2));
     cluster.start(2);
-    cluster.start(1);
     cluster.await_log(2, "waiting for the other members to repair this one");
-    assert!(dir_contents(&cluster.data_dir(2)) == before, "files changed without a quorum");
+    assert!(dir_contents(&cluster.data_dir(2)) == before, "files changed without a peer");
+    cluster.start(1);
     cluster.start(0);
     cluster.await_ready();
     cluster.kill(0);

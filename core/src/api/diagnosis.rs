@@ -10,6 +10,7 @@ mod checks;
 mod leadership;
 mod metrics;
 mod migration;
+mod placement;
 pub(crate) mod relay;
 pub(crate) mod remedy;
 mod report;
@@ -19,6 +20,7 @@ pub(crate) mod survey;
 
 pub use leadership::LeadershipPeriod;
 pub use migration::MigrationProgress;
+pub use placement::Placement;
 pub use report::{ClusterReport, Finding, MemberReport, MemberRole, Severity};
 pub use responses::{STATUS_PATHS, SURVEY_PATHS};
 pub use status::{ClusterStatus, LogEnd};

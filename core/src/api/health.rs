@@ -9,7 +9,7 @@ mod verdict;
 use alloc::format;
 use alloc::string::String;
 
-use super::is_learner;
+use super::refuses_as_learner;
 use crate::base::http::{Reply, reply};
 use crate::base::json::JsonWriter;
 pub use crate::compat::api::health::*;
@@ -167,7 +167,7 @@ impl ProbeCheck {
             Self::LinearizableRead => {
                 (verdict.has(HealthProblem::NoLeader), "etcdserver: no leader")
             }
-            Self::NonLearner => (is_learner(view), "not supported for learner"),
+            Self::NonLearner => (refuses_as_learner(view), "not supported for learner"),
             // A rolling restart would stop the next member, which may be the only link of this one.
             Self::PeerLinks => (
                 view.links().is_some_and(|links| links.is_connecting),

@@ -12,8 +12,10 @@ mod transfer;
 use alloc::string::ToString as _;
 use alloc::vec::Vec;
 
+use crate::base::fitness::Fitness;
 use crate::base::http::{Method, Reply, RequestHead, reply};
 use crate::base::json::JsonWriter;
+use crate::base::links::is_linked;
 use crate::base::log_summary::LogSummary;
 use crate::base::member::Member;
 use crate::base::time::WallTime;
@@ -21,6 +23,7 @@ use crate::base::time::rfc3339::Rfc3339;
 pub use crate::compat::api::peer::*;
 use crate::interface::response::failure_message;
 use crate::interface::{MembershipConfirmation, Response, View};
+use crate::peer::candidacy::Candidacy;
 use crate::peer::hash::HASH_MATCHED_HEADER;
 use crate::peer::intro::NONCE;
 use crate::peer::members as headers;
@@ -156,9 +159,23 @@ fn version_with(view: &View, cluster: Option<Version>) -> Reply {
         fields.string("etcdcluster", cluster.as_bytes());
     });
     let mut reply = reply::json(200, body.finish());
+    reply.headers.extend(candidacy(view).into_iter().flat_map(Candidacy::headers));
     let confirmed = view.corruption().confirmed_revision;
     reply.headers.extend(confirmed.map(|revision| (HASH_MATCHED_HEADER, revision.to_string())));
     reply
+}
+
+/// `None` until the member runs.
+fn candidacy(view: &View) -> Option<Candidacy> {
+    let priority = view.status()?.leader_priority?;
+    let linked = view.links().and_then(|links| links.linked.as_ref());
+    let peers = view.cluster.iter().map(|it| it.id).filter(|id| Some(*id) != view.member);
+    Some(Candidacy {
+        priority: Some(priority),
+        is_fit: view.ready && view.fitness() == Fitness::default(),
+        unreached: peers.filter(|peer| !is_linked(linked, *peer)).collect(),
+        election_timeout_ms: view.status()?.election_timeout_ms,
+    })
 }
 
 /// Whether a request comes from etcd, whose queries carry no header but Go's `User-Agent`.

@@ -27,6 +27,14 @@ pub(crate) struct MemberStatus {
     pub(crate) links: Option<Arc<LinkStatus>>,
     /// Whether this member has led so briefly that a running follower may not have responded yet.
     pub(crate) is_new_leader: bool,
+    /// Whether the member has no leader only because the last one is handing over.
+    pub(crate) is_handing_over: bool,
+    /// `-leader-priority`; `None` until the member runs.
+    pub(crate) leader_priority: Option<u64>,
+    /// `-learner-serves`
+    pub(crate) learner_serves: bool,
+    /// `-election-timeout`; 0 until the member runs.
+    pub(crate) election_timeout_ms: u64,
     /// Whether the member runs with `-force-new-cluster`, which its next start would then ignore.
     pub(crate) has_force_flag: bool,
     pub(crate) extended_quota: Option<u64>,

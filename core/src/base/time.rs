@@ -18,7 +18,9 @@ pub use expiry::ExpiryClock;
 pub use core::time::Duration;
 
 /// A point on the driver's monotonic clock, in nanoseconds since an origin fixed for the process.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[derive(
+    Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize,
+)]
 pub struct Instant(u64);
 
 impl Instant {

@@ -61,7 +61,7 @@ pub(super) fn get(name: &str) -> &'static Flag {
 /// reads. A recording contains that field, so it keeps no others.
 const KEPT_FLAGS: &str = "\
     name auto-join peer-addr peer-cert-file max-learners migrate-from-etcd feature-gates \
-    corrupt-check corrupt-check-time compact-hash-check-time \
+    leader-priority learner-serves corrupt-check corrupt-check-time compact-hash-check-time \
     ca-file client-cert-auth enable-grpc-gateway enable-v2 v2-deprecation \
     trace-requests warning-unary-request-duration warning-apply-duration \
     listen-client-http-urls self-signed-cert-validity socket-reuse-port \

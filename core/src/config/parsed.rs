@@ -20,6 +20,8 @@ impl ParsedFlags {
             forms_by_majority: settings.value("initial-cluster-form") == "majority",
             migrates_from_etcd: settings.is_on("migrate-from-etcd"),
             max_learners: settings.count("max-learners"),
+            leader_priority: settings.number("leader-priority"),
+            learner_serves: settings.is_on("learner-serves"),
             has_default_quota: settings.given_quota() == 0,
             corruption_checks: CorruptionChecks::read(settings),
             resources: Resources::read(settings),

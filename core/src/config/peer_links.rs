@@ -7,6 +7,23 @@ use crate::base::time::Duration;
 /// in this time.
 const MIN_TIMEOUT: Duration = Duration::from_secs(5);
 
+/// The timeout of a new connection, with its DNS query and its handshake.
+const CONNECT_TIMEOUT: Duration = Duration::from_secs(2);
+
+/// The election timeout for which all fixed timeouts towards peers are chosen.
+const DEFAULT_ELECTION_TIMEOUT: Duration = Duration::from_secs(1);
+
+impl Config {
+    /// The time that is added to every timeout towards a peer: what the election timeout has above
+    /// its default.
+    ///
+    /// An election timeout is five to ten round trips, and a call on a new connection takes four at
+    /// most. No fixed timeout is below the default, so each then covers such a call.
+    pub(crate) const fn peer_slack(&self) -> Duration {
+        self.election_timeout.saturating_sub(DEFAULT_ELECTION_TIMEOUT)
+    }
+}
+
 /// The settings of the connections between members.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
@@ -15,6 +32,8 @@ pub struct PeerLinkConfig {
     pub read_timeout: Duration,
     /// `-raft-write-timeout`: how long a peer may take to accept a message outside a stream.
     pub write_timeout: Duration,
+    /// How long a new connection may take. It grows with `-election-timeout`.
+    pub connect_timeout: Duration,
     /// Whether the certificate of a connecting peer must be valid for one of its peer URLs.
     /// `-peer-skip-client-san-verification` turns this off.
     pub checks_certificate_hosts: bool,
@@ -23,13 +42,17 @@ pub struct PeerLinkConfig {
 impl PeerLinkConfig {
     /// The settings of a configuration.
     pub fn of(config: &Config) -> Self {
-        config.parsed().peer_links
+        Self {
+            connect_timeout: CONNECT_TIMEOUT + config.peer_slack(),
+            ..config.parsed().peer_links
+        }
     }
 
     pub(super) fn read(settings: &Settings) -> Self {
         Self {
             read_timeout: settings.duration("raft-read-timeout").max(MIN_TIMEOUT),
             write_timeout: settings.duration("raft-write-timeout").max(MIN_TIMEOUT),
+            connect_timeout: CONNECT_TIMEOUT,
             checks_certificate_hosts: !settings.is_on("peer-skip-client-san-verification"),
         }
     }
@@ -54,6 +77,7 @@ mod tests {
         let expected = PeerLinkConfig {
             read_timeout: Duration::from_secs(60),
             write_timeout: MIN_TIMEOUT,
+            connect_timeout: CONNECT_TIMEOUT,
             checks_certificate_hosts: false,
         };
         assert_eq!(PeerLinkConfig::of(&Config::validate(settings, [0; 32]).unwrap()), expected);

@@ -10,6 +10,10 @@ pub(crate) struct RuntimeFlags {
     pub(crate) corruption_checks: CorruptionChecks,
     /// `-max-learners`: how many members may wait for a client to promote them.
     pub(crate) max_learners: usize,
+    /// `-leader-priority`
+    pub(crate) leader_priority: u64,
+    /// `-learner-serves`
+    pub(crate) learner_serves: bool,
     /// `-initial-cluster-form majority`
     pub(crate) forms_by_majority: bool,
     /// The bytes that one client connection may hold for its responses.
@@ -24,12 +28,21 @@ pub(crate) struct RuntimeFlags {
     pub(crate) has_default_quota: bool,
 }
 
+impl Config {
+    /// `-leader-priority`
+    pub fn leader_priority(&self) -> u64 {
+        self.parsed().leader_priority
+    }
+}
+
 impl RuntimeFlags {
     pub(crate) fn of(config: &Config) -> Self {
         let (parsed, machine) = (config.parsed(), &config.first_start);
         Self {
             corruption_checks: parsed.corruption_checks,
             max_learners: parsed.max_learners,
+            leader_priority: parsed.leader_priority,
+            learner_serves: parsed.learner_serves,
             forms_by_majority: parsed.forms_by_majority,
             connection_bytes: parsed.resources.connection_bytes(),
             memory: machine.memory(),

@@ -74,6 +74,7 @@ use disk::start_files::StartFiles;
 use membership::learner_links::LearnerLinks;
 use membership::origin::OriginCheck;
 use membership::peers::KnownPeers;
+use membership::priorities::Priorities;
 use membership::versions::Versions;
 use membership::{migration, promote};
 use participation::corruption::CorruptionDetector;
@@ -114,6 +115,7 @@ pub(crate) struct Replica {
     repair: Repair,
     /// The cluster version, and the upgrades that depend on the versions of the members.
     versions: Versions,
+    priorities: Priorities,
     clients: Clients,
     /// The entries that were applied since the last view.
     #[serde(skip)]
@@ -163,6 +165,9 @@ impl Replica {
         let join_members = booted.join_members.into_iter().collect();
         let mut cx =
             Context::new(config, owner, now, raft, state, join_members, booted.join_version);
+        if cx.flags.leader_priority == 0 {
+            cx.raft.campaign_last();
+        }
         cx.is_restoring = booted.repairs.is_restoring;
         cx.roster_index = booted.repairs.roster_index;
         cx.activity.repairs = booted.repairs.resets;
@@ -191,6 +196,7 @@ impl Replica {
             ),
             corruption: CorruptionDetector::new(&cx, start, now.mono),
             versions: Versions::new(now.mono),
+            priorities: Priorities::default(),
             clients: Clients::default(),
             journal: AppliedEntries::default(),
             leases: Leases::new(&config.bounds),
@@ -227,7 +233,7 @@ impl Replica {
         replica.enforce_fitness();
         let cx = &mut replica.cx;
         // The only voter need not wait for an election timeout.
-        if booted.campaign || cx.is_only_voter() {
+        if booted.campaign && cx.flags.leader_priority > 0 || cx.is_only_voter() {
             cx.raft.campaign(now.mono);
         }
         replica
@@ -240,6 +246,9 @@ impl Replica {
         self.run_housekeeping(now, fx);
         self.propose_requests(now, fx);
         self.apply_committed(fx);
+        if self.clients.proposals.observe_term(&self.cx) {
+            self.propose_requests(now, fx);
+        }
         // After applying, so that each entry of the setup follows the last one at once.
         self.lifecycle.auth_setup.advance(&mut self.cx, fx);
         // Before the state is sent to a client or a peer.
@@ -272,6 +281,8 @@ impl Replica {
     fn run_timers(&mut self, fx: &mut Effects<'_>) {
         let cx = &mut self.cx;
         cx.raft.set_release(self.versions.etcd_release(cx));
+        let may_renew_alone = cx.mode().is_pure() && self.priorities.do_peers_wait_as_long(cx);
+        cx.raft.set_confirms_by_heartbeat(may_renew_alone);
         self.snapshots.compact_log(cx);
         self.data_loss.finish_integrity_check(cx, self.log_comparison.is_waiting());
         self.log.latency.measure(cx);
@@ -280,6 +291,9 @@ impl Replica {
         let cx = &mut self.cx;
         cx.count_late_heartbeats();
         cx.raft.tick(cx.now);
+        if cx.flags.learner_serves {
+            cx.raft.forget_silent_leader(cx.now);
+        }
         cx.observe_leader();
         self.lifecycle.check_quorum(cx, fx);
         self.clients.proposals.expire(cx);
@@ -297,12 +311,13 @@ impl Replica {
         self.log_comparison.advance(cx, &mut self.peers, self.data_loss.has_lost_data(), fx);
         if cx.is_established_leader() {
             self.expiry.expire_keys(cx, now);
-            self.versions.monitor(cx, fx);
+            self.versions.monitor(cx, self.priorities.has_preferred_peer(cx), fx);
             self.versions.propose_nonce(cx, &self.peers, now.wall);
             promote::promote_learner(cx);
         } else {
             self.versions.stop_monitoring();
         }
+        self.priorities.advance(cx);
         self.lifecycle.root_reset.advance(cx, fx);
         fx.with_owner(Owner::Snapshots, |fx| {
             self.snapshots.maintain_reserve(cx, &mut self.log, fx);
@@ -317,6 +332,9 @@ impl Replica {
 
     /// Proposes the writes and the membership change that clients are waiting for.
     fn propose_requests(&mut self, now: Now, fx: &mut Effects<'_>) {
+        for message in self.clients.forwarded.release(&self.cx) {
+            self.step_raft(message, fx);
+        }
         let Self { cx, log, peers, clients, expiry, .. } = self;
         let stamp_ttl = |cx: &mut Context, draft| expiry.stamp_local_ttl(cx, peers, draft);
         clients.proposals.propose(cx, log, stamp_ttl, fx);
@@ -375,7 +393,7 @@ impl Replica {
         let may_publish = self.may_publish_view();
         let Self { cx, log, clients, leases, space, .. } = self;
         self.versions.propose_enable_v3(cx);
-        clients.proposals.observe_term(cx);
+
         clients.resume_deferred(cx, space);
         leases.serve(cx, &mut clients.reads, fx);
         space.compactor.compact_if_due(cx);
@@ -454,6 +472,10 @@ impl Replica {
             log: (!self.directory.is_lost()).then(|| log_comparison::summarize(cx, has_lost_data)),
             links: (!self.directory.is_lost()).then(|| cx.links.status.clone()),
             is_new_leader: cx.is_new_leader(),
+            is_handing_over: cx.leadership.is_handing_over,
+            leader_priority: Some(cx.flags.leader_priority),
+            learner_serves: cx.flags.learner_serves,
+            election_timeout_ms: cx.config.election_timeout.as_millis() as u64,
             has_force_flag: cx.config.force_new_cluster,
             nearer_limit: self.space.nearer_limit(cx),
             extended_quota: self.space.extended_quota,

@@ -9,7 +9,8 @@ use super::early_requests::{self, EarlyRequests};
 use super::proxy::Proxy;
 use super::replica::Replica;
 use super::{Node, NodePhase};
-use crate::base::time::{Instant, Now};
+use crate::base::time::{Duration, Instant, Now};
+use crate::base::tls::TlsRole;
 use crate::config::Config;
 use crate::internal::{Effects, Exit, Input, Output, StopCause, Timer};
 use crate::raft::Message;
@@ -22,6 +23,7 @@ impl Node {
             return;
         }
         let is_wake = matches!(input, Input::Wake);
+        let first_output = out.len();
         let mut fx = Effects::new(&mut self.ops, &mut self.last_call, out);
         let task_exit = match &input {
             Input::TaskFailed { call, failure } => {
@@ -58,6 +60,7 @@ impl Node {
         }
         self.dirty = !is_wake
             || matches!(&self.phase, NodePhase::Running(replica) if replica.has_to_apply());
+        extend_peer_calls(&self.config, &mut out[first_output..]);
         out.extend(self.ops.drain().map(Output::Disk));
         if let Some(exit) = exit {
             let previous = core::mem::replace(&mut self.phase, NodePhase::Halted(None));
@@ -83,6 +86,20 @@ impl Node {
             NodePhase::Running(replica) => replica.deadline(),
             NodePhase::Proxying(proxy) => proxy.deadline().map(|at| (at, Timer::Proxy)),
             NodePhase::Halted(_) => None,
+        }
+    }
+}
+
+/// Gives each call to a peer the time that the distance between the members needs.
+fn extend_peer_calls(config: &Config, outputs: &mut [Output]) {
+    for output in outputs {
+        if let Output::Http { request, .. } = output
+            && request.role == TlsRole::Peer
+        {
+            request.timeout += config.peer_slack();
+            if planted!(AssumeLan) {
+                request.timeout = request.timeout.min(Duration::from_secs(1));
+            }
         }
     }
 }

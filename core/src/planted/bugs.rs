@@ -457,6 +457,14 @@ bugs! {
     ConvertWithoutLock,
     /// Any 403 counts as a removal, even that of a proxy.
     TrustAnyRefusal,
+    /// A call to a peer times out after a second, whatever the election timeout is.
+    AssumeLan,
+    /// A request that the previous leader has not appended times out.
+    DropAtHandover,
+    /// A leader never hands over to a higher priority.
+    IgnorePriorities,
+    /// Members do not verify the checksums of their requests and streams.
+    TrustPeerBytes,
 
     @regressions
     /// After each quorum check, a leader regards all followers as silent until they respond again.

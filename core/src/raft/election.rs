@@ -77,6 +77,9 @@ impl Raft {
             self.vote = Some(self.settings.id);
             self.clear_reordered();
         }
+        if transfer {
+            self.transfer_term = self.term;
+        }
         self.leader = None;
         self.timeout_now_pending = false;
         self.reset_election_timer(now);

@@ -41,11 +41,16 @@ impl Hash for Raft {
             skips_terms,
             contradicted_term,
             ineligible,
+            successor_ranks,
+            confirms_by_heartbeat,
+            campaigns_last: _,
+            transfer_term: _,
             pending_snapshot,
             read_states,
             outbox,
             notes: _,
         } = self;
+        (successor_ranks, confirms_by_heartbeat).hash(state);
         (skips_terms, contradicted_term).hash(state);
         (settings.id, release, term, vote, last_written, role, leader, log).hash(state);
         (reordered, conf, commit, conf_scan_index, pending_conf_index, applied).hash(state);
@@ -74,6 +79,8 @@ impl Hash for Leader {
             commit_moved,
             transfer,
             is_resigning,
+            has_sent_timeout_now: _,
+            confirmed_at: _,
             needs_snapshot,
             reads,
         } = self;

@@ -1,8 +1,7 @@
-//! The leader's duties: proposals, commits, heartbeats and leadership transfer.
+//! The leader's duties: proposals, commits and heartbeats.
 
 use alloc::collections::{BTreeMap, BTreeSet, VecDeque};
 use alloc::vec::Vec;
-use core::cmp::Reverse;
 
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
@@ -35,6 +34,10 @@ pub(super) struct Leader {
     pub(super) transfer: Option<LeaderTransfer>,
     /// Whether the leader steps down if its transfer fails.
     pub(super) is_resigning: bool,
+    /// Whether a follower was told to campaign. It may do so at any time, also after the transfer.
+    pub(super) has_sent_timeout_now: bool,
+    /// When the newest regular heartbeats were sent that a quorum has responded to.
+    pub(super) confirmed_at: Option<Instant>,
     pub(super) needs_snapshot: BTreeSet<MemberId>,
     pub(super) reads: ReadIndexQueue,
 }
@@ -86,6 +89,8 @@ impl Raft {
             commit_moved: false,
             transfer: None,
             is_resigning: false,
+            has_sent_timeout_now: false,
+            confirmed_at: None,
             needs_snapshot: BTreeSet::new(),
             reads: ReadIndexQueue::default(),
         });
@@ -98,6 +103,16 @@ impl Raft {
 
     /// Proposes an entry. The leader appends it; any other member forwards it to the leader.
     pub fn propose(&mut self, kind: EntryKind, data: Bytes) -> ProposeResult {
+        self.propose_with_term(kind, data, 0)
+    }
+
+    /// Like [`propose`](Self::propose), but no leader of another term appends the entry: it drops the
+    /// message, like any with an old term. All members must run Quorate, because etcd would panic.
+    pub(crate) fn propose_in_term(&mut self, kind: EntryKind, data: Bytes) -> ProposeResult {
+        self.propose_with_term(kind, data, self.term)
+    }
+
+    fn propose_with_term(&mut self, kind: EntryKind, data: Bytes, term: u64) -> ProposeResult {
         let can_append = self.can_append();
         match (&self.role, self.leader) {
             (RaftRole::Leader(leader), _) if leader.transfer.is_some() => ProposeResult::NoLeader,
@@ -108,7 +123,7 @@ impl Raft {
             }
             (_, Some(to)) => {
                 let entries = alloc::vec![Entry { term: 0, index: 0, kind, data }];
-                self.forward(to, Body::Propose { entries });
+                self.send_with_term(to, term, Body::Propose { entries });
                 ProposeResult::Forwarded
             }
             (_, None) => ProposeResult::NoLeader,
@@ -206,6 +221,7 @@ impl Raft {
         }
         if now >= leader.heartbeat_at {
             leader.heartbeat_at = now + self.settings.heartbeat_interval;
+            self.start_confirmation_round(now);
             self.send_heartbeats();
         }
         self.check_quorum(now);
@@ -261,64 +277,6 @@ impl Raft {
         if !quorum {
             self.notes.push(Note::QuorumLost { term: self.term });
             self.become_follower(now, self.term, None);
-        }
-    }
-
-    /// Starts a leadership transfer to the active voter with the longest log, if there is one.
-    /// Returns whether a transfer is in progress.
-    pub fn transfer(&mut self, now: Instant) -> bool {
-        let RaftRole::Leader(leader) = &self.role else { return false };
-        if leader.transfer.is_some() {
-            return true;
-        }
-        if !self.release.has_leader_transfer() {
-            return false;
-        }
-        let can_lead = |(id, progress): &(&MemberId, &Progress)| {
-            self.conf.is_voter(**id)
-                && self.is_eligible(**id)
-                && progress.is_heard()
-                && progress.in_quorum
-        };
-        let candidates = leader.progress.iter().filter(can_lead);
-        let best =
-            candidates.max_by_key(|(_, it)| (Reverse(it.failed_transfers), it.active, it.matched));
-        let Some((&to, _)) = best else { return false };
-        self.transfer_to(now, to);
-        true
-    }
-
-    /// Starts a leadership transfer to `to`. Returns whether one to that member is in progress.
-    pub fn transfer_leadership_to(&mut self, now: Instant, to: MemberId) -> bool {
-        self.transfer_to(now, to);
-        matches!(&self.role, RaftRole::Leader(leader) if leader.transfer.is_some_and(|it| it.to == to))
-    }
-
-    pub(super) fn transfer_to(&mut self, now: Instant, to: MemberId) {
-        let expires_at = now + self.settings.election_timeout;
-        let can_lead = self.conf.is_voter(to) && self.is_eligible(to);
-        let RaftRole::Leader(leader) = &mut self.role else { return };
-        if !can_lead || !leader.progress.contains_key(&to) || leader.transfer.is_some() {
-            return;
-        }
-        leader.transfer = Some(LeaderTransfer { to, expires_at, timeout_now_sent: false });
-        self.notes.push(Note::Transferring { to });
-        self.maybe_send_timeout_now();
-    }
-
-    /// Tells the transfer target to campaign, once it has the whole log.
-    pub(super) fn maybe_send_timeout_now(&mut self) {
-        let last = self.log.last().index;
-        let RaftRole::Leader(leader) = &mut self.role else { return };
-        let Some(transfer) = &mut leader.transfer else { return };
-        let to = transfer.to;
-        let mut ready = leader.progress.get(&to).is_some_and(|p| p.is_caught_up(last));
-        if planted!(TransferBeforeCatchUp) {
-            ready = true;
-        }
-        if ready && !transfer.timeout_now_sent {
-            transfer.timeout_now_sent = true;
-            self.send(to, Gate::HardState, Body::TimeoutNow);
         }
     }
 }

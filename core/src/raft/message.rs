@@ -16,7 +16,8 @@ pub struct Message {
     /// The receiver.
     pub to: MemberId,
     /// The sender's term. In a pre-vote, and in a response that grants one, the term that the
-    /// candidate would campaign for. 0 in messages that are forwarded for a client.
+    /// candidate would campaign for. 0 in messages that are forwarded for a client, unless a
+    /// proposal is meant only for the leader of one term.
     pub term: u64,
     /// The content.
     pub body: Body,
@@ -90,6 +91,9 @@ pub enum Body {
         context: Bytes,
     },
     /// Asks the leader to transfer leadership to the member `from`. MsgTransferLeader.
+    ///
+    /// Among Quorate members, the leader also sends it to the successor that a client has chosen,
+    /// and to the learners when it hands over.
     TransferLeader,
     /// The leader tells the member to campaign at once. MsgTimeoutNow.
     TimeoutNow,

@@ -34,7 +34,8 @@ impl Raft {
         self.leader_closed = true;
         // All followers notice this at once, so jitter keeps them from splitting the vote.
         let jitter = self.settings.heartbeat_interval.min(self.settings.election_timeout / 4);
-        self.election_at = self.election_at.min(now + self.random_delay(jitter));
+        let delay = self.head_start() / 2 + self.random_delay(jitter);
+        self.election_at = self.election_at.min(now + delay);
     }
 
     /// When [`Raft::tick`] is due next, and why.
@@ -57,7 +58,19 @@ impl Raft {
     pub(crate) fn reset_election_timer(&mut self, now: Instant) {
         let timeout = self.settings.election_timeout;
         let timeout = if planted!(CampaignEarly) { timeout / 2 } else { timeout };
-        self.election_at = now + timeout + self.random_delay(timeout);
+        self.election_at = now + self.head_start() + timeout + self.random_delay(timeout);
+    }
+
+    /// Lets the timers of all other members expire first. This member still votes as before, and
+    /// still campaigns, so it blocks no election.
+    pub(crate) fn campaign_last(&mut self) {
+        self.campaigns_last = true;
+        self.election_at = self.election_at + self.head_start();
+    }
+
+    /// How much earlier the other members campaign.
+    const fn head_start(&self) -> Duration {
+        if self.campaigns_last { self.settings.election_timeout } else { Duration::ZERO }
     }
 
     fn random_delay(&mut self, bound: Duration) -> Duration {
@@ -75,6 +88,16 @@ impl Raft {
     pub(crate) fn leader_silent_at(&self) -> Option<Instant> {
         let follows = self.leader.is_some() && !self.leads();
         follows.then(|| self.leader_contact + self.settings.election_timeout * 2)
+    }
+
+    /// Makes a learner forget a silent leader, as a voter does by campaigning. Its clients then move
+    /// to another member.
+    pub(crate) fn forget_silent_leader(&mut self, now: Instant) {
+        if !self.conf.is_voter(self.settings.id)
+            && self.leader_silent_at().is_some_and(|at| now >= at)
+        {
+            self.become_follower(now, self.term, None);
+        }
     }
 
     /// Whether this member ignores candidates, because it leads or has heard from its leader within

@@ -7,6 +7,7 @@ mod files;
 mod host_stats;
 mod listener;
 mod open_file;
+mod peer_threads;
 mod probe;
 mod residency;
 mod resolver;
@@ -25,6 +26,7 @@ pub(crate) use tls::{EndpointTls, read_private_key, read_public_key};
 use std::borrow::Cow;
 use std::future::Future;
 use std::io;
+use std::net::SocketAddr;
 use std::panic::resume_unwind;
 use std::path::PathBuf;
 use std::pin::Pin;
@@ -54,6 +56,7 @@ use tracing::{Instrument as _, Span};
 use crate::{logging, mmap, panics, repair};
 use disk::DiskThread;
 use listener::{BoundListener, ListenerSet};
+use peer_threads::PeerTraffic;
 use resolver::DnsResolver;
 use socket::Socket;
 use tls::{IncomingConnection, MaybeTlsStream, PortTls, TlsManager};
@@ -67,8 +70,8 @@ const SNAPSHOT_CHUNK_DELAY: Duration = Duration::from_millis(3);
 
 const MAX_SCAN_THREADS: usize = 16;
 
-/// The threads for scans, backups and transfers. On a busy CPU, each gets a third of the time of a thread
-/// that serves requests.
+/// The threads for scans, backups and transfers. On a busy CPU, each gets a third of the time of a
+/// thread that serves requests.
 static SCAN_POOL: LazyLock<Runtime> = LazyLock::new(|| {
     let mut builder = Builder::new_current_thread();
     // On Linux, this affects only the calling thread.
@@ -90,6 +93,9 @@ pub(crate) struct TokioPlatform {
     network: Arc<NetworkConfig>,
     resolver: DnsResolver,
     dialer: Dialer,
+    peer_traffic: Arc<PeerTraffic>,
+    /// Whether the tasks that this platform spawns serve peers.
+    serves_peers: bool,
     listeners: ListenerSet,
     /// The zero point of the monotonic clock.
     origin: StdInstant,
@@ -111,6 +117,8 @@ impl TokioPlatform {
             network: Arc::new(NetworkConfig::of(config)),
             resolver: DnsResolver::new(config.resolver),
             dialer: Dialer::default(),
+            peer_traffic: Arc::default(),
+            serves_peers: false,
             listeners: ListenerSet::default(),
             origin: StdInstant::now(),
             span,
@@ -138,23 +146,53 @@ impl TokioPlatform {
 
     /// tokio's code for a task is large, and would otherwise be compiled for each type of future.
     fn spawn_boxed(&self, task: Pin<Box<dyn Future<Output = ()> + Send>>) {
-        match &self.span {
-            Some(span) => drop(self.runtime.spawn(task.instrument(span.clone()))),
-            None => drop(self.runtime.spawn(task)),
+        let task = match &self.span {
+            Some(span) => Box::pin(task.instrument(span.clone())),
+            None => task,
+        };
+        if self.serves_peers {
+            self.peer_traffic.spawn(&self.runtime, task);
+        } else {
+            drop(self.runtime.spawn(task));
+        }
+    }
+
+    /// Connects and shakes hands. The host is resolved, unless its `address` is given.
+    async fn connect_at(
+        &self,
+        to: &Endpoint,
+        address: Option<SocketAddr>,
+        limit: Duration,
+    ) -> io::Result<MaybeTlsStream> {
+        let started = StdInstant::now();
+        let stream = self.connect_socket(to, address, limit).await?;
+        match to.scheme {
+            Scheme::Http => Ok(MaybeTlsStream::plain(stream)),
+            Scheme::Https => {
+                let remaining = limit.saturating_sub(started.elapsed());
+                self.start_tls(stream, to, remaining, &[]).await
+            }
         }
     }
 
     /// Connects to the Unix socket or the first reachable address of `to`.
-    async fn connect_socket(&self, to: &Endpoint, limit: Duration) -> io::Result<Socket> {
+    async fn connect_socket(
+        &self,
+        to: &Endpoint,
+        address: Option<SocketAddr>,
+        limit: Duration,
+    ) -> io::Result<Socket> {
         let Endpoint { host, port, role, .. } = to;
         if is_socket_path(host) {
             let connected = with_timeout(self, limit, UnixStream::connect(host)).await;
             return connected.unwrap_or_else(timed_out).map(Socket::Unix);
         }
         let started = StdInstant::now();
-        let addresses = match with_timeout(self, limit, self.resolver.lookup_host(host, *port))
-            .await
-        {
+        let resolved = match address {
+            Some(address) => Some(Ok(vec![address])),
+            None => with_timeout(self, limit, self.resolver.lookup_host(host, *port)).await,
+        };
+        let addresses = match resolved {
             Some(addresses) => addresses.map_err(|cause| format!("cannot resolve {host}: {cause}")),
             None => Err(format!("cannot resolve {host}: no response from the name server")),
         };
@@ -253,15 +291,11 @@ impl Platform for TokioPlatform {
     }
 
     async fn connect(&self, to: &Endpoint, limit: Duration) -> io::Result<MaybeTlsStream> {
-        let started = StdInstant::now();
-        let stream = self.connect_socket(to, limit).await?;
-        match to.scheme {
-            Scheme::Http => Ok(MaybeTlsStream::plain(stream)),
-            Scheme::Https => {
-                let remaining = limit.saturating_sub(started.elapsed());
-                self.start_tls(stream, to, remaining, &[]).await
-            }
-        }
+        self.connect_at(to, None, limit).await
+    }
+
+    async fn reconnect(&self, to: &Endpoint, limit: Duration) -> io::Result<MaybeTlsStream> {
+        self.connect_at(to, self.dialer.last_address(&to.host, to.port), limit).await
     }
 
     async fn secure(
@@ -349,7 +383,15 @@ impl Platform for TokioPlatform {
     }
 
     fn for_clients(&self) -> Self {
-        Self { runtime: self.workers.clone(), ..self.clone() }
+        Self { runtime: self.workers.clone(), serves_peers: false, ..self.clone() }
+    }
+
+    fn for_peers(&self) -> Self {
+        Self { serves_peers: true, ..self.clone() }
+    }
+
+    fn record_peer_bytes(&self, bytes: usize) {
+        self.peer_traffic.record(self.mono(), bytes);
     }
 
     fn scan_threads(&self) -> usize {

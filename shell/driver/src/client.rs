@@ -57,6 +57,7 @@ use crate::http::{
     ServerResponse, Service,
 };
 use crate::node_client::NodeClient;
+use crate::outbound::HttpClient;
 use crate::platform::{ConnectInfo, Platform};
 use crate::proxy::Forwarder;
 use crate::shared::{DriverOptions, Shared};
@@ -110,6 +111,7 @@ pub(crate) struct PortState<P: Platform> {
     snapshots: Arc<Semaphore>,
     computations: Arc<Semaphore>,
     peer_surveys: Semaphore,
+    http: Arc<HttpClient<P>>,
     writes: Turns,
     costly_writes: Turns,
     scans: Turns,
@@ -189,7 +191,12 @@ impl<P: Platform> Service for ClientPort<P> {
 }
 
 impl<P: Platform> ClientPort<P> {
-    pub(crate) fn new(platform: P, tasks: TaskGroup, shared: Shared) -> Self {
+    pub(crate) fn new(
+        platform: P,
+        tasks: TaskGroup,
+        shared: Shared,
+        http: Arc<HttpClient<P>>,
+    ) -> Self {
         let node = shared.node.clone();
         let [v2_watches, v3_watches] = watch_limits(&shared).map(Semaphore::new).map(Arc::new);
         let passwords = Arc::new(PasswordVerifier::new(platform.entropy(), tasks.clone()));
@@ -213,6 +220,7 @@ impl<P: Platform> ClientPort<P> {
             snapshots: Arc::new(Semaphore::new(MAX_SNAPSHOTS)),
             computations: Arc::new(Semaphore::new(MAX_COMPUTATIONS)),
             peer_surveys: Semaphore::new(reports::MAX_PEER_SURVEYS),
+            http,
             tasks,
             rng,
             sessions: ActiveSessions::default(),

@@ -3,6 +3,7 @@
 //! [`quorate_core::base::happy_eyeballs`] decides when to try which address. This module makes the
 //! attempts, on any platform.
 
+use std::collections::BTreeMap;
 use std::fmt::Display;
 use std::future::poll_fn;
 use std::io::{Error, ErrorKind, Result};
@@ -19,13 +20,23 @@ use crate::platform::Platform;
 use crate::sync::lock;
 use crate::timer::with_timeout;
 
+/// Far more than a member has peers. Beyond that, the addresses of all servers are forgotten.
+const MAX_SERVERS: usize = 1024;
+
 /// Opens the connections of one member, and remembers which address of each host worked.
 #[derive(Clone, Debug, Default)]
 pub struct Dialer {
     winners: Arc<Mutex<AddressCache>>,
+    last_addresses: Arc<Mutex<BTreeMap<(String, u16), SocketAddr>>>,
 }
 
 impl Dialer {
+    /// Returns the address of the last connection to a port of `host`.
+    #[doc(hidden)]
+    pub fn last_address(&self, host: &str, port: u16) -> Option<SocketAddr> {
+        lock(&self.last_addresses).get(&(host.to_owned(), port)).copied()
+    }
+
     /// Returns the first connection to one of `addresses` that succeeds within `timeout`. The
     /// addresses are those of `host`, in the resolver's order.
     ///
@@ -50,6 +61,12 @@ impl Dialer {
         let Some((address, connected)) = winner.await.flatten() else {
             return Err(attempts.into_error(&addresses));
         };
+        let mut last_addresses = lock(&self.last_addresses);
+        if last_addresses.len() >= MAX_SERVERS {
+            last_addresses.clear();
+        }
+        last_addresses.insert((host.to_owned(), address.port()), address);
+        drop(last_addresses);
         if addresses.len() > 1 {
             lock(&self.winners).won(host, address, platform.mono());
         }

@@ -7,6 +7,7 @@
 mod body;
 mod buffered_stream;
 pub(crate) mod buffers;
+pub(crate) mod checksum;
 pub(crate) mod client;
 mod download;
 mod forwarded;

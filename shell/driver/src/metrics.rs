@@ -42,6 +42,7 @@ use crate::sync::lock;
 use capacity::CapacityMonitor;
 pub(crate) use grpc::CallTracker;
 use health::HealthMonitor;
+pub(crate) use health::ProbeResult;
 pub(crate) use keys::GaugeShare;
 use latency::{FileKind, LatencyTracker};
 pub(crate) use registry::MetricsRegistry;

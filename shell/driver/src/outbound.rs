@@ -19,6 +19,7 @@ use quorate_core::base::url::{
 use quorate_core::internal::CallError;
 use quorate_core::proto::call::GrpcCall;
 
+use crate::http::checksum::{report_mismatch, seal_request, verify_response};
 use crate::http::{
     ClientBody, ClientConnection, CollectedBody, authority, collect_body_sized, error_kind,
 };
@@ -26,6 +27,7 @@ use crate::platform::{Endpoint, Platform};
 use crate::shutdown::TaskGroup;
 use crate::timer::with_timeout;
 pub use client::HttpClient;
+pub(crate) use client::LinkedServer;
 
 /// Maximum size of a response body. Member lists and discovery responses are far smaller.
 const MAX_RESPONSE_BYTES: usize = 16 << 20;
@@ -87,11 +89,19 @@ impl PendingResponse {
     /// Reads the body and returns the whole response.
     pub(crate) async fn collect(&mut self) -> Result<CallResponse, String> {
         let head = self.head();
+        let mismatch = |_| report_mismatch(&self.server.host);
+        let check = verify_response(&self.response).map_err(mismatch)?;
         let body = self.response.body_mut();
         // A buffer that grows would copy each chunk of a snapshot transfer twice.
         let announced = usize::try_from(body.size_hint().lower()).unwrap_or(usize::MAX);
         match collect_body_sized(body, MAX_RESPONSE_BYTES, announced).await {
-            CollectedBody::Bytes(body) => Ok(CallResponse { body, ..head }),
+            CollectedBody::Bytes(body) => {
+                if let Some(mut check) = check {
+                    check.update(&body);
+                    check.finish().map_err(mismatch)?;
+                }
+                Ok(CallResponse { body, ..head })
+            }
             CollectedBody::TooLong(_) => {
                 Err(format!("the response exceeds {MAX_RESPONSE_BYTES} bytes"))
             }
@@ -119,8 +129,7 @@ pub(crate) async fn get_all<P: Platform>(
         let client = HttpClient::in_group(platform.clone(), tasks.clone());
         for path in paths {
             let call = Call::get([url, path].concat(), role, timeout);
-            let mut request = build_request(&RequestTarget::parse(&call.url, role)?, &call)?;
-            request.headers_mut().remove(CONNECTION);
+            let request = build_request(&RequestTarget::parse(&call.url, role)?, &call, true)?;
             let mut pending = client.send(&to, request, timeout).await?;
             responses.push(Ok(pending.collect().await?));
             client.recycle(pending);
@@ -141,7 +150,7 @@ pub(crate) async fn send<P: Platform>(
     call: &Call,
 ) -> Result<PendingResponse, CallError> {
     let target = RequestTarget::parse(&call.url, call.role)?;
-    let request = build_request(&target, call)?;
+    let request = build_request(&target, call, is_keep_alive(call))?;
     let mut connection = match &call.via {
         None => ClientConnection::open(platform, tasks, &target.endpoint, call.timeout).await?,
         Some(via) => connect_via_proxy(platform, tasks, via, &target, call.timeout).await.map_err(
@@ -230,7 +239,11 @@ fn is_keep_alive(call: &Call) -> bool {
             .any(|(name, value)| name.eq_ignore_ascii_case("connection") && value == "keep-alive")
 }
 
-fn build_request(target: &RequestTarget, call: &Call) -> Result<Request<Bytes>, String> {
+fn build_request(
+    target: &RequestTarget,
+    call: &Call,
+    keeps_alive: bool,
+) -> Result<Request<Bytes>, String> {
     let method = match call.method {
         Method::Get => hyper::Method::GET,
         Method::Head => hyper::Method::HEAD,
@@ -249,7 +262,7 @@ fn build_request(target: &RequestTarget, call: &Call) -> Result<Request<Bytes>, 
     let headers = request.headers_mut();
     let host = HeaderValue::try_from(authority(&target.endpoint.host, target.endpoint.port));
     headers.insert(HOST, host.map_err(|error| format!("{}: {error}", call.url))?);
-    if !is_keep_alive(call) {
+    if !keeps_alive {
         headers.insert(CONNECTION, HeaderValue::from_static("close"));
     }
     if let Some(credentials) = proxy.and_then(|via| via.credentials.as_ref()) {
@@ -260,6 +273,9 @@ fn build_request(target: &RequestTarget, call: &Call) -> Result<Request<Bytes>, 
         let name = HeaderName::try_from(name.as_str()).map_err(|error| error.to_string())?;
         let value = HeaderValue::try_from(value.as_str()).map_err(|error| error.to_string())?;
         headers.append(name, value);
+    }
+    if call.role == TlsRole::Peer && target.endpoint.scheme == Scheme::Http {
+        seal_request(&mut request, &call.body);
     }
     Ok(request)
 }

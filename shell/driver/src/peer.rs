@@ -5,7 +5,6 @@
 //! streams that it reads, two of each for every peer. Without a stream, a message goes through the
 //! pipeline, which sends it as a separate request.
 
-mod clock;
 mod codec;
 mod dial;
 mod etcd_transfer;
@@ -14,6 +13,7 @@ mod incoming;
 mod links;
 mod pipeline;
 mod port;
+mod probe;
 mod promotion;
 mod registry;
 mod replies;
@@ -52,4 +52,3 @@ const REDIAL_DELAY: Duration = Duration::from_millis(100);
 /// Delay after a peer reported that this member was removed. The peer may be wrong, so it is
 /// dialed again.
 const REMOVED_REDIAL_DELAY: Duration = Duration::from_secs(10);
-const CONNECT_TIMEOUT: Duration = Duration::from_secs(2);

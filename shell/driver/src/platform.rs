@@ -66,6 +66,17 @@ pub trait Platform: Clone + Send + Sync + 'static {
         timeout: Duration,
     ) -> impl Future<Output = io::Result<Self::Stream>> + Send;
 
+    /// Like [`connect`](Self::connect), but to the address at which `to` was last reached, without
+    /// DNS. The default resolves the name again.
+    #[doc(hidden)]
+    fn reconnect(
+        &self,
+        to: &Endpoint,
+        timeout: Duration,
+    ) -> impl Future<Output = io::Result<Self::Stream>> + Send {
+        self.connect(to, timeout)
+    }
+
     /// Performs the TLS handshake with `to` within `timeout`, over a tunnel through a proxy.
     fn secure(
         &self,
@@ -124,6 +135,17 @@ pub trait Platform: Clone + Send + Sync + 'static {
     fn for_clients(&self) -> Self {
         self.clone()
     }
+
+    /// Returns the platform for the tasks that serve peers.
+    #[doc(hidden)]
+    #[must_use]
+    fn for_peers(&self) -> Self {
+        self.clone()
+    }
+
+    /// Counts the bytes of a peer stream, so that the platform can give busy streams their own threads.
+    #[doc(hidden)]
+    fn record_peer_bytes(&self, _bytes: usize) {}
 
     /// Returns how many scans of one connection [run](Self::run_blocking) at a time. A user gets
     /// twice that, and all clients together four times.

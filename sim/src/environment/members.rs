@@ -256,6 +256,8 @@ pub(crate) fn flags(
         .flag("initial-advertise-peer-urls", advertised)
         .flag("initial-cluster-token", token)
         .flag("max-learners", "8")
+        .flag("leader-priority", options.leader_priority(host).to_string())
+        .flag("learner-serves", (options.learner_serves > 0).to_string())
         .flag("strict-reconfig-check", (options.unchecked_changes == 0).to_string())
         .flag("corrupt-check", (options.corrupt_check_ms > 0).to_string())
         .flag("corrupt-check-time", format!("{}ms", options.corrupt_check_ms));

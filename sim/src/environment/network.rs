@@ -15,6 +15,9 @@ pub(crate) struct Network {
     /// Cuts that will heal, by number.
     active_cuts: Vec<(u64, Vec<(usize, usize)>)>,
     last_cut: u64,
+    /// The site of each host that can run a member. Clients and other servers are near all sites.
+    sites: Vec<u64>,
+    round_trip: u64,
     pub(crate) link: LinkModel,
 }
 
@@ -26,6 +29,7 @@ pub(crate) struct LinkModel {
     pub(crate) slow_ppm: u64,
     pub(crate) loss_ppm: u64,
     pub(crate) duplicate_ppm: u64,
+    pub(crate) changed_ppm: u64,
     pub(crate) in_order: bool,
 }
 
@@ -37,9 +41,18 @@ impl Network {
             slow_ppm: options.slow_ppm,
             loss_ppm: options.loss_ppm,
             duplicate_ppm: options.duplicate_ppm,
+            changed_ppm: if options.tls == 0 { options.changed_ppm } else { 0 },
             in_order: options.in_order != 0,
         };
-        Self { hosts, cuts: vec![0; hosts * hosts], active_cuts: Vec::new(), last_cut: 0, link }
+        Self {
+            hosts,
+            cuts: vec![0; hosts * hosts],
+            active_cuts: Vec::new(),
+            last_cut: 0,
+            sites: (0..options.hosts() as u64).map(|host| host % options.sites.max(1)).collect(),
+            round_trip: options.round_trip_ms * 1_000_000,
+            link,
+        }
     }
 
     pub(crate) fn is_cut(&self, from: usize, to: usize) -> bool {
@@ -81,13 +94,21 @@ impl Network {
         self.link.loss_ppm = 0;
         self.link.slow_ppm = 0;
         self.link.duplicate_ppm = 0;
+        self.link.changed_ppm = 0;
+    }
+
+    /// The round trip that the distance between two hosts adds, in nanoseconds.
+    pub(crate) fn round_trip(&self, from: usize, to: usize) -> u64 {
+        let is_far = self.sites.get(from).zip(self.sites.get(to)).is_some_and(|(a, b)| a != b);
+        if is_far { self.round_trip } else { 0 }
     }
 
     /// Draws the delay of a message, and whether it is a slow outlier.
     pub(crate) fn delay(&self, rng: &mut MessageRng) -> (u64, bool) {
         let slow = rng.hit_ppm(self.link.slow_ppm);
         let mean = if slow { self.link.mean * 1000 } else { self.link.mean };
-        (self.link.min + rng.exp_delay(mean).min(MAX_DELAY), slow)
+        let distance = rng.hosts().map_or(0, |(from, to)| self.round_trip(from, to) / 2);
+        (distance + self.link.min + rng.exp_delay(mean).min(MAX_DELAY), slow)
     }
 }
 

@@ -23,6 +23,7 @@ mod following;
 mod housekeeping;
 mod leadership_transfer;
 mod observer;
+mod priorities;
 mod read_index;
 mod replication;
 mod responses;
@@ -58,6 +59,7 @@ struct ProcessOracles {
     campaigns: campaigns::Campaigns,
     following: following::Following,
     housekeeping: housekeeping::Housekeeping,
+    priorities: priorities::Priorities,
     reads: read_index::ReadIndex,
     replication: replication::Replication,
     responses: responses::Responses,
@@ -99,6 +101,7 @@ impl Rules {
         oracles.responses.on_input(observer, input);
         oracles.reads.on_input(observer, input, committed);
         oracles.transfer.on_input(observer, input);
+        oracles.priorities.on_input(observer, input);
         oracles.voting.on_input(observer, input);
         oracles.following.on_input(input);
         oracles.housekeeping.on_input(input);
@@ -116,6 +119,7 @@ impl Rules {
         observer.on_outputs(outputs);
         oracles.responses.check(observer, node, outputs)?;
         oracles.transfer.check_stop(observer, node, outputs)?;
+        oracles.priorities.check(observer, node, outputs)?;
         let Some(step) = observer.step(node, outputs) else { return Ok(()) };
         if !step.is_idle() {
             self.disturbance.check(&step, time)?;
@@ -133,7 +137,7 @@ impl ProcessOracles {
         self.campaigns.check(step)?;
         self.following.check(step)?;
         self.replication.check(step)?;
-        self.transfer.check(step)?;
+        self.transfer.check(step, &self.priorities)?;
         self.reads.check(step)?;
         self.sync_order.check(step)?;
         self.housekeeping.check(step)

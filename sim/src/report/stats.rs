@@ -444,6 +444,10 @@ counters! {
     lineages_compared,
     /// Renewals of leases.
     leases_renewed,
+    /// Bytes that changed on their way between two members.
+    changed_bytes,
+    /// Connections to a peer that failed or were delayed by DNS.
+    unresolved_dials,
     /// Batches with several renewals that a leader has received.
     renewal_batches,
     /// Leases that expired.
@@ -539,8 +543,15 @@ pub const MIGRATION_COUNTERS: &[&str] = &[
 ];
 
 /// The counters that only `world` increases.
-pub const WORLD_COUNTERS: &[&str] =
-    &["gateway_responses", "floods", "watch_cancels", "progress_responses", "watcher_stalls"];
+pub const WORLD_COUNTERS: &[&str] = &[
+    "changed_bytes",
+    "unresolved_dials",
+    "gateway_responses",
+    "floods",
+    "watch_cancels",
+    "progress_responses",
+    "watcher_stalls",
+];
 
 /// The counters of all that an oracle excuses or cannot decide, each with the highest percentage of
 /// the `lockstep` swarm's runs in which it may happen.

@@ -28,6 +28,13 @@ pub(crate) enum Traffic {
 /// The generator of one message.
 pub(crate) type MessageRng = SimRng<SplitMix>;
 
+impl MessageRng {
+    /// The hosts between which the message travels, unless one end is a server outside them.
+    pub(crate) const fn hosts(&self) -> Option<(usize, usize)> {
+        self.0.hosts
+    }
+}
+
 /// Creates the generators of messages.
 #[derive(Debug)]
 pub(crate) struct LinkRngs {
@@ -49,21 +56,26 @@ impl LinkRngs {
         traffic: Traffic,
     ) -> MessageRng {
         let number = |host: Option<usize>| host.map_or(0, |host| host as u32 + 1);
-        let link = number(from.into()) << 16 | number(to.into()) << 8 | traffic as u32;
+        let (from, to) = (from.into(), to.into());
+        let link = number(from) << 16 | number(to) << 8 | traffic as u32;
         let count = self.counts.entry(link).or_default();
         *count += 1;
-        SimRng(SplitMix(mix(self.seed ^ (u64::from(link) << 32 | u64::from(*count)))))
+        let state = mix(self.seed ^ (u64::from(link) << 32 | u64::from(*count)));
+        SimRng(SplitMix { state, hosts: from.zip(to) })
     }
 }
 
 /// The SplitMix64 generator, which costs nothing to seed.
 #[derive(Clone, Debug)]
-pub(crate) struct SplitMix(u64);
+pub(crate) struct SplitMix {
+    state: u64,
+    hosts: Option<(usize, usize)>,
+}
 
 impl Generator for SplitMix {
     fn next_word(&mut self) -> u64 {
-        self.0 = self.0.wrapping_add(0x9E37_79B9_7F4A_7C15);
-        mix(self.0)
+        self.state = self.state.wrapping_add(0x9E37_79B9_7F4A_7C15);
+        mix(self.state)
     }
 }
 

@@ -48,7 +48,7 @@ const MIGRATION_BUGS: [Bug; 9] = [
 ];
 
 /// The bugs in code that only the driver calls.
-const DRIVER_BUGS: [Bug; 1] = [Bug::SkipEventAfterChunk];
+const DRIVER_BUGS: [Bug; 2] = [Bug::SkipEventAfterChunk, Bug::TrustPeerBytes];
 
 /// The world whose runs must find a bug.
 pub fn world_of(bug: Bug) -> WorldKind {

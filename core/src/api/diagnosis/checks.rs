@@ -83,7 +83,8 @@ pub(super) fn findings(
         if let Some(transfer) = follower.and_then(|follower| follower.transfer.as_ref()) {
             member::check_transfer(member, transfer, &mut found);
         }
-        member::check(member, &mut found);
+        let own = members.iter().find(|(it, _)| it.id == member.id);
+        member::check(member, own.map(|(_, own)| &own.vars.health), &mut found);
         if let Some(condition) = &member.condition {
             member::check_condition(member.label(), condition, now, &mut found);
         }
@@ -139,7 +140,8 @@ fn check_elections(report: &ClusterReport, now_s: i64, found: &mut FindingList) 
     if most >= ELECTIONS_PER_HOUR_WARN {
         found.advise(
             format!("there were at least {most} elections within an hour"),
-            "look for slow disks, an overloaded machine or a lossy network",
+            "unless restarts, move-leader or priorities explain them, look for slow disks, \
+             an overloaded machine or a lossy network",
         );
     }
 }

@@ -9,6 +9,7 @@ use serde::Serialize;
 
 use super::leadership::LeadershipPeriod;
 use super::migration::MigrationProgress;
+use super::placement::Placement;
 use super::remedy::QuorumRemedy;
 use super::report::{ClusterReport, MemberReport};
 use super::responses::Responses;
@@ -41,6 +42,9 @@ pub struct ClusterStatus {
     /// a process that is empty, or cannot load its files.
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     pub logs: BTreeMap<String, Option<LogEnd>>,
+    /// With priorities or several sites: the placement of each member, by its ID.
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    pub placement: BTreeMap<String, Placement>,
     /// The report has its text.
     #[serde(skip)]
     pub(super) quorum_remedy: Option<QuorumRemedy>,

@@ -9,6 +9,7 @@ use alloc::vec::Vec;
 use super::checks::{self, FindingList};
 use super::leadership::{self, Witness};
 use super::migration::MigrationProgress;
+use super::placement::placements;
 use super::relay::PeerReport;
 use super::remedy::QuorumRemedy;
 use super::report::{ClusterReport, MemberReport, MemberRole, Severity, UnavailableUrl};
@@ -246,6 +247,7 @@ impl Survey {
         );
         let has_lost_quorum = quorum_remedy.is_some() && report.formed;
         let logs = log_ends(if has_lost_quorum { &members } else { &[] }, has_two_clusters);
+        let placement = placements(&members);
         let migration = MigrationProgress::of(&report, &members);
         findings.extend(migration.iter().flat_map(|migration| migration.findings(&report, now)));
         findings.sort_by_key(|finding| finding.severity);
@@ -275,6 +277,7 @@ impl Survey {
             usage_withheld,
             migration,
             logs,
+            placement,
             quorum_remedy,
         }
     }

@@ -16,6 +16,7 @@ use crate::interface::View;
 use crate::interface::condition::CertificateSummary;
 use crate::proto::health::ServingStatus;
 use crate::proto::maintenance::AlarmType;
+use crate::state::cluster::learner::needs_manual_promotion;
 
 /// A certificate that expires within this many days is a problem.
 pub(crate) const EXPIRY_WARNING_DAYS: i64 = 7;
@@ -203,9 +204,19 @@ pub struct HealthReport {
     pub clock_offsets_ms: BTreeMap<String, ClockOffset>,
     /// The damaged files that the member has replaced since its start.
     pub repairs: u64,
+    /// `-leader-priority`; `None` until the member runs.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub leader_priority: Option<u64>,
+    /// The last round trip to each reachable peer, by its ID, in microseconds. The driver adds them.
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    pub round_trips_us: BTreeMap<String, u64>,
     /// The streams to and from each peer, by its ID, unless they have just changed.
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     pub(crate) links: BTreeMap<String, LinkState>,
+    /// `-election-timeout`; 0 if it is unknown.
+    pub(crate) election_timeout_ms: u64,
+    /// Whether the member was added as a learner and serves clients, so that it is meant to stay one.
+    pub(crate) is_serving_learner: bool,
 }
 
 impl HealthReport {
@@ -224,6 +235,16 @@ impl HealthReport {
         let clock_offsets_ms = clocks.map(|(peer, offset)| (peer.to_string(), *offset)).collect();
         let links = view.links().into_iter().flat_map(|links| &links.settled);
         let links = links.map(|(peer, state)| (peer.to_string(), *state)).collect();
-        Self { problems, clock_offsets_ms, repairs: view.activity().repairs, links }
+        Self {
+            problems,
+            clock_offsets_ms,
+            repairs: view.activity().repairs,
+            leader_priority: view.status().and_then(|status| status.leader_priority),
+            round_trips_us: BTreeMap::new(),
+            links,
+            election_timeout_ms: view.status().map_or(0, |status| status.election_timeout_ms),
+            is_serving_learner: view.status().is_some_and(|status| status.learner_serves)
+                && view.member.is_some_and(|id| needs_manual_promotion(&view.store, id)),
+        }
     }
 }

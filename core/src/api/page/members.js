@@ -92,3 +92,22 @@ function table(report) {
   );
   return [element("thead", {}, element("tr", {}, ...titles)), element("tbody", {}, ...rows)];
 }
+
+// Each member's leader priority, and its round trip to each peer.
+function placement(report) {
+  if (!report.placement) return [];
+  const columns = [
+    ["Priority", (it) => String(it.priority)],
+    ...report.members.map((peer) => [`To ${label(peer)}`, (it) => milliseconds(it.roundTripsMs[peer.id])]),
+  ];
+  const titles = ["", ...columns.map(([name]) => name)].map((name) => element("th", { class: "quiet" }, name));
+  const row = (member) =>
+    element(
+      "tr",
+      { class: appearance(report, member) },
+      element("td", {}, element("b", {}, label(member))),
+      ...columns.map(([name, of]) => element("td", { "data-name": name }, of(report.placement[member.id]))),
+    );
+  const rows = report.members.filter(({ id }) => report.placement[id]).map(row);
+  return [element("thead", {}, element("tr", {}, ...titles)), element("tbody", {}, ...rows)];
+}

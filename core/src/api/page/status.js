@@ -46,6 +46,7 @@ function draw(data) {
   update("prefixes", ...largestPrefixes(report));
   update("map", ...map(report));
   update("members", ...table(report));
+  update("placement", ...placement(report));
   update("charts", ...CHARTS.map((kind) => chart(kind, data)));
   update("activity", ...activity(report));
   update("withheld", ...withheld(report));

@@ -6,7 +6,7 @@ use super::error::RpcError;
 use super::method::RpcMethod;
 use super::status::{GrpcCode, Status};
 use crate::api::corruption::out_of_service;
-use crate::api::{forming, is_learner};
+use crate::api::{forming, lacks_leader, refuses_as_learner};
 pub use crate::compat::api::v3::admission::*;
 use crate::interface::response::failure_message;
 use crate::interface::{RequestFailure, View};
@@ -71,10 +71,10 @@ pub fn admit(
         return Err(RpcError::NotCapable);
     }
     // A backup from a learner takes no resources from the voters.
-    if !is_serializable_read && method != RpcMethod::Snapshot && is_learner(view) {
+    if !is_serializable_read && method != RpcMethod::Snapshot && refuses_as_learner(view) {
         return Err(RpcError::NotForLearners);
     }
-    if needs_leader && view.leader.is_none() {
+    if needs_leader && lacks_leader(view) {
         return Err(RpcError::NoLeader);
     }
     Ok(())

@@ -204,6 +204,16 @@ pub const CLUSTERING: &[Flag] = &[
          -migrate-from-etcd in an unhealthy cluster.",
     ),
     Flag::count(
+        "leader-priority",
+        "1",
+        "The leader hands over to a healthy voter with a higher priority. A member with priority 0 \
+         leads only while no other member can.",
+    ),
+    Flag::switch(
+        "learner-serves",
+        "As a learner, serve clients as a follower does, with the same guarantees.",
+    ),
+    Flag::count(
         "max-learners",
         "1",
         "Maximum number of members that were added as learners and are not promoted yet. A cluster \

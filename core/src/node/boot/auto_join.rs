@@ -62,6 +62,8 @@ pub(super) struct PlaceSearch {
     /// The URLs that are known only because a member has dialled this process.
     callers: Vec<Url>,
     started: Instant,
+    /// See [`Config::peer_slack`].
+    slack: Duration,
     poll: PeerPoll<Url, PolledPeer>,
     /// For each own URL at which a call has ended: whether the last response came from a member with
     /// data. A failed call changes nothing, because that member may only be out of reach.
@@ -114,6 +116,7 @@ impl PlaceSearch {
             founders: Vec::new(),
             callers: Vec::new(),
             started: now,
+            slack: config.peer_slack(),
             poll: PeerPoll::new(POLL_INTERVAL, []),
             has_data_at: BTreeMap::new(),
             admission: None,
@@ -337,7 +340,7 @@ impl PlaceSearch {
 
     /// Ends the search of a member with files once its time is over, unless it was added again.
     fn give_up(&self, now: Instant) -> Option<SearchResult> {
-        let cause = self.rejoin.filter(|_| now >= self.started + REJOIN_TIMEOUT)?;
+        let cause = self.rejoin.filter(|_| now >= self.started + REJOIN_TIMEOUT + self.slack)?;
         if cause == RejoinCause::Damaged {
             return (!planted!(LatchDamage)).then_some(SearchResult::StayOut);
         }
@@ -382,7 +385,9 @@ impl PlaceSearch {
             return Some(SearchResult::SetAside);
         }
         let is_late = listed.is_some_and(|it| !it.learner && it.client_urls.is_empty());
-        if is_late && now < *self.late_start_until.get_or_insert(now + LATE_START_TIMEOUT) {
+        if is_late
+            && now < *self.late_start_until.get_or_insert(now + LATE_START_TIMEOUT + self.slack)
+        {
             return None;
         }
         let replaces = listed.map(|member| member.id);

@@ -115,7 +115,8 @@ impl ForceNewCluster {
         let latest = rewrite_log(local, image, hard, &loaded.log)
             .map_or_else(|cluster| cluster, |it| it.cluster);
         let nonce = rewrite.cluster.nonce.or_else(|| roster.map(|it| it.nonce));
-        let mut survey = QuorumSurvey::new(loaded.owner, nonce, now);
+        let mut survey =
+            QuorumSurvey::new(loaded.owner, nonce, now).with_peer_slack(config.peer_slack());
         survey.add_peers(rewrite.cluster.iter().chain(latest.iter()).chain(&listed));
         Ok(Self { loaded, rewrite, may_restart: false, step: ForceStep::Asking(Box::new(survey)) })
     }

@@ -39,8 +39,8 @@ use crate::base::url::Url;
 use crate::state::cluster::identity::{Incarnation, Introduction};
 use crate::state::cluster::list::InitialCluster;
 
-/// The timeout of a request to a peer.
-const TIMEOUT: Duration = Duration::from_millis(1000);
+/// The timeout of a request to a peer. It leaves time for one lost SYN.
+const TIMEOUT: Duration = Duration::from_secs(2);
 
 /// The delay before a peer is polled again. Short, because all members wait for the last one.
 const RETRY_INTERVAL: Duration = Duration::from_millis(100);
@@ -51,6 +51,9 @@ const REPORT_INTERVAL: Duration = Duration::from_secs(5);
 /// The minimum time that a member listens before it forms the cluster. Unlisted members contact it
 /// as soon as it is reachable.
 const MIN_LISTEN_TIME: Duration = Duration::from_millis(300);
+
+/// The most that distant peers add to that time: four round trips around the world.
+const MAX_DIAL_TIME: Duration = Duration::from_millis(1600);
 
 /// How much longer a sole founder with `-auto-join` listens. Its orchestrator may have replaced a
 /// machine that has lost power, and the peers dial again only after their default read timeout.
@@ -199,6 +202,12 @@ impl ClusterFormation {
     #[must_use]
     pub const fn with_may_join(mut self, may_join: bool) -> Self {
         self.local.may_join = may_join;
+        self
+    }
+
+    /// Listens longer, because the dial of a distant peer takes several round trips.
+    pub(super) fn with_peer_slack(mut self, slack: Duration) -> Self {
+        self.listen_until = self.listen_until + (slack / 2).min(MAX_DIAL_TIME);
         self
     }
 

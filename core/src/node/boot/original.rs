@@ -39,7 +39,7 @@ impl OriginalCheck {
             fx.http(Call::get(
                 format!("{url}/members?own-url"),
                 TlsRole::Peer,
-                config.election_timeout,
+                config.election_timeout - config.peer_slack(),
             ))
         });
         poll.is_waiting().then_some(Self { owner: roster.owner, nonce: roster.nonce, poll })

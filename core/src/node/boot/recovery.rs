@@ -357,7 +357,8 @@ impl Recovery {
             |it: &Roster| Arc::new(OfferedEntries { nonce: it.nonce.to_string(), last, copies });
         self.entries = roster.filter(|_| may_serve).map(offer);
         self.records = may_serve.then(|| Arc::new(inventory.records.clone()));
-        self.step = RecoveryStep::Waiting(Box::new(PeerRepair::new(now, inventory, poll)));
+        let repair = PeerRepair::new(now, self.config.peer_slack(), inventory, poll);
+        self.step = RecoveryStep::Waiting(Box::new(repair));
     }
 
     /// Does the work that is due at `now`.
@@ -373,7 +374,7 @@ impl Recovery {
             // The files are intact, so there is nothing to rebuild, and the member never gives up.
             // It waits briefly for a quorum that lets it reset. If none responds, the others may
             // need its vote to get one, so it loads its files and runs out of service.
-            if now.since(repair.progress_at) >= DIVERGED_TIMEOUT {
+            if now.since(repair.progress_at) >= DIVERGED_TIMEOUT + self.config.peer_slack() {
                 self.load(fx);
                 return Ok(());
             }
@@ -484,8 +485,8 @@ impl Recovery {
             repair.inventory.log.is_none() && !self.roster.as_ref().is_some_and(has_other_quorum);
         // A peer that has never responded may still bring the records, or complete the quorum. So
         // the member waits for it without a limit, and the timeout counts only once all are heard.
-        let has_timed_out =
-            poll.have_all_responded() && now.since(repair.progress_at) >= GIVE_UP_TIMEOUT;
+        let has_timed_out = poll.have_all_responded()
+            && now.since(repair.progress_at) >= GIVE_UP_TIMEOUT + self.config.peer_slack();
         if is_hopeless || has_timed_out {
             let no_quorum = "the other members have no quorum, so they cannot repair it";
             return Err(self.cause.clone().first_hint(match missing_entry {
@@ -504,7 +505,7 @@ impl Recovery {
                 None => no_quorum.into(),
             }));
         }
-        if now.since(repair.progress_at) >= RELOAD_INTERVAL {
+        if now.since(repair.progress_at) >= RELOAD_INTERVAL + self.config.peer_slack() {
             self.reload(fx);
             return Ok(());
         }

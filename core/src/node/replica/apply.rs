@@ -260,6 +260,7 @@ impl Replica {
         let Some((last, snapshot)) = installed else { return };
         let notified_index = cx.state.store.as_image().index();
         cx.load_state(snapshot, last.term);
+        cx.installed_snapshots += 1;
         if !planted!(AdoptAfterSnapshot) {
             cx.background_apply = None;
         }

@@ -1,5 +1,6 @@
 //! The context that all parts of a replica borrow: Raft, the replicated state, and pending output.
 
+pub(super) mod attempt;
 pub(super) mod background_apply;
 mod damage;
 mod gate;
@@ -70,6 +71,8 @@ pub(crate) struct Context {
     /// Whether this member has applied everything that clients may have read before its restart.
     pub(crate) ready: bool,
     last_request_id: u64,
+    /// How many snapshots from a leader this process has installed.
+    pub(super) installed_snapshots: u64,
     /// Which internal limits this member has reached, apart from Raft's.
     pub(super) bounds_reached: BoundsReached,
     /// The latest verdict on this member. Only `Replica` sets it.
@@ -152,6 +155,7 @@ impl Context {
             links: links::Links::new(now.mono),
             join_members: Arc::new(join_members),
             ready: false,
+            installed_snapshots: 0,
             last_request_id: owner.member.0 << 48 | (start_millis & 0xff_ffff_ffff) << 8,
             bounds_reached: BoundsReached::default(),
             fitness: Fitness::default(),
@@ -257,11 +261,6 @@ impl Context {
     /// Whether this member has led so briefly that a running follower may not have responded yet.
     pub(super) fn is_new_leader(&self) -> bool {
         self.raft.leads() && self.now.since(self.leadership.since()) < self.config.election_timeout
-    }
-
-    /// Records the leader that Raft currently knows.
-    pub(super) fn observe_leader(&mut self) {
-        self.view_dirty |= self.leadership.set_leader(self.now, self.raft.leader());
     }
 
     /// Returns an ID that is unique in the cluster. As in etcd, it begins with 16 bits of the

@@ -94,7 +94,7 @@ impl Replica {
         }
     }
 
-    fn handle_message(&mut self, mut message: Message, intro: Introduction, fx: &mut Effects<'_>) {
+    fn handle_message(&mut self, message: Message, intro: Introduction, fx: &mut Effects<'_>) {
         let from = message.from;
         self.versions.record_peer(&mut self.cx, from, intro);
         self.cx.record_sender(&message, intro);
@@ -111,6 +111,14 @@ impl Replica {
             return self.peers.refuse(&self.cx, from, cause.into(), fx);
         }
         self.peers.record_peer_ack(&mut self.cx, &message);
+        if let Some(message) = self.clients.forwarded.hold(&self.cx, message) {
+            self.step_raft(message, fx);
+        }
+    }
+
+    /// Passes a message from an accepted peer to Raft, if the log has room for it.
+    pub(super) fn step_raft(&mut self, mut message: Message, fx: &mut Effects<'_>) {
+        let from = message.from;
         if self.log.durability.is_backlogged()
             || !self.log.reserve_for_message(&mut self.cx, &message.body, fx)
         {
@@ -130,6 +138,10 @@ impl Replica {
                 entries.retain(|entry| cx.permits(entry.kind, &entry.data));
             }
             Body::Snapshot(_) => self.snapshots.record_sender(cx, from, message.term),
+            // With a term, this comes from the leader.
+            Body::TransferLeader if message.term > 0 && cx.raft.conf().is_voter(message.to) => {
+                self.priorities.record_choice(cx.now, message.term + 1);
+            }
             _ => {}
         }
         cx.raft.step(cx.now, message);
@@ -302,7 +314,12 @@ impl Replica {
                     self.peers.refuse(cx, from, cause, fx);
                 }
             }
-            Some(Owner::Versions) => self.versions.handle_response(cx, call, result),
+            Some(Owner::Versions) => {
+                let response = result.ok().filter(|response| response.status == 200);
+                if let Some(peer) = self.versions.handle_response(cx, call, response.as_ref()) {
+                    self.priorities.record_response(peer, response.as_ref());
+                }
+            }
             Some(Owner::LearnerLinks) => self.learner_links.handle_response(cx, call, &result),
             Some(Owner::LogComparison) => self.log_comparison.handle_response(cx, call, &result),
             Some(Owner::Snapshots) => fx.with_owner(Owner::Snapshots, |fx| {

@@ -10,5 +10,6 @@ pub(super) mod learner_links;
 pub(super) mod migration;
 pub(super) mod origin;
 pub(super) mod peers;
+pub(super) mod priorities;
 pub(super) mod promote;
 pub(super) mod versions;

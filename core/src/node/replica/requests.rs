@@ -76,7 +76,10 @@ impl Replica {
                     clients.add_v3(cx, &mut self.space, client, write);
                 }
                 NodeRequest::Latest => clients.reads.add(cx.now, client, ReadKind::View),
-                NodeRequest::MoveLeader(to) => clients.move_leader(cx, client, to),
+                NodeRequest::MoveLeader(to) => {
+                    self.priorities.announce_choice(cx, to);
+                    clients.move_leader(cx, client, to);
+                }
                 NodeRequest::KeepAlive(_)
                 | NodeRequest::TimeToLive(_)
                 | NodeRequest::Forwarded(_) => {

@@ -11,7 +11,7 @@ use tokio::sync::oneshot;
 
 use super::ClientPort;
 use crate::join::join_all;
-use crate::outbound;
+
 use crate::platform::Platform;
 use crate::timer::with_timeout;
 
@@ -47,7 +47,7 @@ impl<P: Platform> ClientPort<P> {
             }
             let calls = Vec::from_iter(urls.iter().map(|(_, target)| {
                 let call = Call::get(target.clone(), TlsRole::Peer, SURVEY_TIMEOUT);
-                outbound::call(&self.platform, &self.tasks, call)
+                self.http.call(call)
             }));
             for ((url, _), result) in urls.into_iter().zip(join_all(calls.into_iter()).await) {
                 survey.record(url, result.as_ref().ok());

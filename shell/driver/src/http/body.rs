@@ -39,6 +39,10 @@ impl BodyError {
         Self("the connection was closed before the end of the body".to_owned())
     }
 
+    pub(crate) const fn other(cause: String) -> Self {
+        Self(cause)
+    }
+
     pub(crate) fn too_slow() -> Self {
         Self("the client reads too slowly".to_owned())
     }

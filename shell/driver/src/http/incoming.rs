@@ -2,7 +2,7 @@
 
 use std::future::poll_fn;
 use std::pin::Pin;
-use std::task::{Context, Poll};
+use std::task::{Context, Poll, ready};
 
 use bytes::Bytes;
 use hyper::body::{Body, Frame, SizeHint};
@@ -10,8 +10,10 @@ use hyper::http::request::Parts;
 use quorate_core::api::budget::Account;
 use quorate_core::api::budget::{BudgetExhausted, Reservation};
 use quorate_core::base::http::RequestHead;
+use quorate_core::internal::BodyCheck;
 
 use super::body::BodyError;
+use super::checksum::report_mismatch;
 use super::forwarded::parse_parts;
 
 pub(crate) struct ServerRequest<'a> {
@@ -26,6 +28,8 @@ pub(crate) struct Incoming<'a> {
     pub(crate) reservation: Reservation,
     /// The memory for which a large body has waited.
     pub(crate) prepaid: Option<Reservation>,
+    /// Makes the body end with an error, unless it matches its checksum.
+    pub(crate) check: Option<Box<BodyCheck>>,
 }
 
 /// The HTTP/1 connection or HTTP/2 stream that a request is read from.
@@ -63,7 +67,7 @@ pub(super) trait RequestSource: Send {
 
 impl<'a> Incoming<'a> {
     pub(super) const fn new(source: &'a mut dyn RequestSource, reservation: Reservation) -> Self {
-        Self { source, reservation, prepaid: None }
+        Self { source, reservation, prepaid: None, check: None }
     }
 
     /// Moves the request into the budget share of anonymous clients or of logins.
@@ -110,11 +114,18 @@ impl Body for Incoming<'_> {
         mut self: Pin<&mut Self>,
         cx: &mut Context<'_>,
     ) -> Poll<Option<Result<Frame<Bytes>, BodyError>>> {
-        self.source.poll_chunk(cx).map_ok(Frame::data)
+        let chunk = ready!(self.source.poll_chunk(cx));
+        if let (Some(Ok(data)), Some(check)) = (&chunk, &mut self.check) {
+            check.update(data);
+        }
+        if chunk.is_none() && self.check.take().is_some_and(|check| check.finish().is_err()) {
+            return Poll::Ready(Some(Err(BodyError::other(report_mismatch("a peer")))));
+        }
+        Poll::Ready(chunk).map_ok(Frame::data)
     }
 
     fn is_end_stream(&self) -> bool {
-        self.source.remaining() == Some(0)
+        self.source.remaining() == Some(0) && self.check.is_none()
     }
 
     fn size_hint(&self) -> SizeHint {

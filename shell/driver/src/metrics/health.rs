@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 use std::sync::Mutex;
+use std::time::Duration;
 
 use prometheus::{GaugeVec, IntGauge, IntGaugeVec, Opts};
 use quorate_core::api::health::{ClockOffset, HealthProblem, HealthReport};
@@ -13,15 +14,22 @@ use quorate_core::interface::condition::CertificateSummary;
 use super::{MetricFactory, ScrapeInput};
 use crate::sync::lock;
 
-/// Keeps the last clock offset of each reachable peer.
+/// What the probe of a peer has measured.
+#[derive(Clone, Copy)]
+pub(crate) struct ProbeResult {
+    pub(crate) offset: ClockOffset,
+    pub(crate) round_trip: Duration,
+}
+
+/// Keeps the last probe of each reachable peer.
 #[derive(Default)]
-pub(crate) struct HealthMonitor(Mutex<BTreeMap<MemberId, ClockOffset>>);
+pub(crate) struct HealthMonitor(Mutex<BTreeMap<MemberId, ProbeResult>>);
 
 impl HealthMonitor {
-    /// `offset` is `None` if the peer has not responded.
-    pub(crate) fn record_clock(&self, peer: MemberId, offset: Option<ClockOffset>) {
-        match offset {
-            Some(offset) => lock(&self.0).insert(peer, offset),
+    /// `result` is `None` if the peer has not responded.
+    pub(crate) fn record_probe(&self, peer: MemberId, result: Option<ProbeResult>) {
+        match result {
+            Some(result) => lock(&self.0).insert(peer, result),
             None => lock(&self.0).remove(&peer),
         };
     }
@@ -32,7 +40,13 @@ impl HealthMonitor {
         certificates: &[CertificateSummary],
         now: WallTime,
     ) -> HealthReport {
-        HealthReport::new(view, &lock(&self.0), certificates, now)
+        let probes = lock(&self.0).clone();
+        let clocks = probes.iter().map(|(peer, it)| (*peer, it.offset)).collect();
+        let mut report = HealthReport::new(view, &clocks, certificates, now);
+        let micros = |time: Duration| u64::try_from(time.as_micros()).unwrap_or(u64::MAX);
+        report.round_trips_us =
+            probes.iter().map(|(peer, it)| (peer.to_string(), micros(it.round_trip))).collect();
+        report
     }
 }
 

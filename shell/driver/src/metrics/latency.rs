@@ -1,20 +1,24 @@
 //! Measures the latency of disk syncs and the round-trip time of heartbeats.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, VecDeque};
 
+use bytes::Bytes;
 use quorate_core::base::disk::{FileId, Op, Ticket};
 use quorate_core::base::id::MemberId;
 use quorate_core::base::time::Instant;
 use quorate_core::raft::{Body, Message};
 use quorate_core::storage::{snap, wal};
 
+/// The heartbeats in flight to one peer that are timed.
+const MAX_HEARTBEATS: usize = 64;
+
 /// The start times of syncs and heartbeats in flight. Its size is bounded: one sync for each batch
-/// that is being written to the log, and one heartbeat for each peer.
+/// that is being written to the log, and [`MAX_HEARTBEATS`] for each peer.
 #[derive(Default)]
 pub(super) struct LatencyTracker {
     files: BTreeMap<FileId, FileKind>,
     syncs: BTreeMap<Ticket, (FileKind, Instant)>,
-    heartbeats: BTreeMap<MemberId, Instant>,
+    heartbeats: BTreeMap<MemberId, VecDeque<(Bytes, Instant)>>,
 }
 
 /// The kinds of files whose syncs are timed.
@@ -66,19 +70,51 @@ impl LatencyTracker {
         self.syncs.values().filter(|(kind, _)| *kind == FileKind::Log).map(|(_, at)| *at).min()
     }
 
-    /// Records only the latest heartbeat. Timing an earlier one whose response was lost would
-    /// overstate the round-trip time.
+    /// Records only the latest heartbeat with each context. Timing an earlier one whose response was
+    /// lost would overstate the round-trip time.
     pub(super) fn record_sent(&mut self, now: Instant, message: &Message) {
-        if matches!(message.body, Body::Heartbeat { .. }) {
-            self.heartbeats.insert(message.to, now);
-        }
+        let Body::Heartbeat { context, .. } = &message.body else { return };
+        let sent = self.heartbeats.entry(message.to).or_default();
+        sent.retain(|(other, _)| other != context);
+        // The oldest ones stay, because their responses come first.
+        sent.truncate(MAX_HEARTBEATS - 1);
+        sent.push_back((context.clone(), now));
     }
 
     /// Returns the round-trip time in seconds, if `message` is a heartbeat response.
     pub(super) fn record_received(&mut self, now: Instant, message: &Message) -> Option<f64> {
-        if !matches!(message.body, Body::HeartbeatResponse { .. }) {
+        let Body::HeartbeatResponse { context } = &message.body else { return None };
+        let sent = self.heartbeats.get_mut(&message.from)?;
+        let Some(at) = sent.iter().position(|(other, _)| other == context) else {
+            // The responses to a full queue are lost if a later heartbeat has got one.
+            if sent.len() == MAX_HEARTBEATS {
+                sent.clear();
+            }
             return None;
+        };
+        sent.drain(..=at).next_back().map(|(_, sent_at)| now.since(sent_at).as_secs_f64())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::time::Duration;
+
+    use super::*;
+
+    #[test]
+    fn round_trip_may_exceed_the_heartbeat_interval() {
+        let mut tracker = LatencyTracker::default();
+        let at = |seconds: u8| Instant::default() + Duration::from_secs(seconds.into());
+        let message = |body| Message { from: MemberId(1), to: MemberId(1), term: 1, body };
+        for round in 0..3 {
+            tracker.record_sent(
+                at(round),
+                &message(Body::Heartbeat { commit: 0, context: vec![round].into() }),
+            );
         }
-        self.heartbeats.remove(&message.from).map(|sent_at| now.since(sent_at).as_secs_f64())
+        let response = message(Body::HeartbeatResponse { context: vec![0].into() });
+        assert_eq!(tracker.record_received(at(3), &response), Some(3.0));
+        assert_eq!(tracker.record_received(at(4), &response), None);
     }
 }

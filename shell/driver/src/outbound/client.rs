@@ -1,11 +1,15 @@
 //! An HTTP/1 client that reuses its connections, because a TLS handshake costs more than a request.
+//!
+//! While this member has a stream from a peer, that peer is *linked*. The stream's heartbeats prove
+//! that it still runs at its address. So all calls to it use connections that stay open, and further
+//! connections need no DNS. They close with the stream.
 
-use std::sync::Mutex;
+use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::Duration;
 
 use bytes::Bytes;
 use hyper::Request;
-use quorate_core::base::http::{Call, CallResponse};
+use quorate_core::base::http::{Call, CallResponse, Method};
 use quorate_core::base::time::Instant;
 use quorate_core::base::url::Scheme;
 use quorate_core::internal::CallError;
@@ -20,6 +24,13 @@ use crate::timer::with_timeout;
 /// A connection that was idle for longer is not used again: its server may have vanished silently.
 const MAX_IDLE_TIME: Duration = Duration::from_secs(1);
 
+/// The same for a linked peer, which closes an idle connection after 30 s.
+const MAX_LINKED_IDLE_TIME: Duration = Duration::from_secs(20);
+
+/// The idle connections that are kept for a linked peer. With two, a call never waits for a probe.
+const MIN_SPARES: usize = 2;
+const MAX_SPARES: usize = 16;
+
 /// Sends requests to any server, and keeps a pool of idle connections.
 pub struct HttpClient<P> {
     platform: P,
@@ -29,11 +40,26 @@ pub struct HttpClient<P> {
     server_name: Option<String>,
     /// Oldest first. There are no more than there were concurrent requests.
     idle: Mutex<Vec<IdleConnection>>,
+    linked: Mutex<Vec<Endpoint>>,
+}
+
+/// Marks a peer as linked, until this value is dropped.
+pub(crate) struct LinkedServer<P> {
+    client: Arc<HttpClient<P>>,
+    server: Endpoint,
+}
+
+impl<P> Drop for LinkedServer<P> {
+    fn drop(&mut self) {
+        // The next stream may have opened already, and has its own entry.
+        lock(&self.client.linked).extract_if(.., |it| *it == self.server).next();
+        lock(&self.client.idle).retain(|it| it.server != self.server);
+    }
 }
 
 struct IdleConnection {
     server: Endpoint,
-    since: Instant,
+    expires: Instant,
     connection: ClientConnection,
 }
 
@@ -47,7 +73,14 @@ impl<P: Platform> HttpClient<P> {
 
     /// Creates a client whose connections take part in the shutdown of `tasks`.
     pub(crate) fn in_group(platform: P, tasks: TaskGroup) -> Self {
-        Self { platform, tasks, _shutdown: None, server_name: None, idle: Mutex::default() }
+        Self {
+            platform,
+            tasks,
+            _shutdown: None,
+            server_name: None,
+            idle: Mutex::default(),
+            linked: Mutex::default(),
+        }
     }
 
     /// Returns the platform that provides the connections.
@@ -78,35 +111,68 @@ impl<P: Platform> HttpClient<P> {
     /// Returns the connection of a response to the pool. Its body must have been read to the end.
     pub fn recycle(&self, response: PendingResponse) {
         let PendingResponse { server, connection, .. } = response;
-        lock(&self.idle).push(IdleConnection { server, since: self.platform.mono(), connection });
+        self.add_idle(server, connection);
     }
 
-    /// Makes a call of the node within its timeout. Only a successful call that has the header
-    /// `Connection: keep-alive` leaves its connection in the pool.
-    pub(crate) async fn call(&self, call: Call) -> Result<CallResponse, CallError> {
-        if !is_keep_alive(&call) {
-            return super::call(&self.platform, &self.tasks, call).await;
+    /// Marks the peer at `server` as linked.
+    pub(crate) fn link(self: &Arc<Self>, server: Endpoint) -> LinkedServer<P> {
+        lock(&self.linked).push(server.clone());
+        LinkedServer { client: Arc::clone(self), server }
+    }
+
+    /// Opens the idle connections that a linked peer lacks, each within `timeout`.
+    pub(crate) async fn open_spares(&self, server: &Endpoint, timeout: Duration) {
+        for _ in self.count_idle(server)..MIN_SPARES {
+            let Ok(connection) = self.connect(server, timeout).await else { return };
+            self.add_idle(server.clone(), connection);
         }
+    }
+
+    /// Makes a call of the node within its timeout. Its connection stays open if the server is linked,
+    /// or if the call has the header `Connection: keep-alive` and succeeds.
+    pub(crate) async fn call(&self, call: Call) -> Result<CallResponse, CallError> {
+        let target = RequestTarget::parse(&call.url, call.role).ok().filter(|_| call.via.is_none());
+        let Some(target) = target.filter(|it| is_keep_alive(&call) || self.is_linked(&it.endpoint))
+        else {
+            return super::call(&self.platform, &self.tasks, call).await;
+        };
+        let server = &target.endpoint;
+        // Whatever has broken one connection, such as a firewall that forgets them, may have broken all.
+        let close_idle = || lock(&self.idle).retain(|it| it.server != *server);
         let calling = async {
-            let target = RequestTarget::parse(&call.url, call.role)?;
-            let request = build_request(&target, &call)?;
-            let mut pending = self.send(&target.endpoint, request, call.timeout).await?;
+            let request = build_request(&target, &call, true)?;
+            let may_repeat = call.method == Method::Get && self.count_idle(server) > 0;
+            let mut pending = match self.send(server, request.clone(), call.timeout).await {
+                // The server may have closed the idle connection while the request was on its way.
+                Err(HttpClientError::Http(_)) if may_repeat => {
+                    close_idle();
+                    self.send(server, request, call.timeout).await?
+                }
+                result => result?,
+            };
             let response = pending.collect().await?;
-            if response.status == 200 {
+            if response.status == 200 || self.is_linked(server) {
                 self.recycle(pending);
             }
             Ok(response)
         };
         let result = with_timeout(&self.platform, call.timeout, calling).await;
-        result.unwrap_or_else(|| Err(no_response(call.timeout)))
+        result.unwrap_or_else(|| Err(no_response(call.timeout))).inspect_err(|_| close_idle())
     }
 
-    async fn connect(
+    /// Opens a new connection.
+    pub(crate) async fn connect(
         &self,
         server: &Endpoint,
         timeout: Duration,
     ) -> Result<ClientConnection, HttpClientError> {
         let Self { platform, tasks, .. } = self;
+        // A proxy that is being replaced keeps its streams, but accepts no new connection.
+        if self.is_linked(server)
+            && let Ok(stream) = platform.reconnect(server, timeout / 2).await
+        {
+            return ClientConnection::handshake(platform, tasks, stream).await;
+        }
         let Some(name) = self.server_name.clone().filter(|_| server.scheme == Scheme::Https) else {
             return ClientConnection::open(platform, tasks, server, timeout).await;
         };
@@ -118,12 +184,40 @@ impl<P: Platform> HttpClient<P> {
             .await
     }
 
-    /// Takes the newest connection to a server, and closes all that were idle for too long.
-    fn take_idle(&self, server: &Endpoint) -> Option<ClientConnection> {
+    fn is_linked(&self, server: &Endpoint) -> bool {
+        lock(&self.linked).contains(server)
+    }
+
+    fn add_idle(&self, server: Endpoint, connection: ClientConnection) {
+        let is_spare = self.is_linked(&server) && self.count_idle(&server) < MAX_SPARES;
+        let expires =
+            self.platform.mono() + if is_spare { MAX_LINKED_IDLE_TIME } else { MAX_IDLE_TIME };
+        lock(&self.idle).push(IdleConnection { server, expires, connection });
+    }
+
+    /// Closes the connections that were idle for too long, and returns the others.
+    fn usable(&self) -> MutexGuard<'_, Vec<IdleConnection>> {
         let now = self.platform.mono();
         let mut idle = lock(&self.idle);
-        idle.retain(|it| now < it.since + MAX_IDLE_TIME && it.connection.is_open());
-        let newest = idle.iter().rposition(|it| it.server == *server)?;
-        Some(idle.remove(newest).connection)
+        idle.retain(|it| now < it.expires && it.connection.is_open());
+        idle
+    }
+
+    fn count_idle(&self, server: &Endpoint) -> usize {
+        self.usable().iter().filter(|it| it.server == *server).count()
+    }
+
+    /// Takes the newest connection to a server, so that needless ones expire. Those to a linked peer
+    /// take turns instead, so that they stay open.
+    fn take_idle(&self, server: &Endpoint) -> Option<ClientConnection> {
+        let is_linked = self.is_linked(server);
+        let mut idle = self.usable();
+        let is_match = |it: &IdleConnection| it.server == *server;
+        let at = if is_linked {
+            idle.iter().position(is_match)
+        } else {
+            idle.iter().rposition(is_match)
+        };
+        Some(idle.remove(at?).connection)
     }
 }

@@ -9,8 +9,9 @@ use hyper::{Method, StatusCode};
 use quorate_core::base::id::MemberId;
 use quorate_core::base::tls::TlsRole;
 use quorate_core::base::url::Url;
+use quorate_core::config::PeerLinkConfig;
 use quorate_core::interface::LinkEvent;
-use quorate_core::internal::{Input, StreamDirection};
+use quorate_core::internal::{ChunkVerifier, Input, StreamDirection};
 use quorate_core::peer::headers::StreamKind;
 use quorate_core::peer::message::PeerFrame;
 use quorate_core::state::cluster::identity::Introduction;
@@ -18,7 +19,9 @@ use tracing::{debug, info, warn};
 
 use super::codec::{StreamDecoder, read_intro, removal_event};
 use super::handle::{LinkHandle, OpenStream, UrlPicker, build_request};
-use super::{CONNECT_TIMEOUT, REDIAL_DELAY, REMOVED_REDIAL_DELAY};
+use super::probe::start_probe;
+use super::{REDIAL_DELAY, REMOVED_REDIAL_DELAY};
+use crate::http::checksum::{report_mismatch, verify_response};
 use crate::http::{ClientBody, CollectedBody, Download, HttpClientError, HttpError, collect_body};
 use crate::platform::{Endpoint, Platform};
 use crate::timer::{DeadlineTimer, with_timeout};
@@ -156,20 +159,22 @@ async fn attempt<P: Platform>(
     };
     let self_id = local.member;
     let platform = &link.context.platform;
-    let read_timeout = link.context.shared.peer_links.read_timeout;
+    let PeerLinkConfig { read_timeout, connect_timeout, .. } = link.context.shared.peer_links;
     let opening = async {
-        let stream = platform.connect(&Endpoint::of(url, TlsRole::Peer), CONNECT_TIMEOUT).await;
+        let stream = platform.connect(&Endpoint::of(url, TlsRole::Peer), connect_timeout).await;
         let stream = stream.map_err(HttpClientError::Connect)?;
         let mut headers = local.stream_headers(link.peer);
         headers.extend(mismatched.then(|| local.member_list_header()));
         let request =
             build_request(url, Method::GET, &kind.path(self_id), headers, ClientBody::empty())?;
-        Ok(Download::start(stream, request).await?)
+        let response = Download::start(stream, request).await?;
+        let check = verify_response(&response).map_err(|_| report_mismatch(link.label()))?;
+        Ok((response, check.map(|_| ChunkVerifier::default())))
     };
-    let opened = with_timeout(platform, read_timeout, opening).await;
+    let opened = with_timeout(platform, read_timeout.max(connect_timeout), opening).await;
     match opened.unwrap_or_else(|| Err("no response".to_owned())) {
         Err(cause) => DialOutcome::Failed(cause),
-        Ok(response) if response.status() == StatusCode::OK => {
+        Ok((response, verifier)) if response.status() == StatusCode::OK => {
             // The stream can last for months, and the view would keep deleted segments mapped.
             drop(view);
             link.report(LinkEvent::Connected);
@@ -192,13 +197,15 @@ async fn attempt<P: Platform>(
             let intro = read_intro(&response);
             // The response headers are the peer's handshake.
             link.context.notify(Input::Met { peer: link.peer, said: intro });
-            let outcome = read_stream(link, decoder, self_id, intro, response.into_body()).await;
+            let _probe = (kind == StreamKind::Message).then(|| start_probe(link, url));
+            let outcome =
+                read_stream(link, verifier, decoder, self_id, intro, response.into_body()).await;
             if matches!(outcome, DialOutcome::Closed(_)) {
                 link.report(LinkEvent::Closed);
             }
             outcome
         }
-        Ok(response) => {
+        Ok((response, _)) => {
             if let Some(event) = removal_event(&view, &response) {
                 return DialOutcome::Removed(event);
             }
@@ -237,6 +244,7 @@ fn reason(body: &CollectedBody) -> String {
 /// Passes the messages of a stream to the event loop, in order, until the stream ends.
 async fn read_stream<P: Platform>(
     link: &LinkHandle<P>,
+    mut verifier: Option<ChunkVerifier>,
     mut decoder: StreamDecoder,
     self_id: MemberId,
     intro: Introduction,
@@ -261,7 +269,15 @@ async fn read_stream<P: Platform>(
             None => return DialOutcome::Closed("closed by the peer".to_owned()),
         };
         link.context.shared.metrics.registry.record_peer_received(link.peer, data.len());
-        decoder.push(&data);
+        platform.record_peer_bytes(data.len());
+        match &mut verifier {
+            None => decoder.push(&data),
+            Some(verifier) => {
+                if verifier.push(data, |data| decoder.push(data)).is_err() {
+                    return DialOutcome::Lost(report_mismatch(link.label()));
+                }
+            }
+        }
         loop {
             match decoder.decode() {
                 Ok(None) => break,

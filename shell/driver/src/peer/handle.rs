@@ -6,15 +6,16 @@ use hyper::header::{HOST, HeaderName, HeaderValue};
 use hyper::{Method, Request};
 use quorate_core::base::id::MemberId;
 use quorate_core::base::tls::TlsRole;
-use quorate_core::base::url::Url;
+use quorate_core::base::url::{Scheme, Url};
 use quorate_core::interface::LinkEvent;
 use quorate_core::internal::{Input, StreamDirection};
 use quorate_core::peer::headers::StreamKind;
 use tokio::sync::mpsc;
 
-use super::CONNECT_TIMEOUT;
+use crate::http::checksum::seal_request;
 use crate::http::{ClientBody, ClientConnection, HttpError, authority};
 use crate::log::MemberNames;
+use crate::outbound::HttpClient;
 use crate::platform::{Endpoint, Platform};
 use crate::shared::Shared;
 use crate::shutdown::TaskGroup;
@@ -26,6 +27,7 @@ pub(super) struct PeerContext<P: Platform> {
     pub(super) platform: P,
     pub(super) tasks: TaskGroup,
     pub(super) shared: Shared,
+    pub(super) http: Arc<HttpClient<P>>,
 }
 
 impl<P: Platform> PeerContext<P> {
@@ -92,9 +94,9 @@ impl<P: Platform> LinkHandle<P> {
     }
 
     pub(super) async fn connect(&self, url: &Url) -> Result<ClientConnection, HttpError> {
-        let PeerContext { platform, tasks, .. } = &self.context;
+        let PeerContext { http, shared, .. } = &self.context;
         let to = Endpoint::of(url, TlsRole::Peer);
-        Ok(ClientConnection::open(platform, tasks, &to, CONNECT_TIMEOUT).await?)
+        Ok(http.connect(&to, shared.peer_links.connect_timeout).await?)
     }
 
     /// Spawns a task that is dropped when the link is closed.
@@ -142,6 +144,11 @@ pub(super) fn build_request(
         let name = HeaderName::try_from(name).map_err(|error| error.to_string())?;
         let value = HeaderValue::try_from(value).map_err(|error| error.to_string())?;
         request.headers_mut().insert(name, value);
+    }
+    // Only etcd gets a streamed body.
+    if let (Scheme::Http, ClientBody::Full(body)) = (url.scheme(), request.body()) {
+        let body = body.clone();
+        seal_request(&mut request, &body);
     }
     Ok(request)
 }

@@ -67,7 +67,13 @@ where
     let mut bytes = 0;
     let total =
         body.size_hint().exact().map_or_else(String::new, |total| format!(" of {}", total / MB));
-    while let Some(Ok(frame)) = body.frame().await {
+    while let Some(frame) = body.frame().await {
+        let Ok(frame) = frame else {
+            // A body may be complete, and still fail its checksum.
+            return Err(decoder
+                .finish()
+                .map_or_else(|it| local.not_a_snapshot(&it), |_| local.unreadable()));
+        };
         if let Some(data) = frame.data_ref() {
             decoder.push(data);
             bytes += data.len() as u64;

@@ -15,7 +15,8 @@ use tokio::sync::mpsc;
 use super::handle::{LinkHandle, PeerContext};
 use super::registry::{SendResult, StreamRegistry, StreamSlots};
 use super::snapshot::QueuedSnapshot;
-use super::{PIPELINE_WORKERS, PeerPort, clock, dial, pipeline, snapshot};
+use super::{PIPELINE_WORKERS, PeerPort, dial, pipeline, snapshot};
+use crate::outbound::HttpClient;
 use crate::platform::Platform;
 use crate::shared::Shared;
 use crate::shutdown::TaskGroup;
@@ -48,8 +49,13 @@ struct Link {
 }
 
 impl<P: Platform> Links<P> {
-    pub(crate) fn new(platform: P, tasks: TaskGroup, shared: Shared) -> Self {
-        let context = PeerContext { platform, tasks, shared };
+    pub(crate) fn new(
+        platform: P,
+        tasks: TaskGroup,
+        shared: Shared,
+        http: Arc<HttpClient<P>>,
+    ) -> Self {
+        let context = PeerContext { platform, tasks, shared, http };
         Self {
             context,
             registry: Arc::default(),
@@ -125,7 +131,7 @@ impl Link {
         let handle = LinkHandle { context, peer, urls: urls_rx };
         handle.spawn(dial::dial_loop(handle.clone(), StreamKind::MsgApp));
         handle.spawn(dial::dial_loop(handle.clone(), StreamKind::Message));
-        handle.spawn(clock::probe_loop(handle.clone()));
+
         let pipeline = open_pipeline(&handle);
         handle.spawn(snapshot::run_worker(handle.clone(), snapshots_rx));
         Self { slots: Arc::default(), pipeline, snapshots, urls }

@@ -13,6 +13,7 @@ use tracing::debug;
 
 use super::codec::removal_event;
 use super::handle::{LinkHandle, UrlPicker, build_request};
+use crate::http::checksum::{report_mismatch, verify_response};
 use crate::http::{ClientBody, ClientConnection, CollectedBody, HttpError, collect_body};
 use crate::platform::Platform;
 use crate::timer::with_timeout;
@@ -26,6 +27,10 @@ pub(super) async fn read_outcome(
     view: &View,
     response: Response<Incoming>,
 ) -> (Option<LinkEvent>, bool) {
+    if verify_response(&response).is_err() {
+        report_mismatch("a peer");
+        return (None, false);
+    }
     let event = removal_event(view, &response);
     let is_forbidden = response.status() == StatusCode::FORBIDDEN;
     match collect_body(response.into_body(), MAX_RESPONSE_BYTES).await {
@@ -41,7 +46,8 @@ pub(super) async fn run_worker<P: Platform>(
 ) {
     let mut picker = UrlPicker::default();
     let mut connection = None;
-    let timeout = link.context.shared.peer_links.write_timeout;
+    let config = link.context.shared.peer_links;
+    let timeout = config.write_timeout.max(config.connect_timeout);
     loop {
         let Some(message) = messages.lock().await.recv().await else { return };
         let posting = post(&link, &picker, &mut connection, &message);

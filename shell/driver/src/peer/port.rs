@@ -322,7 +322,8 @@ impl<P: Platform> PeerPort<P> {
             return Some(refusal.into());
         }
         let messages = slots.get(request.kind).attach(self.context.shared.options.queues.stream);
-        let body = StreamBody::new(self.context.clone(), request.from, request.kind, messages);
+        let has_checksums = body.check.is_some();
+        let body = StreamBody::new(self.context.clone(), request, has_checksums, messages);
         Some(ServerResponse::long_poll(local.stream_opened(request.from), body))
     }
 }

@@ -7,8 +7,8 @@ use std::task::{Context, Poll};
 use bytes::{Bytes, BytesMut};
 use quorate_core::base::id::MemberId;
 use quorate_core::interface::LinkEvent;
-use quorate_core::internal::{Input, StreamDirection, Threshold};
-use quorate_core::peer::headers::StreamKind;
+use quorate_core::internal::{CHUNK_HEADER_BYTES, Input, StreamDirection, Threshold, seal_chunk};
+use quorate_core::peer::headers::StreamRequest;
 use quorate_core::raft::Message;
 use tokio::sync::mpsc;
 
@@ -28,6 +28,7 @@ pub(super) struct StreamBody<P: Platform> {
     encoder: StreamEncoder,
     buffer: BytesMut,
     heartbeat: Pin<Box<P::Sleep>>,
+    has_checksums: bool,
     replaced: bool,
     _open: Option<OpenStream>,
 }
@@ -35,8 +36,8 @@ pub(super) struct StreamBody<P: Platform> {
 impl<P: Platform> StreamBody<P> {
     pub(super) fn new(
         context: PeerContext<P>,
-        peer: MemberId,
-        kind: StreamKind,
+        StreamRequest { from: peer, kind }: StreamRequest,
+        has_checksums: bool,
         messages: mpsc::Receiver<Message>,
     ) -> Self {
         let heartbeat = Box::pin(context.platform.sleep(HEARTBEAT_INTERVAL));
@@ -49,6 +50,7 @@ impl<P: Platform> StreamBody<P> {
             encoder: StreamEncoder::new(kind),
             buffer: BytesMut::new(),
             heartbeat,
+            has_checksums,
             replaced: false,
         }
     }
@@ -69,9 +71,7 @@ impl<P: Platform> BodyStream for StreamBody<P> {
         cx: &mut Context<'_>,
         _room: usize,
     ) -> Poll<Option<Result<Bytes, BodyError>>> {
-        if self.poll_heartbeat(cx) {
-            self.encoder.heartbeat(&mut self.buffer);
-        }
+        let is_heartbeat_due = self.poll_heartbeat(cx);
         let thresholds = &self.context.shared.thresholds;
         if self.pending.is_empty() {
             let max = thresholds.get(Threshold::PeerBatchMessages);
@@ -83,17 +83,28 @@ impl<P: Platform> BodyStream for StreamBody<P> {
             thresholds.mark_if(Threshold::PeerBatchMessages, batch.len() == max);
             self.pending = batch.into();
         }
-        while !thresholds.is_reached(Threshold::PeerChunkBytes, self.buffer.len()) {
-            let Some(message) = self.pending.pop_front() else { break };
+        if self.pending.is_empty() && !is_heartbeat_due {
+            return Poll::Pending;
+        }
+        if self.has_checksums {
+            self.buffer.extend_from_slice(&[0; CHUNK_HEADER_BYTES]);
+        }
+        if is_heartbeat_due {
+            self.encoder.heartbeat(&mut self.buffer);
+        }
+        while let Some(message) = self.pending.pop_front() {
             self.encoder.encode(&message, &mut self.buffer);
+            if thresholds.is_reached(Threshold::PeerChunkBytes, self.buffer.len()) {
+                break;
+            }
         }
-        if self.buffer.is_empty() {
-            Poll::Pending
-        } else {
-            let chunk = self.buffer.split().freeze();
-            self.context.shared.metrics.registry.record_peer_sent(self.peer, chunk.len());
-            Poll::Ready(Some(Ok(chunk)))
+        if self.has_checksums {
+            seal_chunk(&mut self.buffer);
         }
+        let chunk = self.buffer.split().freeze();
+        self.context.shared.metrics.registry.record_peer_sent(self.peer, chunk.len());
+        self.context.platform.record_peer_bytes(chunk.len());
+        Poll::Ready(Some(Ok(chunk)))
     }
 }
 

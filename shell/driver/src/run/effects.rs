@@ -59,9 +59,10 @@ impl<P: Platform> Effects<P> {
         disk: P::Disk,
         listener: Option<ReadinessListener>,
     ) -> Self {
-        let links = Links::new(platform.clone(), tasks.clone(), shared.clone());
         let replies = ReplyRouter::new(shared.thresholds.clone());
         let http = Arc::new(HttpClient::in_group(platform.clone(), tasks.clone()));
+        let links =
+            Links::new(platform.for_peers(), tasks.clone(), shared.clone(), Arc::clone(&http));
         let runner = TaskRunner::new(platform.clone(), Arc::clone(&shared.metrics));
         let ops = Vec::new();
         let feedback = Vec::new();
@@ -301,7 +302,12 @@ impl<P: Platform> Effects<P> {
     fn listen(&self, peer: Vec<Url>, client: Vec<Url>) {
         let Self { tasks, shared, .. } = self;
         let platform = &self.platform.for_clients();
-        let port = client::ClientPort::new(platform.clone(), tasks.clone(), shared.clone());
+        let port = client::ClientPort::new(
+            platform.clone(),
+            tasks.clone(),
+            shared.clone(),
+            Arc::clone(&self.http),
+        );
         let peer = (peer, PeerService { peers: self.links.port(), clients: port.clone() });
         let Some(config) = shared.options.tokens.clone() else {
             return self.serve(peer, client, |audience| port.clone().with_audience(audience));
@@ -377,7 +383,7 @@ impl<P: Platform, S: Service> Ports<P, S> {
 
         let admission = Admission::new(peer::port_limits(&limits));
         for listener in peers {
-            let serve = self.listen(&self.platform, listener, &admission, peer_port);
+            let serve = self.listen(&self.platform.for_peers(), listener, &admission, peer_port);
             let published = Arc::clone(&self.shared.published);
             // A proxy has no peers, so it releases the addresses.
             self.tasks.spawn(&self.platform, async move {

@@ -1,8 +1,10 @@
-//! The service of the peer port. It adds the member's report, which only the client side can build.
+//! The service of the peer port. It adds checksums, and the member's report, which only the client
+//! side can build.
 
 use quorate_core::internal::PEER_REPORT_PATH;
 
 use crate::client::ClientPort;
+use crate::http::checksum::{report_mismatch, seal_reply, verify_request};
 use crate::http::{ServerRequest, ServerResponse, Service};
 use crate::peer::PeerPort;
 use crate::platform::{ConnectInfo, Platform};
@@ -15,6 +17,27 @@ pub(super) struct PeerService<P: Platform> {
 
 impl<P: Platform> Service for PeerService<P> {
     async fn handle(
+        &self,
+        mut request: ServerRequest<'_>,
+        caller: &ConnectInfo,
+    ) -> Option<ServerResponse> {
+        // Any status has a meaning for the caller, so a changed request only loses its connection.
+        let Ok(check) = verify_request(&request.head) else {
+            report_mismatch(caller.address.map_or_else(|| "a peer".into(), |it| it.to_string()));
+            return None;
+        };
+        let is_sealed = check.is_some();
+        request.body.check = check.map(Box::new);
+        let mut response = self.route(request, caller).await?;
+        if is_sealed {
+            seal_reply(&mut response.reply);
+        }
+        Some(response)
+    }
+}
+
+impl<P: Platform> PeerService<P> {
+    async fn route(
         &self,
         request: ServerRequest<'_>,
         caller: &ConnectInfo,

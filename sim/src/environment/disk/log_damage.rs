@@ -78,6 +78,13 @@ impl FileSystem {
         offsets[0].min(offsets[1]) as usize
     }
 
+    /// Whether the directory has neither a write in its log nor a snapshot, as before its first write.
+    pub(crate) fn has_no_writes(&self) -> bool {
+        let mut logs = FileKind::Log.inodes(&self.names).into_iter();
+        FileKind::Snapshot.inodes(&self.names).is_empty()
+            && logs.all(|inode| log_format::batches(&self.files[&inode].durable()).is_empty())
+    }
+
     /// Zeroes the last log file from an offset on, so that no trace of its later writes is left.
     pub(crate) fn zero_log_from(&mut self, offset: usize) {
         let last =

@@ -4,7 +4,7 @@
 //!   configuration change to apply.
 //! - A pre-vote begins between one and two election timeouts after the timer was reset, or within a
 //!   heartbeat interval after the leader has closed its connection. A slow write delays it, by up to
-//!   two election timeouts.
+//!   two election timeouts. Priority 0 adds an election timeout, or half of one after a close.
 //! - An election begins if, and only if, a majority has granted the pre-vote for that very term, or
 //!   the leader has sent `TimeoutNow`.
 //! - A candidate asks all other voters, with the end of its log, and retries at each heartbeat
@@ -186,6 +186,8 @@ impl Campaigns {
 
     fn update_timer(&mut self, step: &Step<'_>, campaigns: bool) {
         let (before, after, settings) = (&step.before, &step.after, &step.settings);
+        let head_start = settings.election_timeout * u32::from(settings.priority == 0);
+        let start = step.now + head_start;
         let grants_vote = || {
             let grant = Body::VoteResponse { pre: false, granted: true };
             step.decided.iter().any(|message| message.body == grant)
@@ -197,19 +199,19 @@ impl Campaigns {
             || before.is_installing && !after.is_installing
             || grants_vote();
         if resets {
-            self.earliest = step.now + settings.election_timeout;
+            self.earliest = start + settings.election_timeout;
             self.latest = step.now;
         }
         if resets || campaigns || step.may_hear_leader() || step.may_be_full {
-            self.latest = self.latest.max(step.now + settings.election_timeout * 2);
+            self.latest = self.latest.max(start + settings.election_timeout * 2);
         }
         if has_slow_disk(step) {
             let timeouts = settings.election_timeout * 2;
-            self.latest = self.latest.max(step.now + timeouts + step.disk_wait.min(timeouts));
+            self.latest = self.latest.max(start + timeouts + step.disk_wait.min(timeouts));
         }
         if step.closes_leader() {
-            self.earliest = self.earliest.min(step.now);
-            self.latest = self.latest.min(step.now + settings.heartbeat_interval);
+            self.earliest = self.earliest.min(step.now + head_start / 2);
+            self.latest = self.latest.min(step.now + head_start / 2 + settings.heartbeat_interval);
         }
     }
 }

@@ -15,6 +15,7 @@ use quorate_core::raft::{Body, Entry, Integrity, Log, Message, Raft};
 pub(super) struct Settings {
     pub(super) heartbeat_interval: Duration,
     pub(super) election_timeout: Duration,
+    pub(super) priority: u64,
     pub(super) snapshot_count: u64,
     pub(super) catch_up_entries: u64,
     pub(super) bounds: Bounds,
@@ -29,6 +30,7 @@ impl Settings {
         Self {
             heartbeat_interval: config.heartbeat_interval,
             election_timeout: config.election_timeout,
+            priority: config.leader_priority(),
             snapshot_count: config.snapshot_count,
             catch_up_entries: config.snapshot_catch_up_entries,
             bounds: config.bounds,

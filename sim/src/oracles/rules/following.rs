@@ -194,9 +194,14 @@ impl Following {
                 Body::ReadIndex { .. } => &[],
                 _ => continue,
             };
+            // The wake that applies the nonce may have proposed before that.
+            let is_bound = !entries.is_empty() && step.member.cluster.nonce.is_some();
+            let has_applied = step.before.applied != step.after.applied;
+            let term = if is_bound { step.after.term } else { 0 };
             ensure!(
                 step,
-                message.term == 0 && Some(message.to) == step.after.leader,
+                (message.term == term || message.term == 0 && has_applied)
+                    && Some(message.to) == step.after.leader,
                 "forwards {message:?}, but its leader is {:?}",
                 step.after.leader
             );

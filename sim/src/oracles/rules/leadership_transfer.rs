@@ -1,7 +1,7 @@
 //! The `leadership_transfer` oracle: why and how a leader hands over to another voter.
 //!
 //! - A leader transfers only if a client or peer asks for that, or if it stops, is being removed, has
-//!   a full or stalled disk or is out of service.
+//!   a full or stalled disk or is out of service, or for [a priority](super::priorities).
 //! - The target is another voter. It gets `TimeoutNow` as soon as it has the whole log and counts for
 //!   the quorum, and not before.
 //! - The leader appends nothing for an election timeout, or the target would fall behind again.
@@ -20,6 +20,7 @@ use quorate_core::state::entry::conf_change::{ConfChange, ConfChangeKind};
 
 use super::Violation;
 use super::observer::Observer;
+use super::priorities::Priorities;
 use super::step::Step;
 
 const NAME: &str = "leadership_transfer";
@@ -59,7 +60,7 @@ impl LeadershipTransfer {
                 self.removals.push(*id);
             }
             Input::Peer { message, .. } => match &message.body {
-                Body::TransferLeader => self.is_asked = true,
+                Body::TransferLeader if message.term == 0 => self.is_asked = true,
                 Body::Propose { entries } => self.removals.extend(entries.iter().flat_map(removal)),
                 _ => {}
             },
@@ -102,7 +103,11 @@ impl LeadershipTransfer {
         Ok(())
     }
 
-    pub(super) fn check(&mut self, step: &Step<'_>) -> Result<(), Violation> {
+    pub(super) fn check(
+        &mut self,
+        step: &Step<'_>,
+        priorities: &Priorities,
+    ) -> Result<(), Violation> {
         let (before, after) = (&step.before, &step.after);
         self.lacks_space |= step.notes().any(|note| matches!(note, Note::SnapshotFailed { .. }));
         if self.led_term != after.led_term() {
@@ -133,7 +138,7 @@ impl LeadershipTransfer {
             ensure!(step, is_told || !is_caught_up(to), "sends no TimeoutNow to {to}");
         }
         if step.is_wake() {
-            self.check_start(step)?;
+            self.check_start(step, priorities)?;
             self.lacks_space = false;
             self.led_term = after.led_term().filter(|_| step.view.is_some());
         }
@@ -141,7 +146,7 @@ impl LeadershipTransfer {
     }
 
     /// Checks the transfers that have begun since the previous wake.
-    fn check_start(&mut self, step: &Step<'_>) -> Result<(), Violation> {
+    fn check_start(&mut self, step: &Step<'_>, priorities: &Priorities) -> Result<(), Violation> {
         let Some(since) = step.last_wake.filter(|_| self.led_term.is_some()) else { return Ok(()) };
         for note in step.notes() {
             let Note::Transferring { to } = *note else { continue };
@@ -151,7 +156,11 @@ impl LeadershipTransfer {
                 self.lacks_space || step.may_be_full || step.stalled_term == self.led_term;
             ensure!(
                 step,
-                self.is_asked || leaves || is_sick || step.may_be_ineligible,
+                self.is_asked
+                    || leaves
+                    || is_sick
+                    || step.may_be_ineligible
+                    || priorities.justify(to, step.after.term, step.now),
                 "transfers its leadership to {to} without a reason"
             );
             let is_voter = step.conf.is_voter(to) || step.voters().contains(&to);

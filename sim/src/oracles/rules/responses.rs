@@ -2,6 +2,7 @@
 //!
 //! - A request fails when its timeout expires, and a timer wakes the member for that. It times out
 //!   earlier only if the member has applied an entry of a later term, which its own cannot follow.
+//!   Among Quorate members it proposes the request again instead, unless it has installed a snapshot.
 //! - A timeout blames a lost connection if, and only if, the member knows no leader.
 //! - A member that stops responds to all waiting requests.
 //! - Each wake publishes the applied state and the leader, before any response that reflects them.
@@ -23,7 +24,8 @@ const NAME: &str = "responses";
 /// The timeout of a request is this plus two election timeouts, as in etcd.
 const BASE_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// The timeout of a joining member's request for a confirmed member list.
+/// The timeout of a joining member's request for a confirmed member list. It grows with an
+/// election timeout above one second.
 const CONFIRM_TIMEOUT: Duration = Duration::from_secs(3);
 
 #[derive(Debug, Default)]
@@ -41,6 +43,8 @@ struct Pending {
     arrived: Instant,
     /// The member's term at that time.
     term: u64,
+    /// Whether the member can tell if the request is lost.
+    is_traceable: bool,
     /// When the timeout began. `None` while the request waits for the boot, or for v3 to be enabled.
     since: Option<Instant>,
     timeout: Duration,
@@ -75,7 +79,13 @@ impl Responses {
                 // A migrating cluster confirms its members by an ordinary read.
                 let is_migrating = process.view.as_ref().is_some_and(|it| it.migration().is_some());
                 let timeout = match request {
-                    Request::Confirm if !is_migrating => CONFIRM_TIMEOUT,
+                    Request::Confirm if !is_migrating => {
+                        CONFIRM_TIMEOUT
+                            + process
+                                .settings
+                                .election_timeout
+                                .saturating_sub(Duration::from_secs(1))
+                    }
                     _ if kind == Kind::MoveLeader => elections,
                     _ => BASE_TIMEOUT + elections,
                 };
@@ -85,7 +95,9 @@ impl Responses {
                     is_admitted(process, kind) && !matches!(request, Request::Members(_));
                 let since = is_queued.then_some(arrived);
                 let term = process.state.map_or(0, |state| state.term);
-                self.pending.insert(*id, Pending { kind, arrived, term, since, timeout });
+                let is_traceable = process.view.as_ref().is_some_and(|it| it.said.nonce.is_some());
+                self.pending
+                    .insert(*id, Pending { kind, arrived, term, is_traceable, since, timeout });
                 let check_at = since.map_or(arrived, |since| since + timeout / 2);
                 self.next_check = self.next_check.min(check_at);
             }
@@ -100,6 +112,10 @@ impl Responses {
         node: &Node,
         outputs: &[Output],
     ) -> Result<(), Violation> {
+        if process.state.is_some_and(|state| state.is_installing) {
+            let requests = self.pending.values_mut().chain(self.optional.values_mut());
+            requests.for_each(|request| request.is_traceable = false);
+        }
         let mut has_responded = false;
         for output in outputs {
             match output {
@@ -180,7 +196,7 @@ impl Responses {
                 member.raft.log().term_at(member.raft.applied_index()) > Some(request.term);
             ensure!(
                 process,
-                waited >= request.timeout || is_lost,
+                waited >= request.timeout || is_lost && !request.is_traceable,
                 "times out {request:?} after {waited:?}"
             );
             let blames_connection = *failure == RequestFailure::TimedOutConnectionLost;

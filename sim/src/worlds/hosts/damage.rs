@@ -90,7 +90,11 @@ fn corrupt(world: &mut impl Hosts, host: usize, rot: &Rot, is_spare: bool) -> bo
         {
             let mut files = world.files(host).durable_copy();
             files.zero_log_from(offset);
+            let has_no_writes = files.has_no_writes();
             data::roll_back(world, host, files, 0);
+            if has_no_writes {
+                world.parts().oracles.on_wipe(host);
+            }
         }
         return false;
     }

@@ -6,10 +6,10 @@ use quorate_core::api::peer::join::JoinStep;
 use quorate_core::base::dns::DnsQuery;
 use quorate_core::base::http::{Call, CallResponse, Reply, RequestHead};
 use quorate_core::base::id::{CallId, ClientId};
-use quorate_core::base::time::WallTime;
+use quorate_core::base::time::{Duration, WallTime};
 use quorate_core::base::url::Url;
 use quorate_core::interface::{Request, Response};
-use quorate_core::internal::Input;
+use quorate_core::internal::{Input, StreamDirection};
 use quorate_core::peer::join::JOIN_PATH;
 use quorate_core::proto::call::GrpcCall;
 
@@ -97,8 +97,22 @@ impl World {
                 self.oracles.v3().renewals.on_forward(process.host, lease, call, status.term);
             }
         }
-        let request = Box::new(request);
-        self.queue.push(self.time + delay, Event::Call { from: process, to, call, request });
+        let setup = to.map_or(0, |to| self.connect_time(process.host, to));
+        // The server's side applies what is left of the timeout.
+        let distance = to.map_or(0, |to| self.network.round_trip(process.host, to) / 2);
+        let timeout = request.timeout.saturating_sub(Duration::from_nanos(setup + distance));
+        let request = Box::new(Call { timeout, ..request });
+        self.queue
+            .push(self.time + setup + delay, Event::Call { from: process, to, call, request });
+    }
+
+    /// How long the handshakes of a call take. It needs none while the caller has a stream.
+    fn connect_time(&self, from: usize, to: usize) -> u64 {
+        let stream = self.host_states[to].member.map(|peer| (peer, StreamDirection::Outgoing));
+        let running = self.hosts[from].running.as_ref();
+        let is_linked =
+            running.zip(stream).is_some_and(|(it, stream)| it.streams.contains(&stream));
+        if is_linked { 0 } else { (1 + self.options.tls) * self.network.round_trip(from, to) }
     }
 
     /// Delivers a call to its server, unless it fails on the way there or back.

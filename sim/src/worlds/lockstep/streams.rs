@@ -7,9 +7,10 @@
 use std::collections::BTreeSet;
 
 use quorate_core::base::id::MemberId;
+use quorate_core::interface::LinkEvent;
 use quorate_core::internal::{Input, StreamDirection};
 
-use super::{Event, MS, World};
+use super::{Event, MS, PeerAddr, World};
 use crate::options::Firewall;
 use crate::report::Violation;
 use crate::scenario::plan::{AddUrl, Change, Fault};
@@ -57,6 +58,8 @@ impl World {
         if self.healthy.is_none() {
             self.install_firewall();
             self.check(self.check_links());
+        } else {
+            self.refuse_removed_learners();
         }
         for (host, open) in self.open_streams().into_iter().enumerate() {
             let Some(process) = self.process_on(host) else { continue };
@@ -73,6 +76,31 @@ impl World {
             }
         }
         self.schedule_stream_update();
+    }
+
+    /// The driver keeps dialing its streams, and so learns of a removal. This world relies on refused
+    /// messages for that, but a learner without a leader sends none.
+    fn refuse_removed_learners(&mut self) {
+        for host in 0..self.hosts.len() {
+            let Some((process, view)) = self.process_on(host).zip(self.hosts[host].view()) else {
+                continue;
+            };
+            let own = view.member.and_then(|id| view.cluster.members.get(&id));
+            let Some(own) =
+                own.filter(|own| own.learner && view.leader.is_none()).map(|own| own.id)
+            else {
+                continue;
+            };
+            let mut links = self.hosts[host].running.iter().flat_map(|it| &it.peers);
+            let refusing = links.find_map(|link| {
+                let to = link.host.filter(|to| self.can_dial(host, *to, link.by_name))?;
+                let refuses = self.knows_removed(to, own) && !self.has_other_nonce(to, view.said);
+                refuses.then_some(PeerAddr { peer: link.peer, host: to })
+            });
+            if let Some(peer) = refusing {
+                self.link_event(process, peer, LinkEvent::SaysRemoved, MS);
+            }
+        }
     }
 
     /// The streams of each host. A member accepts a stream only from a peer that it knows.

@@ -131,7 +131,7 @@ impl World {
     }
 
     /// Whether a host can tell from an introduction that its sender is in another cluster.
-    fn has_other_nonce(&self, host: usize, intro: Introduction) -> bool {
+    pub(super) fn has_other_nonce(&self, host: usize, intro: Introduction) -> bool {
         let own = self.hosts[host].view().and_then(|view| view.said.nonce);
         own.zip(intro.nonce).is_some_and(|(own, remote)| own != remote)
     }
@@ -412,7 +412,7 @@ impl World {
         }
     }
 
-    fn knows_removed(&self, to: usize, member: MemberId) -> bool {
+    pub(super) fn knows_removed(&self, to: usize, member: MemberId) -> bool {
         self.hosts[to].cluster().is_some_and(|cluster| cluster.removed.contains(&member))
     }
 

@@ -117,6 +117,15 @@ impl Platform for SimPlatform {
     }
 
     async fn connect(&self, to: &Endpoint, timeout: Duration) -> io::Result<SimStream> {
+        let failure = self.world.lock().lookup_failure(self.process.host, to);
+        if let Some(latency) = failure.filter(|_| self.is_member) {
+            self.sleep(Duration::from_nanos(latency).min(timeout)).await;
+            return Err(io::Error::other(format!("cannot resolve {}", to.host)));
+        }
+        self.reconnect(to, timeout).await
+    }
+
+    async fn reconnect(&self, to: &Endpoint, timeout: Duration) -> io::Result<SimStream> {
         let not_found =
             || io::Error::new(ErrorKind::NotFound, format!("{}: no such host", to.host));
         let host = self.host_of(&to.host).ok_or_else(not_found)?;
@@ -246,6 +255,18 @@ impl WorldState {
             self.check_client_memory(process.host);
         }
         latency
+    }
+
+    /// After how many nanoseconds a host fails to resolve the name of a peer. `None` if it succeeds.
+    fn lookup_failure(&mut self, host: usize, to: &Endpoint) -> Option<u64> {
+        if self.options().resolves_dials == 0 || to.role != TlsRole::Peer {
+            return None;
+        }
+        let (answer, is_wrong) =
+            self.dns.resolve(host, &DnsQuery::Addresses(to.host.as_str().into()));
+        let fails = is_wrong && answer.is_err() && to.host.parse::<IpAddr>().is_err();
+        self.stats.unresolved_dials += u64::from(fails);
+        fails.then(|| self.dns.latency(host, MS))
     }
 
     /// Resolves a query of a process. Also returns the latency, in nanoseconds.

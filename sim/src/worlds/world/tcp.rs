@@ -4,6 +4,7 @@
 //!   offered, and a sender waits when the receiver does not read.
 //! - A lost segment arrives after a retransmission timeout, and delays everything after it. A cut
 //!   link stalls a connection, which continues some time after the link has healed.
+//! - Between members without TLS, a byte may change.
 //! - A SYN is sent again if it meets a cut link or a machine without power, until the caller gives
 //!   up. A running machine refuses it if no process listens on the port.
 //! - If a process is killed, its machine closes its connections. If a machine loses power, it sends
@@ -160,6 +161,17 @@ impl Wire<'_> {
     fn partial_len(&mut self, (from, to): (usize, usize), max: usize) -> usize {
         let mut rng = self.rng.next(from, to, Traffic::Chunk);
         if max > 1 && rng.hit_ppm(PARTIAL_PPM) { 1 + rng.index(max) } else { max }
+    }
+
+    fn maybe_change_byte(&mut self, (from, to): (usize, usize), bytes: &mut [u8]) {
+        if self.network.link.changed_ppm == 0 {
+            return;
+        }
+        let mut rng = self.rng.next(from, to, Traffic::Chunk);
+        if rng.hit_ppm(self.network.link.changed_ppm) {
+            bytes[rng.index(bytes.len())] ^= 1 << rng.below(8);
+            self.stats.changed_bytes += 1;
+        }
     }
 
     fn schedule(&mut self, at: u64, event: TcpEvent) {

@@ -6,6 +6,7 @@ use alloc::string::ToString as _;
 
 use super::{FindingList, Severity};
 use crate::api::diagnosis::report::{MemberReport, MemberRole};
+use crate::api::health::HealthReport;
 use crate::api::health::{EXPIRY_WARNING_DAYS, HealthProblem};
 use crate::base::time::{WallTime, rfc3339};
 use crate::base::transfer::TransferStatus;
@@ -19,12 +20,14 @@ const LOW_SPACE_BYTES: u64 = 512 << 20;
 const SLOW_DISK_MS: f64 = 10.0;
 /// The round-trip time at which the default heartbeat interval becomes too short.
 const SLOW_NETWORK_MS: f64 = 50.0;
+/// An election timeout of this many round trips is near enough to the recommended ten.
+const MIN_ELECTION_ROUND_TRIPS: u64 = 8;
 /// The largest replication lag, in entries, that is not reported.
 const MAX_NORMAL_LAG: u64 = 5_000;
 /// How long a rejected peer connection is reported.
 const RECENT_REFUSAL_S: i64 = 300;
 
-pub(super) fn check(member: &MemberReport, found: &mut FindingList) {
+pub(super) fn check(member: &MemberReport, own: Option<&HealthReport>, found: &mut FindingList) {
     let name = member.label();
     if member.role == MemberRole::Unstarted {
         let urls = member.peer_urls.join(",");
@@ -39,7 +42,10 @@ pub(super) fn check(member: &MemberReport, found: &mut FindingList) {
             "move its WAL to a faster or dedicated disk (-wal-dir)",
         );
     }
-    if let Some(mean) = member.network_ms.filter(|mean| *mean >= SLOW_NETWORK_MS) {
+    let tolerated_ms = own.map_or(0, |own| own.election_timeout_ms / MIN_ELECTION_ROUND_TRIPS);
+    if let Some(mean) =
+        member.network_ms.filter(|mean| *mean >= SLOW_NETWORK_MS.max(tolerated_ms as f64))
+    {
         found.advise(
             format!("{name} has a round-trip time of {mean:.0} ms to the leader"),
             "set -heartbeat-interval above that, and -election-timeout to ten times as much, on \
@@ -52,7 +58,7 @@ pub(super) fn check(member: &MemberReport, found: &mut FindingList) {
             "it is catching up. If the lag grows, its disk or network is too slow",
         );
     }
-    if !member.hurdle.is_empty() {
+    if !member.hurdle.is_empty() && !own.is_some_and(|own| own.is_serving_learner) {
         // `hurdle` is what blocks the promotion of this learner.
         found.advise(
             format!("{name} is still a learner"),

@@ -48,6 +48,12 @@ impl QuorumSurvey {
         Self { owner, nonce, poll, running: BTreeSet::new(), rival: None, rounds_left: ROUNDS }
     }
 
+    /// Adds rounds, so that the responses of distant peers arrive before the end.
+    pub(super) fn with_peer_slack(mut self, slack: Duration) -> Self {
+        self.rounds_left += slack.div_duration_f32(ROUND_INTERVAL) as u32;
+        self
+    }
+
     pub(super) fn add_peers<'a>(&mut self, members: impl IntoIterator<Item = &'a Member>) {
         for peer in members.into_iter().filter(|member| member.id != self.owner.member) {
             for url in &peer.peer_urls {

@@ -47,10 +47,17 @@ pub(super) struct PeerRepair {
     pub(super) poll: Option<QuorumPoll>,
     pub(super) progress_at: Instant,
     pub(super) report_at: Instant,
+    /// The time that distant peers add to a call.
+    slack: Duration,
 }
 
 impl PeerRepair {
-    pub(super) fn new(now: Instant, inventory: Inventory, poll: Option<QuorumPoll>) -> Self {
+    pub(super) fn new(
+        now: Instant,
+        slack: Duration,
+        inventory: Inventory,
+        poll: Option<QuorumPoll>,
+    ) -> Self {
         Self {
             base: inventory.snapshot.unwrap_or_default(),
             entry_calls: BTreeMap::new(),
@@ -65,6 +72,7 @@ impl PeerRepair {
             poll,
             progress_at: now,
             report_at: now + RETRY_INTERVAL,
+            slack,
         }
     }
 
@@ -116,7 +124,7 @@ impl PeerRepair {
                 self.entry_calls.insert(call, number);
             }
         }
-        if now.since(self.progress_at) >= EXACT_REPAIR_TIMEOUT / 2 {
+        if now.since(self.progress_at) >= EXACT_REPAIR_TIMEOUT / 2 + self.slack {
             self.request_states(sender, fx);
         }
     }
@@ -149,8 +157,8 @@ impl PeerRepair {
             committed: own.committed().unwrap_or_default().max(snapshot),
             ..LogSummary::default()
         };
-        let is_stuck =
-            poll.have_all_responded() && now.since(self.progress_at) >= EXACT_REPAIR_TIMEOUT;
+        let is_stuck = poll.have_all_responded()
+            && now.since(self.progress_at) >= EXACT_REPAIR_TIMEOUT + self.slack * 2;
         (is_stuck && log.last >= own.last && log.supersedes(&own)).then_some(info)
     }
 
@@ -159,7 +167,11 @@ impl PeerRepair {
         let mut inventory = core::mem::take(&mut self.inventory);
         inventory.damaged = checkpoint::listed_segments(&state.data);
         inventory.records.snapshot = state.data.clone();
-        *self = Self { peer, base: state.last, ..Self::new(now, inventory, self.poll.take()) };
+        *self = Self {
+            peer,
+            base: state.last,
+            ..Self::new(now, self.slack, inventory, self.poll.take())
+        };
     }
 
     /// Asks the peers for their states. Those that have responded have had the time for an election.

@@ -32,12 +32,14 @@ impl Context {
             first += self.background_apply.as_ref()?.len as u64;
         }
         let unapplied = first..=self.raft.commit();
-        let revoked = unapplied.filter_map(|index| {
-            match key_write(self.raft.log().get(index)?)?.proposal? {
-                Proposal::LeaseRevoke(request) => Some(request.id),
-                _ => None,
-            }
-        });
-        Some(revoked.collect())
+        Some(unapplied.filter_map(|index| self.lease_revoked_at(index)).collect())
+    }
+
+    /// The lease that an entry of the log revokes, if any.
+    pub(crate) fn lease_revoked_at(&self, index: u64) -> Option<i64> {
+        match key_write(self.raft.log().get(index)?)?.proposal? {
+            Proposal::LeaseRevoke(request) => Some(request.id),
+            _ => None,
+        }
     }
 }

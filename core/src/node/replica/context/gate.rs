@@ -21,7 +21,10 @@ use crate::state::v2::store::{Command, Verb};
 impl Context {
     /// Proposes an entry. Returns `None` if the migration forbids it.
     pub(crate) fn propose_entry(&mut self, kind: EntryKind, data: Bytes) -> Option<ProposeResult> {
-        self.permits(kind, &data).then(|| self.raft.propose(kind, data))
+        self.permits(kind, &data).then(|| match self.mode().is_pure() {
+            true => self.raft.propose_in_term(kind, data),
+            false => self.raft.propose(kind, data),
+        })
     }
 
     /// Whether an entry may be appended to the log.

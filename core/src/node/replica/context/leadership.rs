@@ -23,6 +23,9 @@ const REPORT_TIMEOUTS: u32 = 3;
 /// The same if a majority responds, because an election may still succeed.
 const MAJORITY_REPORT_TIMEOUTS: u32 = 10;
 
+/// The longest [renewal window](Context::renewal_window).
+const MAX_RENEWAL_WINDOW: Duration = Duration::from_secs(1);
+
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 struct MissingVoters {
     last_contact: BTreeMap<MemberId, Instant>,
@@ -76,11 +79,24 @@ pub(crate) struct Leadership {
     leader: Option<MemberId>,
     since: Instant,
     outage: MissingVoters,
+    /// The last term whose leader this member has known.
+    term: u64,
+    /// Whether the election of a leadership transfer is under way, and is not overdue.
+    pub(crate) is_handing_over: bool,
+    /// Until when an earlier leader may renew leases, because it has not noticed its successor.
+    overlap_until: Instant,
 }
 
 impl Leadership {
     pub(crate) fn new(now: Instant) -> Self {
-        Self { leader: None, since: now, outage: MissingVoters::default() }
+        Self {
+            leader: None,
+            since: now,
+            outage: MissingVoters::default(),
+            term: 0,
+            is_handing_over: false,
+            overlap_until: now,
+        }
     }
 
     /// When the current leader became known, or the last one was lost.
@@ -120,6 +136,43 @@ impl Leadership {
 }
 
 impl Context {
+    /// Records the leader that Raft currently knows.
+    pub(crate) fn observe_leader(&mut self) {
+        let (now, window) = (self.now, self.renewal_window());
+        let Self { raft, leadership, .. } = self;
+        self.view_dirty |= leadership.set_leader(now, raft.leader());
+        if raft.leader().is_some() && leadership.term != raft.term() {
+            let was_handed_over = raft.is_transfer_term() && leadership.term + 1 == raft.term();
+            leadership.term = raft.term();
+            if !was_handed_over {
+                leadership.overlap_until = now + window;
+            }
+        }
+        let is_handing_over = raft.is_transfer_term()
+            && leadership.term < raft.term()
+            && now < leadership.since + self.config.election_timeout;
+        self.view_dirty |= is_handing_over != leadership.is_handing_over;
+        leadership.is_handing_over = is_handing_over;
+        // An earlier leader knows no lease that is granted from now on.
+        if now < leadership.overlap_until
+            && self.state.term == raft.term()
+            && self.state.keys.as_image().leases().next().is_none()
+        {
+            leadership.overlap_until = now;
+        }
+    }
+
+    /// For how long after a confirmation of its leadership a leader may renew leases by itself.
+    pub(crate) fn renewal_window(&self) -> Duration {
+        (self.config.election_timeout / 2).min(MAX_RENEWAL_WINDOW)
+    }
+
+    /// Until when the revocation of a lease must wait, because an earlier leader may still renew it.
+    pub(crate) fn revocations_wait_until(&self) -> Option<Instant> {
+        let until = self.leadership.overlap_until;
+        (self.now < until && self.mode().is_pure() && !self.is_only_voter()).then_some(until)
+    }
+
     /// Returns a log event that names the missing voters once an election has taken too long, and
     /// another when there is a leader again.
     pub(crate) fn check_quorum(&mut self) -> Option<Note> {

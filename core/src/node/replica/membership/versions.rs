@@ -41,6 +41,8 @@ pub(crate) struct Versions {
     v3_support: BTreeMap<MemberId, bool>,
     poll_due: Instant,
     poll: VersionPoll,
+    /// The failed polls of each peer. The next poll tries its next URL.
+    failures: BTreeMap<MemberId, usize>,
     /// Since when this member has led a cluster without a version.
     undecided_since: Option<Instant>,
     /// Whether this member has led the cluster before it had a version, just after bootstrap.
@@ -81,25 +83,37 @@ impl Versions {
         self.undecided_since = None;
     }
 
-    /// Polls the versions of the peers, if that is due. Only the leader calls this.
-    pub(crate) fn monitor(&mut self, cx: &mut Context, fx: &mut Effects<'_>) {
+    /// Polls the versions of the peers, if that is due. Only the leader calls this. The
+    /// responses also tell whether the peers can lead, which `is_urgent` if one of them should.
+    pub(crate) fn monitor(&mut self, cx: &mut Context, is_urgent: bool, fx: &mut Effects<'_>) {
         if cx.state.cluster.version.is_none() && self.undecided_since.is_none() {
             self.undecided_since = Some(cx.now);
             self.poll_due = cx.now;
+        }
+        let timeout = VERSION_TIMEOUT + cx.config.peer_slack();
+        if is_urgent {
+            self.poll_due = self.poll_due.min(cx.now + timeout);
         }
         if cx.now < self.poll_due {
             return;
         }
         let undecided = cx.state.cluster.version.is_none();
-        self.poll_due = cx.now + if undecided { FAST_POLL_INTERVAL } else { POLL_INTERVAL };
+        let interval = if undecided {
+            FAST_POLL_INTERVAL + cx.config.peer_slack() / 2
+        } else {
+            POLL_INTERVAL.max(timeout)
+        };
+        self.poll_due = cx.now + interval;
         if cx.other_members().any(|member| cx.awaits_hash_match(member)) {
-            self.poll_due = self.poll_due.min(cx.now + VERSION_TIMEOUT);
+            self.poll_due = self.poll_due.min(cx.now + timeout);
         }
         let local = self.profile(cx).server;
         self.lower_version(cx);
         self.poll = VersionPoll { lowest: Some(local), ..VersionPoll::default() };
         for member in cx.other_members() {
-            let Some(url) = member.peer_urls.first() else { continue };
+            let failures = self.failures.get(&member.id).copied().unwrap_or(0);
+            let urls = &member.peer_urls;
+            let Some(url) = urls.get(failures % urls.len().max(1)) else { continue };
             let request = Call::get(format!("{url}/version"), TlsRole::Peer, VERSION_TIMEOUT);
             self.poll.calls.insert(fx.http_for(Owner::Versions, request), member.id);
         }
@@ -118,16 +132,16 @@ impl Versions {
         }
     }
 
+    /// Handles the result of a poll: its successful response, if any. Returns the peer, unless the
+    /// call was abandoned.
     pub(crate) fn handle_response(
         &mut self,
         cx: &mut Context,
         call: CallId,
-        result: Result<CallResponse, String>,
-    ) {
-        let Some(peer) = self.poll.calls.remove(&call) else { return };
-        let response = result.ok().filter(|response| response.status == 200);
-        let confirmation =
-            response.as_ref().and_then(|response| response.header(HASH_MATCHED_HEADER));
+        response: Option<&CallResponse>,
+    ) -> Option<MemberId> {
+        let peer = self.poll.calls.remove(&call)?;
+        let confirmation = response.and_then(|response| response.header(HASH_MATCHED_HEADER));
         cx.record_confirmation(peer, confirmation.is_some());
         match response.and_then(|response| parse_version(&response.body)) {
             Some(version) => {
@@ -136,9 +150,13 @@ impl Versions {
                     self.poll.lowest = Some(lowest);
                 }
             }
-            None => self.poll.failed = true,
+            None => {
+                self.poll.failed = true;
+                *self.failures.entry(peer).or_default() += 1;
+            }
         }
         self.decide_version(cx);
+        Some(peer)
     }
 
     /// Once all peers have responded, raises the cluster version to the lowest member version.
@@ -147,8 +165,9 @@ impl Versions {
         if !calls.is_empty() || !cx.raft.leads() {
             return;
         }
-        let timed_out =
-            self.undecided_since.is_some_and(|since| cx.now.since(since) >= DECISION_TIMEOUT);
+        let timed_out = self
+            .undecided_since
+            .is_some_and(|since| cx.now.since(since) >= DECISION_TIMEOUT + cx.config.peer_slack());
         let wanted = match (lowest, failed) {
             // The migration may have finished since the poll began.
             (Some(lowest), false) => lowest.without_patch().min(self.profile(cx).cluster),

@@ -264,7 +264,8 @@ impl LogComparison {
         let Some(poll) = &mut self.poll else { return };
         let Some((url, ())) = poll.finish(call) else { return };
         if let Some(last) = parse_repairing(cx, result) {
-            let until = cx.now + REPAIR_TIME + cx.config.election_timeout * PREFERENCE_TIMEOUTS;
+            let repair_time = REPAIR_TIME + cx.config.peer_slack() * 2;
+            let until = cx.now + repair_time + cx.config.election_timeout * PREFERENCE_TIMEOUTS;
             let (newest, _) = self.repairing.get_or_insert((last, until));
             *newest = last.max(*newest);
         }

@@ -1,6 +1,7 @@
 //! The clients that wait at this member, in one queue for each kind of request.
 
 pub(crate) mod conf_changes;
+mod forwarded;
 mod promotions;
 pub(crate) mod proposals;
 mod quorum_probe;
@@ -22,11 +23,12 @@ use crate::interface::v3::{ApplyCounters, NodeError, NodeRequest, NodeResponse, 
 use crate::interface::{MembersRequest, Request, RequestFailure, Response};
 use crate::node::replica::context::Context;
 use crate::node::replica::membership::migration::FinishRequests;
-use crate::proto::log::{RaftRequest, RequestHeader};
+use crate::proto::log::{Proposal, RaftRequest, RequestHeader};
 use crate::state::entry::command::ZeroFields;
 use crate::state::entry::redactor::Redactor;
 use crate::state::v2::store::{Command, Expiry, Verb};
 use conf_changes::ConfChanges;
+use forwarded::HeldProposals;
 use promotions::Promotions;
 use proposals::{EntryDraft, PendingRequests};
 use reads::{ReadKind, ReadQueue};
@@ -38,6 +40,7 @@ const V3_ENABLE_TIMEOUT: Duration = Duration::from_secs(3);
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub(crate) struct Clients {
     pub(crate) proposals: PendingRequests,
+    pub(crate) forwarded: HeldProposals,
     pub(crate) reads: ReadQueue,
     pub(crate) conf_changes: ConfChanges,
     pub(crate) promotions: Promotions,
@@ -99,7 +102,13 @@ impl Clients {
             Expiry::Never | Expiry::At(_) => 0,
         };
         let data = Command { id, time, ..command }.encode_with(ZeroFields::Omitted);
-        self.proposals.add(cx, id, client, EntryDraft { data, has_ttl: time != 0 }, 0);
+        self.proposals.add(
+            cx,
+            id,
+            client,
+            EntryDraft { has_ttl: time != 0, ..EntryDraft::new(data) },
+            0,
+        );
     }
 
     /// Queues a v3 write, unless it exceeds the quota.
@@ -119,9 +128,16 @@ impl Clients {
             return cx.reply(client, Response::V3(NodeResponse::Refused(NodeError::NoSpace)));
         }
         let id = cx.next_request_id();
+        let revokes = matches!(proposal, Proposal::LeaseRevoke(_));
         let header = Some(RequestHeader { id, username, auth_revision });
         let data = RaftRequest { id: 0, proposal: Some(proposal), header }.encode_to_vec().into();
-        self.proposals.add(cx, id, client, EntryDraft { data, has_ttl: false }, reused_bytes);
+        self.proposals.add(
+            cx,
+            id,
+            client,
+            EntryDraft { revokes, ..EntryDraft::new(data) },
+            reused_bytes,
+        );
     }
 
     /// Queues a membership change.
@@ -189,7 +205,7 @@ impl Clients {
     /// When a proposal, a membership change or a read next times out or is retried.
     pub(crate) fn deadline(&self, cx: &Context) -> Option<Instant> {
         let queues = [
-            self.proposals.deadline(),
+            self.proposals.deadline(cx),
             self.conf_changes.deadline(),
             self.reads.deadline(cx),
             self.promotions.deadline(cx),
@@ -229,6 +245,7 @@ impl Clients {
 
     pub(crate) fn redact(&mut self, redactor: &Redactor) {
         self.proposals.redact(redactor);
+        self.forwarded.redact(redactor);
         self.reads.redact(redactor);
         self.watches.redact(redactor);
     }

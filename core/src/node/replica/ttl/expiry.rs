@@ -165,7 +165,7 @@ impl KeyExpiry {
         peers: &KnownPeers,
         draft: EntryDraft,
     ) -> Bytes {
-        let EntryDraft { data, has_ttl } = draft;
+        let EntryDraft { data, has_ttl, .. } = draft;
         let should_stamp = has_ttl && (cx.raft.leads() || peers.is_mixed(cx));
         if should_stamp { self.stamp_ttl(cx, peers, data, 1) } else { data }
     }

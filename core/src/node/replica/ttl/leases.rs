@@ -17,6 +17,7 @@
 //! leader would not clear them. It still honors and clears those that etcd has written.
 
 mod forwarder;
+mod local_renewals;
 mod requests;
 #[cfg(test)]
 mod tests;
@@ -39,6 +40,7 @@ use crate::proto::lease::LeaseRevokeRequest;
 use crate::proto::log::{LeaseCheckpoint, LeaseCheckpointRequest, Proposal};
 use crate::proto::maintenance::{AlarmMember, AlarmType};
 use crate::state::v3::keyspace::Lease;
+use local_renewals::LocalRenewals;
 use requests::LeaseRequests;
 
 /// The pause after a full round of revocations, for each of them. That gives 1,000 a second.
@@ -84,6 +86,7 @@ struct LeaseTimers {
     in_flight: Option<u64>,
     /// The leases to which that entry gives a checkpoint.
     checkpointing: BTreeSet<i64>,
+    local_renewals: LocalRenewals,
 }
 
 #[derive(Clone, Copy, Debug, Serialize, Deserialize)]

@@ -33,6 +33,7 @@ pub(super) fn status(status: &ClusterStatus, now: WallTime) -> String {
         lines(&summary),
         usage::largest_prefixes(status),
         members(status, now) + &lines(&leaders),
+        placement(status),
     ];
     paragraphs.extend(usage::requests(status, now));
     paragraphs.extend(status.migration.iter().map(|progress| migration(progress, now)));
@@ -124,6 +125,25 @@ fn members(status: &ClusterStatus, now: WallTime) -> String {
     let titles =
         ["MEMBER", "ROLE", "RELEASE", position, "DISK", "NETWORK", "FREE SPACE", "CERTIFICATE"];
     table(titles, status.report.members.iter().map(|member| member_row(status, member, now)))
+}
+
+fn placement(status: &ClusterStatus) -> String {
+    let members = &status.report.members;
+    let rows = members.iter().filter_map(|member| {
+        let placement = status.placement.get(&member.id)?;
+        let round_trips = members.iter().filter(|peer| peer.id != member.id).map(|peer| {
+            match placement.round_trips_ms.get(&peer.id) {
+                Some(ms) => format!("{} {ms:.1} ms", peer.label()),
+                None => format!("{} unknown", peer.label()),
+            }
+        });
+        Some([
+            member.label().to_owned(),
+            placement.priority.to_string(),
+            Vec::from_iter(round_trips).join(", "),
+        ])
+    });
+    table(["MEMBER", "PRIORITY", "ROUND TRIPS"], rows)
 }
 
 fn member_row(status: &ClusterStatus, member: &MemberReport, now: WallTime) -> [String; 8] {

@@ -54,10 +54,10 @@ impl Operator<'_> {
     }
 
     fn check_probes(&mut self, host: usize) -> Result<(), Failure> {
-        let is_learner = self.is_learner(host);
+        let refuses = self.is_learner(host) && self.world.options.learner_serves == 0;
         for path in ["/health", "/livez", "/readyz", "/readyz?exclude=non_learner"] {
             let reply = self.call_at(host, &HttpRequest::new(Method::Get, path))?;
-            let status = if is_learner && path == "/readyz" { 503 } else { 200 };
+            let status = if refuses && path == "/readyz" { 503 } else { 200 };
             expect((host, path, &reply.body), &reply.status, &status)?;
         }
         Ok(())

@@ -98,7 +98,8 @@ impl Tcp {
             wire.schedule(at, TcpEvent::Syn(id));
             return;
         }
-        let reply_at = wire.now + wire.delay(segment);
+        let handshake = to.filter(|_| dial.tls).map_or(0, |to| network.round_trip(from, to));
+        let reply_at = wire.now + wire.delay(segment) + handshake;
         dial.outcome = Some(match listener {
             None => Err(ErrorKind::ConnectionRefused),
             Some(listener) if listener.tls != dial.tls => Err(ErrorKind::InvalidData),

@@ -8,6 +8,7 @@ use tokio::io::ReadBuf;
 
 use super::pipe::{Payload, WINDOW};
 use super::{EndState, SEGMENT_RTO, Socket, Tcp, TcpEvent, Wire};
+use crate::environment::members::PEER_PORT;
 
 impl Tcp {
     /// Writes as much of `slices` as the window allows, or less.
@@ -41,6 +42,9 @@ impl Tcp {
         for slice in slices {
             let left = count - bytes.len();
             bytes.extend_from_slice(&slice[..left.min(slice.len())]);
+        }
+        if conn.port == PEER_PORT {
+            wire.maybe_change_byte(link, &mut bytes);
         }
         self.send(wire, socket, Payload::Data(bytes.freeze()));
         Poll::Ready(Ok(count))

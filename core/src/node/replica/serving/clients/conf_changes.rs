@@ -2,8 +2,8 @@
 //!
 //! One change is in flight at a time. Its proposal can be lost on the way to the leader, or when
 //! the leader steps down. Additions and removals are retried, because they take effect only once.
-//! An update is not retried, because it could undo a later one. Neither is a promotion, because the
-//! leader could reject one copy and approve the other.
+//! A second copy of an update could undo a later one, and the leader could reject one copy of a
+//! promotion and approve the other. So these are retried only if they are [provably lost](Attempt).
 
 use alloc::collections::VecDeque;
 use alloc::string::String;
@@ -23,6 +23,7 @@ use crate::base::url::Url;
 use crate::interface::{MembersFailure, MembersRequest, RequestFailure, Response};
 use crate::internal::Effects;
 use crate::node::replica::context::Context;
+use crate::node::replica::context::attempt::Attempt;
 use crate::node::replica::disk::durable_log::DurableLog;
 use crate::node::replica::membership::peers::KnownPeers;
 use crate::node::replica::membership::promote;
@@ -55,15 +56,16 @@ struct QueuedChange {
     added: Option<Member>,
     since: Instant,
     deadline: Instant,
-    /// The term of the last proposal, and when to retry it.
-    proposed: Option<(u64, Instant)>,
+    /// The last proposal, and when to retry it.
+    proposed: Option<(Attempt, Instant)>,
     probe: Option<QuorumProbe>,
 }
 
 impl QueuedChange {
     /// When an addition stops waiting for the cluster to leave mixed mode.
-    fn mixed_mode_deadline(&self, leader_since: Instant) -> Instant {
-        self.since.max(leader_since) + MIXED_MODE_TIMEOUT
+    fn mixed_mode_deadline(&self, cx: &Context) -> Instant {
+        self.since.max(cx.leadership.since())
+            + MIXED_MODE_TIMEOUT.max(cx.config.election_timeout / 2)
     }
 
     fn adds_voter(&self) -> bool {
@@ -140,8 +142,10 @@ impl ConfChanges {
         let first = self.queue.front_mut()?;
         let is_due = match first.proposed {
             None => true,
-            Some((old_term, retry_at)) => {
-                first.is_retryable() && (old_term != cx.raft.term() || retry_at <= cx.now)
+            Some((attempt, retry_at)) => {
+                cx.is_lost(attempt)
+                    || first.is_retryable()
+                        && (attempt.term != cx.raft.term() || retry_at <= cx.now)
                     || first.probe.as_ref().is_some_and(|probe| probe.is_outdated(cx))
             }
         };
@@ -154,15 +158,15 @@ impl ConfChanges {
     }
 
     /// When the first change may become due, if that is in the future.
-    fn next_check(&self, now: Instant, leader_since: Instant) -> Option<Instant> {
+    fn next_check(&self, cx: &Context) -> Option<Instant> {
         let first = self.queue.front()?;
         let at = match first.proposed {
             Some((_, retry_at)) if first.is_retryable() => retry_at,
             None if first.probe.is_some() => first.probe.as_ref()?.deadline()?,
-            None if first.adds_voter() => first.mixed_mode_deadline(leader_since),
+            None if first.adds_voter() => first.mixed_mode_deadline(cx),
             _ => return None,
         };
-        (at > now).then_some(at)
+        (at > cx.now).then_some(at)
     }
 
     /// Handles a voter's response, if the call belongs to the check of the first change.
@@ -229,7 +233,7 @@ impl ConfChanges {
             cx.time_out(expired.client, expired.since);
         }
         self.propose_due_change(cx, log, peers, fx);
-        self.check_at = self.next_check(cx.now, cx.leadership.since());
+        self.check_at = self.next_check(cx);
     }
 
     fn propose_due_change(
@@ -245,14 +249,14 @@ impl ConfChanges {
             // A member that is still catching up may not know that the cluster has left mixed mode.
             return;
         }
-        let term = cx.raft.term();
+
         let all_run_quorate = cx.mode().is_pure();
-        let leader_since = cx.leadership.since();
+
         while let Some(first) = self.next_due(cx) {
             if first.adds_voter() && !cx.is_migrating() {
                 if all_run_quorate {
                     first.make_learner();
-                } else if !peers.is_mixed(cx) && cx.now < first.mixed_mode_deadline(leader_since) {
+                } else if !peers.is_mixed(cx) && cx.now < first.mixed_mode_deadline(cx) {
                     return;
                 }
             }
@@ -308,7 +312,7 @@ impl ConfChanges {
                         _ => cx.config.election_timeout * 2,
                     };
                     if let Some(first) = self.queue.front_mut() {
-                        first.proposed = Some((term, cx.now + timeout));
+                        first.proposed = Some((cx.attempt(), cx.now + timeout));
                     }
                     return;
                 }

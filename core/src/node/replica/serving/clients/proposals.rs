@@ -1,8 +1,8 @@
 //! Client requests on their way through the log.
 //!
 //! A request waits until a leader is known, and gets its response when its entry is applied here.
-//! No request is proposed twice, because the first proposal may have succeeded unnoticed.
-//! A request that the previous leader has lost times out early, so that its client can continue.
+//! It is proposed again only if its [attempt](Attempt) is provably lost, as after a leader change.
+//! Without that proof, a request from an earlier term times out early, so that its client can continue.
 
 use alloc::collections::{BTreeMap, VecDeque};
 use alloc::vec::Vec;
@@ -16,6 +16,7 @@ use crate::config::Bounds;
 use crate::interface::{MembershipConfirmation, RequestFailure, Response};
 use crate::internal::Effects;
 use crate::node::replica::context::Context;
+use crate::node::replica::context::attempt::Attempt;
 use crate::node::replica::disk::durable_log::DurableLog;
 use crate::raft::{EntryKind, ProposeResult};
 use crate::state::cluster::record::MEMBERS_DIR;
@@ -49,14 +50,22 @@ pub(crate) struct EntryDraft {
     pub(crate) data: Bytes,
     /// Whether the entry has a TTL, which the leader may have to restart on its own clock.
     pub(crate) has_ttl: bool,
+    /// Whether the entry revokes a lease.
+    pub(crate) revokes: bool,
 }
 
-#[derive(Clone, Copy, Debug, Serialize, Deserialize)]
+impl EntryDraft {
+    pub(crate) const fn new(data: Bytes) -> Self {
+        Self { data, has_ttl: false, revokes: false }
+    }
+}
+
+#[derive(Clone, Debug, Serialize, Deserialize)]
 struct PendingRequest {
     client: ClientId,
     since: Instant,
-    /// The term in which the request was proposed.
-    term: Option<u64>,
+    /// The last attempt, and the draft for another one.
+    proposed: Option<(Attempt, EntryDraft)>,
     /// Whether the client only waits for the entry to be applied, and ignores its result.
     is_barrier: bool,
     /// Bytes of existing values that the request writes again without carrying them.
@@ -76,8 +85,13 @@ impl PendingRequests {
         draft: EntryDraft,
         reused_bytes: u64,
     ) {
-        let request =
-            PendingRequest { client, since: cx.now, term: None, is_barrier: false, reused_bytes };
+        let request = PendingRequest {
+            client,
+            since: cx.now,
+            proposed: None,
+            is_barrier: false,
+            reused_bytes,
+        };
         self.insert(id, request, draft, cx.now + cx.request_timeout());
     }
 
@@ -86,13 +100,18 @@ impl PendingRequests {
     pub(crate) fn add_barrier(&mut self, cx: &mut Context, client: ClientId) {
         let id = cx.next_request_id();
         let data = Command { id, ..Command::new(Verb::Get, MEMBERS_DIR) }.encode();
-        let request =
-            PendingRequest { client, since: cx.now, term: None, is_barrier: true, reused_bytes: 0 };
-        self.insert(id, request, EntryDraft { data, has_ttl: false }, cx.now + BARRIER_TIMEOUT);
+        let request = PendingRequest {
+            client,
+            since: cx.now,
+            proposed: None,
+            is_barrier: true,
+            reused_bytes: 0,
+        };
+        let deadline = cx.now + BARRIER_TIMEOUT + cx.config.peer_slack();
+        self.insert(id, request, EntryDraft::new(data), deadline);
     }
 
     fn insert(&mut self, id: u64, request: PendingRequest, draft: EntryDraft, deadline: Instant) {
-        self.by_id.insert(id, request);
         self.by_client.insert(request.client, id);
         // The newest request usually has the latest deadline.
         let after = self.deadlines.iter().rev().take_while(|(other, _)| *other > deadline).count();
@@ -100,6 +119,7 @@ impl PendingRequests {
         self.reused_bytes += request.reused_bytes;
         self.unproposed_bytes += draft.data.len();
         self.unproposed.push_back((id, draft));
+        self.by_id.insert(id, request);
     }
 
     /// The bytes by which the pending requests grow the store beyond their own length.
@@ -120,7 +140,12 @@ impl PendingRequests {
         mut stamp_ttl: impl FnMut(&mut Context, EntryDraft) -> Bytes,
         fx: &mut Effects<'_>,
     ) {
-        while let Some(&(id, ref draft)) = self.unproposed.front() {
+        let mut delayed = 0;
+        while let Some(&(id, ref draft)) = self.unproposed.get(delayed) {
+            if draft.revokes && cx.revocations_wait_until().is_some() {
+                delayed += 1;
+                continue;
+            }
             let failure = match log.may_propose_request(cx, &draft.data, fx) {
                 Ok(false) => return,
                 Ok(true) => {
@@ -137,10 +162,10 @@ impl PendingRequests {
             if planted!(ProposeTwice) && failure.is_none() {
                 cx.raft.propose(EntryKind::Normal, draft.data.clone());
             }
-            self.remove_unproposed(id);
             if let Some(request) = self.by_id.get_mut(&id) {
-                request.term = Some(cx.raft.term());
+                request.proposed = Some((cx.attempt(), draft.clone()));
             }
+            self.remove_unproposed(id);
             if let Some(failure) = failure
                 && let Some(request) = self.take(id)
             {
@@ -164,20 +189,34 @@ impl PendingRequests {
         }
     }
 
-    /// Records the term of the last applied entry. No entry of an earlier term can follow it. But a
-    /// deposed etcd leader passes proposals on to its successor, so they get a little more time.
-    pub(crate) fn observe_term(&mut self, cx: &Context) {
-        if core::mem::replace(&mut self.term, cx.state.term) < self.term && !self.by_id.is_empty() {
-            self.lost_at = Some(cx.now + cx.config.election_timeout / 2);
+    /// Records the term of the last applied entry, and queues the requests again that are lost.
+    /// Returns whether there are any. A deposed etcd leader passes proposals on to its successor, so
+    /// the other requests of earlier terms get a little more time.
+    pub(crate) fn observe_term(&mut self, cx: &Context) -> bool {
+        if core::mem::replace(&mut self.term, cx.state.term) >= self.term || self.by_id.is_empty() {
+            return false;
         }
+        self.lost_at = Some(cx.now + cx.config.election_timeout / 2);
+        let queued = self.unproposed.len();
+        for (id, request) in self.by_id.iter_mut().rev() {
+            if let Some((_, draft)) = request.proposed.take_if(|(attempt, _)| cx.is_lost(*attempt))
+            {
+                self.unproposed_bytes += draft.data.len();
+                self.unproposed.push_front((*id, draft));
+            }
+        }
+        self.unproposed.len() > queued
     }
 
     pub(crate) fn expire(&mut self, cx: &mut Context) {
         if self.lost_at.take_if(|at| *at <= cx.now).is_some() {
-            let lost = self.by_id.iter().filter(|(_, it)| it.term.is_some_and(|it| it < self.term));
-            for (id, request) in lost.map(|(id, request)| (*id, *request)).collect::<Vec<_>>() {
+            let lost = self.by_id.iter().filter_map(|(id, request)| {
+                let (attempt, _) = request.proposed.as_ref()?;
+                (attempt.term < self.term).then_some((*id, request.client, request.since))
+            });
+            for (id, client, since) in Vec::from_iter(lost) {
                 self.take(id);
-                cx.time_out(request.client, request.since);
+                cx.time_out(client, since);
             }
         }
         while let Some(&(_, id)) = self.deadlines.front().filter(|(at, _)| *at <= cx.now) {
@@ -207,12 +246,15 @@ impl PendingRequests {
         }
     }
 
-    pub(crate) fn deadline(&self) -> Option<Instant> {
-        self.deadlines.front().map(|(deadline, _)| *deadline).into_iter().chain(self.lost_at).min()
+    pub(crate) fn deadline(&self, cx: &Context) -> Option<Instant> {
+        let timeout = self.deadlines.front().map(|(deadline, _)| *deadline);
+        let revocations = self.unproposed.front().and_then(|_| cx.revocations_wait_until());
+        [timeout, self.lost_at, revocations].into_iter().flatten().min()
     }
 
     pub(crate) fn redact(&mut self, redactor: &Redactor) {
-        for (_, draft) in &mut self.unproposed {
+        let proposed = self.by_id.values_mut().filter_map(|it| Some(&mut it.proposed.as_mut()?.1));
+        for draft in self.unproposed.iter_mut().map(|(_, draft)| draft).chain(proposed) {
             redactor.redact(&mut draft.data);
         }
     }

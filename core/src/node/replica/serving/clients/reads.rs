@@ -68,6 +68,8 @@ struct ReadRound {
     reads: Vec<PendingRead>,
     /// When the read index was last requested.
     sent_at: Instant,
+    /// The term of the leader that was asked.
+    term: u64,
     /// The read index, once the leader has returned it.
     index: Option<u64>,
 }
@@ -157,7 +159,13 @@ impl ReadQueue {
             if planted!(ReadAtOldLeader) && cx.raft.leads() && reads.iter().all(is_view) {
                 index = Some(cx.raft.applied_index());
             }
-            self.rounds.push_back(ReadRound { contexts, reads, sent_at: cx.now, index });
+            self.rounds.push_back(ReadRound {
+                contexts,
+                reads,
+                sent_at: cx.now,
+                term: cx.raft.term(),
+                index,
+            });
         }
         self.retry(cx);
         for (index, context) in cx.raft.take_reads() {
@@ -226,14 +234,18 @@ impl ReadQueue {
         renewals
     }
 
-    /// Requests the read index again if a response is overdue. The newest round asks for all.
+    /// Requests the read index again if a response is overdue, or the leader has changed. The newest
+    /// round asks for all.
     fn retry(&mut self, cx: &mut Context) {
         let mut waiting = self.rounds.iter_mut().filter(|round| round.index.is_none()).peekable();
-        if waiting.peek().is_none_or(|oldest| cx.now < oldest.sent_at + retry_interval(cx)) {
+        let Some(oldest) = waiting.peek() else { return };
+        let is_overdue = cx.now >= oldest.sent_at + retry_interval(cx);
+        let term = if cx.raft.leader().is_some() { cx.raft.term() } else { oldest.term };
+        if !is_overdue && term == oldest.term {
             return;
         }
-        waiting.for_each(|round| round.sent_at = cx.now);
-        cx.activity.slow_read_indexes += 1;
+        waiting.for_each(|round| (round.sent_at, round.term) = (cx.now, term));
+        cx.activity.slow_read_indexes += u64::from(is_overdue);
         if let Some(newest) = self.rounds.back_mut() {
             if planted!(ReuseReadContext | EchoRequestContext) {
                 return cx.raft.read(newest.contexts[0].clone());

@@ -32,6 +32,9 @@ use crate::proto::lease::{LeaseKeepAliveRequest, LeaseKeepAliveResponse, LeaseTi
 
 /// How long the leader may take to respond to a call.
 const CALL_TIMEOUT: Duration = Duration::from_secs(5);
+
+/// The same for a first attempt. Its connection may have died unnoticed, and a short lease cannot wait.
+const FIRST_CALL_TIMEOUT: Duration = Duration::from_secs(1);
 /// The most calls in flight. Each takes a connection to the leader.
 const MAX_CALLS: usize = 64;
 /// The most requests in flight. They count towards the leader's limit of pending requests.
@@ -209,11 +212,13 @@ impl LeaseCall {
                 (TIME_TO_LIVE_PATH, LeaseInternalRequest { request }.encode_to_vec())
             }
         };
+        let is_first = self.requests.iter().all(|it| self.sent_at < it.since + FIRST_CALL_TIMEOUT);
+        let timeout = if is_first { FIRST_CALL_TIMEOUT } else { CALL_TIMEOUT };
         Call {
             method: Method::Post,
             headers,
             body: body.into(),
-            ..Call::get(format!("{leader}{path}"), TlsRole::Peer, CALL_TIMEOUT)
+            ..Call::get(format!("{leader}{path}"), TlsRole::Peer, timeout)
         }
     }
 }

@@ -1,0 +1,52 @@
+//! What a member tells its leader about its wish and its ability to lead, in `GET /version`.
+
+use alloc::collections::BTreeSet;
+use alloc::string::{String, ToString as _};
+use alloc::vec::Vec;
+
+use serde::{Deserialize, Serialize};
+
+use super::members::parse_links;
+use crate::base::http::CallResponse;
+use crate::base::id::MemberId;
+
+/// The default of `-leader-priority`, and the priority of releases without that flag.
+pub(crate) const DEFAULT_PRIORITY: u64 = 1;
+
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct Candidacy {
+    /// `-leader-priority`; `None` for etcd and for releases without that flag.
+    pub(crate) priority: Option<u64>,
+    /// Whether the member is healthy.
+    pub(crate) is_fit: bool,
+    /// The peers with which it lacks a stream in one direction or both.
+    pub(crate) unreached: BTreeSet<MemberId>,
+    /// `-election-timeout`; 0 if it is not reported.
+    pub(crate) election_timeout_ms: u64,
+}
+
+impl Candidacy {
+    pub(crate) fn priority(&self) -> u64 {
+        self.priority.unwrap_or(DEFAULT_PRIORITY)
+    }
+
+    pub(crate) fn headers(self) -> [(&'static str, String); 4] {
+        let unreached = Vec::from_iter(self.unreached.iter().map(MemberId::to_string));
+        [
+            ("X-Quorate-Priority", self.priority().to_string()),
+            ("X-Quorate-Fit", self.is_fit.to_string()),
+            ("X-Quorate-Unreached", unreached.join(",")),
+            ("X-Quorate-Election-Timeout", self.election_timeout_ms.to_string()),
+        ]
+    }
+
+    pub(crate) fn read(response: &CallResponse) -> Self {
+        let number = |name| response.header(name)?.parse().ok();
+        Self {
+            priority: number("x-quorate-priority"),
+            election_timeout_ms: number("x-quorate-election-timeout").unwrap_or(0),
+            is_fit: response.header("x-quorate-fit") != Some("false"),
+            unreached: response.header("x-quorate-unreached").map(parse_links).unwrap_or_default(),
+        }
+    }
+}
