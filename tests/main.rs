@@ -92,24 +92,26 @@ mod network {
     mod sites;
 }
 
-/// Packages, installers, logs, metrics and status.
+/// Packages, installers, embedding, logs, metrics and status.
 mod operations {
     mod containers;
+    mod embedding;
     mod health;
     mod installers;
     mod kubeadm;
     mod logging;
     pub(crate) mod metrics;
     mod monitoring;
-    mod packaging;
+    pub(crate) mod packaging;
     mod planted;
     mod recording;
     pub(crate) mod status;
     mod status_page;
 }
 
-/// Compatibility with earlier releases.
+/// The release files, and compatibility with earlier releases.
 mod releases {
+    mod files;
     mod released_example;
     mod stored_data;
     mod too_old;

@@ -38,8 +38,15 @@ const PEERS: &[&str] = &[
 const LIMITS: &[&str] = &["11000 open files"];
 
 /// The requirements that `.ci/peers` does not meet. `provides` in `.ci/release` names them too.
-const MISSING: &[&str] =
-    &["an earlier release", "cargo-deb", "etcd 2.3", "etcd 3.6", "etcd 3.7", "several minutes"];
+const MISSING: &[&str] = &[
+    "an earlier release",
+    "cargo-deb",
+    "etcd 2.3",
+    "etcd 3.6",
+    "etcd 3.7",
+    "several minutes",
+    "the release files",
+];
 
 #[test]
 fn release_tier_runs_or_reports_every_ignored_test() {

@@ -323,14 +323,14 @@ fn build_package(version: &str, dir: &Path) -> Result<PathBuf, String> {
     sandbox::run(&mut command).map(|()| file)
 }
 
-fn dpkg(args: &[&str]) {
+pub(crate) fn dpkg(args: &[&str]) {
     let mut command = Command::new("dpkg");
     command.args(args).env("DEBIAN_FRONTEND", "noninteractive");
     sandbox::run(&mut command).expect("dpkg succeeds");
 }
 
 /// Changes the root to an overlay, so that later writes do not reach the machine's files.
-fn enter_overlay_root() {
+pub(crate) fn enter_overlay_root() {
     let script = "dir=$(mktemp -d)
         mount -t tmpfs none $dir
         cd $dir
@@ -346,7 +346,7 @@ fn enter_overlay_root() {
 }
 
 /// Runs the README's commands with the installed binary, and compares their output.
-fn run_readme_example(dir: &Path) {
+pub(crate) fn run_readme_example(dir: &Path) {
     let quorate = |args: &str| {
         let mut command = Command::new("/usr/bin/quorate");
         command.args(args.split(' ')).current_dir(dir);

@@ -44,6 +44,16 @@ pub(crate) struct Podman(());
 impl Podman {
     /// Builds the image. Returns `None` where [`sandbox::enter`] returns false.
     pub(crate) fn enter() -> Option<Self> {
+        let (podman, context) = (Self::enter_empty()?, format!("{SCRATCH_DIR}/image"));
+        stdout_of(Command::new(packaged("image-root")).arg(binary()).arg(&context));
+        let mut build = podman.command("podman");
+        build.args(["build", "--pull=never", "--layers=false", "--build-arg=BINARY=prebuilt"]);
+        stdout_of(build.args(["-t", IMAGE, "-f"]).arg(packaged("Containerfile")).arg(context));
+        Some(podman)
+    }
+
+    /// Like [`Self::enter`], without an image.
+    pub(crate) fn enter_empty() -> Option<Self> {
         let namespaces = ["--net", "--mount", "--pid", "--kill-child", "--mount-proc"];
         if !sandbox::enter(&namespaces, &["podman", "podman-compose", "runc"]) {
             return None;
@@ -58,12 +68,7 @@ impl Podman {
         ));
         fs::write("/run/containers.conf", ENGINE_CONFIG).expect("a file is written");
         fs::write("/run/storage.conf", STORAGE_CONFIG).expect("a file is written");
-        let (podman, context) = (Self(()), format!("{SCRATCH_DIR}/image"));
-        stdout_of(Command::new(packaged("image-root")).arg(binary()).arg(&context));
-        let mut build = podman.command("podman");
-        build.args(["build", "--pull=never", "--layers=false", "--build-arg=BINARY=prebuilt"]);
-        stdout_of(build.args(["-t", IMAGE, "-f"]).arg(packaged("Containerfile")).arg(context));
-        Some(podman)
+        Some(Self(()))
     }
 
     pub(crate) fn command(&self, program: &str) -> Command {

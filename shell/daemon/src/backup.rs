@@ -29,7 +29,7 @@ use crate::flags::{CommandLine, DEFAULT_KEEP_FOR};
 use crate::new_dir::progress_bar;
 use crate::platform::{TokioPlatform, parent_dir, sync_dir};
 use crate::restore::verify;
-use crate::serve::runtime;
+use crate::threads::runtime;
 use directory::BackupDir;
 
 /// The default client URL of a member on this machine.

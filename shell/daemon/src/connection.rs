@@ -13,7 +13,7 @@ use quorate_ctl::{Connection, TlsFiles, prompt_on_terminal};
 
 use crate::flags::{Command, CommandLine, connection_flags};
 use crate::platform::EndpointTls;
-use crate::{backup, ctl, serve};
+use crate::{backup, ctl, threads};
 
 /// Installs the TLS settings, and rewrites two flags for the command: `endpoints` has whole URLs,
 /// and `user` is `NAME:PASSWORD`.
@@ -42,7 +42,7 @@ pub(crate) fn resolve(cli: &mut CommandLine) -> Result<(), Refusal> {
         _ => return Ok(()),
     };
     if has_domain {
-        let runtime = serve::runtime()?;
+        let runtime = threads::runtime()?;
         let platform = ctl::platform(&runtime, &TlsFiles::default()).map_err(Refusal::new)?;
         let found = runtime.block_on(connection.discover(&platform))?;
         if !found.is_empty() {

@@ -7,6 +7,8 @@ use std::fmt::Display;
 use std::io::{ErrorKind, Write as _, stderr, stdout};
 use std::process::ExitCode;
 
+use quorate_core::base::error::Refusal;
+
 /// Writes a line to standard output, and ignores errors.
 pub(crate) fn line(line: impl Display) {
     let _ = writeln!(stdout(), "{line}");
@@ -15,6 +17,14 @@ pub(crate) fn line(line: impl Display) {
 /// Writes a line to standard error, and ignores errors.
 pub(crate) fn error(line: impl Display) {
     let _ = writeln!(stderr(), "{line}");
+}
+
+/// Writes a refusal and its hints to standard error.
+pub(crate) fn refusal(refusal: &Refusal) {
+    error(format_args!("quorate: {}", refusal.message));
+    for hint in &refusal.hints {
+        error(format_args!("  hint: {hint}"));
+    }
 }
 
 /// Writes a command's output to standard output. A broken pipe is ignored. Any other error is

@@ -19,7 +19,7 @@ use quorate_ctl::{Host, ProgramName, TlsFiles};
 use tokio::runtime::Runtime;
 
 use crate::platform::{EndpointTls, TokioPlatform};
-use crate::serve::runtime;
+use crate::threads::runtime;
 use crate::{flags, mmap, restore};
 
 /// Whether the binary was called through a link named `etcdctl` or `etcdutl`.

@@ -18,7 +18,8 @@ use crate::exit::print_exit;
 use crate::flags::CommandLine;
 use crate::notify::ServiceManager;
 use crate::platform::TokioPlatform;
-use crate::serve::{MemberRunner, runtime};
+use crate::serve::MemberRunner;
+use crate::threads::runtime;
 use crate::{fd_limit, signals, start_log};
 
 const DEFAULT_LISTEN_URL: &str = "http://localhost:8087";
@@ -66,7 +67,7 @@ pub(crate) fn run(cli: &CommandLine) -> Result<ExitCode, Refusal> {
     let public_url = redact(&service_config.public_url).to_string();
     let runtime = runtime()?;
     start_log(cli)?;
-    fd_limit::raise_and_assign([&mut config]);
+    fd_limit::raise_and_share(&mut config, 1);
     let (service, manager) = match backend {
         None => {
             let dir = &config.data_dir;

@@ -49,8 +49,5 @@ fn print_fatal(fatal: &Refusal) {
         let hints: String = fatal.hints.iter().map(|hint| format!("; {hint}")).collect();
         error!(event = "fatal_error", "{}{hints}", fatal.message);
     }
-    console::error(format_args!("quorate: {}", fatal.message));
-    for hint in &fatal.hints {
-        console::error(format_args!("  hint: {hint}"));
-    }
+    console::refusal(fatal);
 }

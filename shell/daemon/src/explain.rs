@@ -21,7 +21,7 @@ use tracing::warn;
 
 use crate::flags::{self, CommandLine, ConfigFormat};
 use crate::platform::TokioPlatform;
-use crate::{console, logging, serve};
+use crate::{console, logging, serve, threads};
 
 /// Prints the findings. The exit status says whether the member would start.
 pub(crate) fn run(mut cli: CommandLine) -> ExitCode {
@@ -48,7 +48,7 @@ pub(crate) fn run(mut cli: CommandLine) -> ExitCode {
 /// The settings are invalid.
 fn dry_run(cli: &CommandLine) -> Result<Findings, Refusal> {
     let config = serve::config(cli)?;
-    let runtime = serve::runtime()?;
+    let runtime = threads::runtime()?;
     let add_signer = serve::load_signer(&config)?;
     let platform = TokioPlatform::new(runtime.handle().clone(), &config, None).dry_run();
     let mut explainer = Explainer::new(config.clone(), TokioPlatform::random(), platform.now());

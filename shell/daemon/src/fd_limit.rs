@@ -4,20 +4,16 @@ use quorate_core::Config;
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 use tracing::{info, warn};
 
-/// Raises the soft limit as far as the members need, and gives each an equal share.
+/// Raises the soft limit as far as `members` such members need, and gives this one its share.
 ///
 /// Services start with a soft limit of 1024, for the sake of programs that use `select`. Any
 /// program may raise it up to the hard limit.
-pub(crate) fn raise_and_assign<'a>(configs: impl IntoIterator<Item = &'a mut Config>) {
-    let mut configs: Vec<&mut Config> = configs.into_iter().collect();
-    let wanted = configs.iter().map(|config| config.limits.descriptors()).sum();
-    let limit = raise_limit(wanted);
-    let members = configs.len() as u64;
-    for config in &mut configs {
-        let before = config.limits;
-        config.limits.fit_to_descriptors(limit / members);
-        info!(event = "connection_limit", "{}", config.limits.describe(limit, &before));
-    }
+pub(crate) fn raise_and_share(config: &mut Config, members: usize) {
+    let members = members as u64;
+    let limit = raise_limit(config.limits.descriptors().saturating_mul(members));
+    let before = config.limits;
+    config.limits.fit_to_descriptors(limit / members);
+    info!(event = "connection_limit", "{}", config.limits.describe(limit, &before));
 }
 
 /// Raises the soft limit towards `wanted`, and returns the resulting limit.

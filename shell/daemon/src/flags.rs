@@ -121,7 +121,8 @@ impl CommandLine {
     }
 }
 
-fn is_true(value: &str) -> bool {
+/// Whether the text of a boolean flag means true.
+pub(crate) fn is_true(value: &str) -> bool {
     value.starts_with(['1', 't', 'T'])
 }
 

@@ -11,7 +11,7 @@ use crate::exit::print_exit;
 use crate::flags::CommandLine;
 use crate::notify::ServiceManager;
 use crate::platform::TokioPlatform;
-use crate::serve::runtime;
+use crate::threads::runtime;
 use crate::{fd_limit, signals, start_log};
 
 /// Runs the gateway until it is stopped.
@@ -25,7 +25,7 @@ pub(crate) fn run(cli: &CommandLine) -> Result<ExitCode, Refusal> {
     let mut config = Config::validate(settings, TokioPlatform::random())?;
     let runtime = runtime()?;
     start_log(cli)?;
-    fd_limit::raise_and_assign([&mut config]);
+    fd_limit::raise_and_share(&mut config, 1);
     let platform = TokioPlatform::new(runtime.handle().clone(), &config, None);
     let mut gateway = Gateway::new(platform, gateway, config.limits.forwarded);
     let manager = ServiceManager::from_environment(None);

@@ -1,7 +1,6 @@
 //! Memory-mapped files, and the handling of their I/O errors.
 //!
-//! The kernel can reclaim the pages of a mapped file, so a store can be larger than memory. This is
-//! the only module with unsafe code.
+//! The kernel can reclaim the pages of a mapped file, so a store can be larger than memory.
 #![allow(unsafe_code)]
 
 use std::collections::BTreeMap;

@@ -11,12 +11,13 @@ use std::os::unix::ffi::OsStrExt as _;
 use std::os::unix::net::{SocketAddr, UnixDatagram};
 use std::process;
 use std::sync::mpsc::{Receiver, RecvTimeoutError, Sender, SyncSender, channel, sync_channel};
-use std::thread;
 use std::time::{Duration, Instant};
 
 use quorate_shell::{LivenessProbe, ReadinessListener};
 use rustix::time::{ClockId, clock_gettime};
 use tracing::warn;
+
+use crate::threads;
 
 /// The maximum length of a status in bytes. systemd ignores messages of more than 4096.
 const MAX_STATUS_BYTES: usize = 1024;
@@ -60,10 +61,11 @@ impl ServiceManager {
         let watchdog = interval.map(|usec| (probe, Duration::from_micros(usec)));
         let (sender, receiver) = channel();
         // Sending blocks while the manager is busy, so it has its own thread.
-        thread::spawn(move || {
+        let spawned = threads::spawn("notify", move || {
             let send = |text: &str| socket.send_to_addr(text.as_bytes(), &to).is_ok();
             forward(&receiver, watchdog.as_ref(), send);
         });
+        spawned.inspect_err(|error| warn!(event = "notify_failed", "{}", error.message)).ok()?;
         Some(Self(sender))
     }
 

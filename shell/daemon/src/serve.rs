@@ -2,7 +2,6 @@
 
 use std::process::ExitCode;
 use std::sync::Arc;
-use std::thread;
 
 use quorate_core::Node;
 use quorate_core::api::discovery_service::ServiceConfig;
@@ -24,7 +23,7 @@ use crate::logging::AuditWriter;
 use crate::notify::ServiceManager;
 use crate::platform::{EndpointTls, TokioPlatform, resolve_wal_dir};
 use crate::recording::{RecordedNode, RecordingToggle};
-use crate::{console, fd_limit, mmap, panics, repair, signals, start_log};
+use crate::{console, fd_limit, mmap, panics, repair, signals, start_log, threads};
 
 /// How many tasks run on the loop's thread before it polls the sockets again.
 const LOOP_EVENT_INTERVAL: u32 = 8;
@@ -40,11 +39,11 @@ pub(crate) struct MemberRunner {
 
 /// Runs one member, for `quorate` without a subcommand and for `quorate join`.
 pub(crate) fn run(mut cli: CommandLine) -> Result<ExitCode, Refusal> {
-    let runtime = runtime()?;
+    let runtime = threads::runtime()?;
     probe_host(&mut cli.settings);
     let mut config = config(&cli)?;
     start_log(&cli)?;
-    fd_limit::raise_and_assign([&mut config]);
+    fd_limit::raise_and_share(&mut config, 1);
     mmap::lock_up_to(cli.settings.lockable_bytes());
     info!(
         event = "process_starting",
@@ -121,11 +120,7 @@ pub(crate) fn config(cli: &CommandLine) -> Result<Config, Refusal> {
         let given = |flag: &str| cli.subcommand_flag(flag);
         return grpc_proxy::config(cli.settings.clone(), given, TokioPlatform::random());
     }
-    let mut config = Config::validate(cli.settings.clone(), TokioPlatform::random())?;
-    resolve_wal_dir(&mut config);
-    let read = |path: &str| std::fs::read(path).map_err(|error| error.to_string());
-    internal::load_root_password(&mut config, &cli.settings, read, TokioPlatform::random())?;
-    config.environment_proxy = environment_proxy();
+    let config = member_config(&cli.settings)?;
     match cli.command {
         Command::Join => {
             let endpoints = cli.subcommand_flag("endpoints").unwrap_or_default();
@@ -137,6 +132,16 @@ pub(crate) fn config(cli: &CommandLine) -> Result<Config, Refusal> {
         }
         _ => Ok(config),
     }
+}
+
+/// Validates the flags of a member, and reads the files that they name.
+pub(crate) fn member_config(settings: &Settings) -> Result<Config, Refusal> {
+    let mut config = Config::validate(settings.clone(), TokioPlatform::random())?;
+    resolve_wal_dir(&mut config);
+    let read = |path: &str| std::fs::read(path).map_err(|error| error.to_string());
+    internal::load_root_password(&mut config, settings, read, TokioPlatform::random())?;
+    config.environment_proxy = environment_proxy();
+    Ok(config)
 }
 
 /// Reads the HTTP proxy variables as Go does.
@@ -211,8 +216,9 @@ impl MemberRunner {
         recording: &RecordingConfig,
         span: Option<Span>,
     ) -> Result<Self, Refusal> {
-        let runtime = start(
+        let runtime = threads::build(
             Builder::new_current_thread()
+                .enable_all()
                 .event_interval(LOOP_EVENT_INTERVAL)
                 .global_queue_interval(LOOP_EVENT_INTERVAL),
         )?;
@@ -227,13 +233,18 @@ impl MemberRunner {
     /// Gives this member the repairs and the audit log of the process.
     fn own_process(&mut self, audit: Option<&AuditWriter>) {
         repair::enable(self.driver.damage_reporter());
+        self.audit_to(audit);
+    }
+
+    /// Sends this member's audit lines to `audit`, if there is one.
+    pub(crate) fn audit_to(&mut self, audit: Option<&AuditWriter>) {
         if let Some(audit) = audit {
             self.driver.audit_to(Arc::clone(&audit.queue));
         }
     }
 
     /// Returns a function that turns this member's recording on or off.
-    pub(crate) fn recording_toggle(&self) -> impl Fn() + Send + 'static {
+    pub(crate) fn recording_toggle(&self) -> impl Fn() + Send + Sync + 'static {
         let recording = self.recording.clone();
         let probe = self.driver.liveness_probe();
         move || {
@@ -287,33 +298,4 @@ pub(crate) fn load_signer(
         Some(keys) => options.signing(Arc::new(keys)),
         None => options,
     })
-}
-
-/// Runs several members, and returns their exits in order. The first to exit stops the rest.
-pub(crate) fn run_all(members: Vec<MemberRunner>) -> Vec<Exit> {
-    let stoppers: Vec<Stopper> = members.iter().map(MemberRunner::stopper).collect();
-    let mut threads = Vec::new();
-    for member in members {
-        let stoppers = stoppers.clone();
-        threads.push(thread::spawn(move || {
-            let exit = member.run();
-            for stopper in &stoppers {
-                stopper.stop();
-            }
-            exit
-        }));
-    }
-    threads.into_iter().map(|thread| thread.join().expect("a panic ends the process")).collect()
-}
-
-/// Starts the tokio runtime.
-pub(crate) fn runtime() -> Result<Runtime, Refusal> {
-    start(&mut Builder::new_multi_thread())
-}
-
-fn start(builder: &mut Builder) -> Result<Runtime, Refusal> {
-    builder
-        .enable_all()
-        .build()
-        .map_err(|error| Refusal::new(format!("cannot start the runtime: {error}")))
 }

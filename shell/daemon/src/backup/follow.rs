@@ -31,7 +31,7 @@ use crate::console;
 use crate::host::LocalHost;
 use crate::platform::{TokioPlatform, sync_dir};
 use crate::restore::archive::ContinuousDir;
-use crate::serve::runtime;
+use crate::threads::runtime;
 
 /// A thread that downloads a base, and makes it durable.
 type Download = JoinHandle<Result<(BackupHeader, NamedTempFile), Refusal>>;

@@ -10,7 +10,7 @@ use tokio::sync::oneshot;
 use tracing::Span;
 
 use super::files::DataDir;
-use crate::EXIT_FAULT;
+use crate::{EXIT_FAULT, console, threads};
 
 /// A handle to the thread. Blocking I/O runs there, so that no task waits for the disk.
 #[derive(Debug)]
@@ -24,13 +24,18 @@ impl DiskThread {
     pub(super) fn start(data_dir: DataDir, reporter: DiskReporter, span: Option<Span>) -> Self {
         let (batches, queue) = mpsc::channel();
         let (exit_sender, exited) = oneshot::channel();
-        thread::spawn(move || {
+        let spawned = threads::spawn("disk", move || {
             let _entered = span.as_ref().map(Span::enter);
             let _guard = ExitOnPanic;
             run(data_dir, &queue, &reporter);
             // By now, dropping the files has released the lock of the data directory.
             let _ = exit_sender.send(());
         });
+        if let Err(refusal) = spawned {
+            // The node has not begun, and would wait for its disk for ever.
+            console::refusal(&refusal);
+            exit(refusal.code().into());
+        }
         Self { batches, exited }
     }
 }

@@ -13,17 +13,18 @@ use std::time::Duration;
 use quorate_core::base::time::Instant;
 use tokio::runtime::{Builder, Handle, Runtime};
 
+use crate::threads;
+
 /// The period over which the traffic is measured.
 const PERIOD: Duration = Duration::from_millis(100);
 
 /// The bytes in one period from which the links are busy. They stay so down to half of that.
 const BUSY_BYTES: usize = 2 << 20;
 
-/// The clients' threads are not used, because no client may delay a heartbeat.
-static PEER_POOL: LazyLock<Runtime> = LazyLock::new(|| {
-    let mut builder = Builder::new_multi_thread();
-    builder.worker_threads(2).thread_name("peers");
-    builder.build().expect("a runtime without drivers needs no resources")
+/// The clients' threads are not used, because no client may delay a heartbeat. `None` if the system
+/// refuses more threads: the links then stay with the event loop, which is only slower.
+static PEER_POOL: LazyLock<Option<Runtime>> = LazyLock::new(|| {
+    threads::build(Builder::new_multi_thread().worker_threads(2).thread_name("peers")).ok()
 });
 
 type Task = Pin<Box<dyn Future<Output = ()> + Send>>;
@@ -54,7 +55,8 @@ impl PeerTraffic {
     /// Runs a task on the event loop's runtime `home` or on the peers' threads, as the traffic demands.
     pub(super) fn spawn(self: &Arc<Self>, home: &Handle, mut task: Task) {
         let is_away = self.is_busy();
-        let runtime = if is_away { PEER_POOL.handle() } else { home };
+        let pool = if is_away { PEER_POOL.as_ref() } else { None };
+        let runtime = pool.map_or(home, Runtime::handle);
         let (traffic, home) = (Arc::clone(self), home.clone());
         drop(runtime.spawn(async move {
             let must_move = poll_fn(|cx| {

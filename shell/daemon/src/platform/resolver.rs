@@ -1,10 +1,12 @@
 //! DNS resolution of host names and SRV records.
 //!
-//! Addresses come from the system resolver, which knows the hosts file and all other sources. It
+//! Addresses come from the system resolver, which knows the hosts file and other sources. It
 //! cannot look up SRV records, so those queries go directly to the system's name servers. If
 //! `-discovery-srv-resolver` is set, that server gets all queries. Nothing is cached here.
 
 mod servers;
+#[cfg(target_env = "gnu")]
+mod static_libc;
 mod system;
 mod zoned;
 

@@ -15,7 +15,7 @@ use super::OPERATION;
 use crate::console;
 use crate::new_dir::discard_staging;
 use crate::platform::{DataDir, TokioPlatform};
-use crate::serve::runtime;
+use crate::threads::runtime;
 
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
 

@@ -36,6 +36,8 @@ impl SystemResolver {
             let name = host.to_owned();
             let thread = thread::Builder::new().name("look-up".to_owned());
             let started = thread.spawn(move || {
+                #[cfg(target_env = "gnu")]
+                super::static_libc::use_built_in_sources();
                 let result = (name.as_str(), 0).to_socket_addrs().map(Iterator::collect);
                 system.complete(&name, &result.map_err(|error| error.to_string()));
             });

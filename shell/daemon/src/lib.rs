@@ -1,0 +1,100 @@
+//! The Quorate server, as a library. [`embed`] runs a cluster inside your process.
+//!
+//! The rest of this crate is the `quorate` binary. It connects the driver to the operating system:
+//! flags, logging, signals, sockets and the disk. `quorate-core` decides what the server does.
+
+mod backup;
+mod connection;
+mod console;
+mod ctl;
+mod dev;
+mod discovery;
+pub mod embed;
+mod entrypoint;
+mod exit;
+mod explain;
+mod fd_limit;
+mod flags;
+mod gateway;
+mod host;
+mod import;
+mod jwt_keys;
+mod logging;
+mod memory;
+mod mmap;
+mod new_dir;
+mod notify;
+mod panics;
+mod platform;
+mod recording;
+mod repair;
+mod replay;
+mod reset_root;
+mod restore;
+mod salvage;
+mod serve;
+mod signals;
+mod threads;
+
+use std::process::ExitCode;
+
+use exit::run_command;
+use flags::{Command, CommandLine};
+use quorate_core::base::error::Refusal;
+use quorate_ctl::ProgramName;
+
+/// Runs the binary. It takes over the whole process, so it is no part of the API.
+#[doc(hidden)]
+pub fn main() -> ExitCode {
+    // With transparent huge pages, the kernel would merge a few used pages into a whole huge page,
+    // which makes memory that the store has released resident again. The call fails harmlessly on
+    // kernels without huge pages.
+    let _ = rustix::thread::disable_transparent_huge_pages(true);
+    panics::install_hook();
+    mmap::handle_unreadable_pages();
+    run().unwrap_or_else(|error| exit::report_fatal(&error))
+}
+
+fn run() -> Result<ExitCode, Refusal> {
+    entrypoint::exec_named_binary()?;
+    if ctl::is_called_as_etcdctl() {
+        return ctl::run(ProgramName::Etcdctl);
+    }
+    let mut cli = flags::parse(std::env::args_os().skip(1), std::env::vars_os())?;
+    connection::resolve(&mut cli)?;
+    match &cli.command {
+        Command::Print(text) => Ok(console::text(text)),
+        Command::PrintConfig(format) => serve::print_config(&cli, *format),
+        Command::Serve | Command::Join => serve::run(cli),
+        Command::Client => ctl::run(ProgramName::Quorate),
+        Command::Ctl => ctl::run(ProgramName::QuorateCtl),
+        Command::Migrate => ctl::migrate(),
+        Command::Dev => dev::run(cli),
+        Command::Import => run_command(&cli, import::run),
+        Command::Backup => run_command(&cli, backup::run),
+        Command::Restore => run_command(&cli, restore::run),
+        Command::Verify(dir) => salvage::verify(&cli, dir),
+        Command::Salvage(dir) => salvage::salvage(&cli, dir),
+        Command::ResetRoot => run_command(&cli, reset_root::run),
+        Command::Discovery => discovery::run(&cli),
+        Command::Gateway => gateway::run(&cli),
+        Command::GrpcProxy => serve::run(cli),
+        Command::Explain => Ok(explain::run(cli)),
+        Command::Replay(dirs) => replay::run(&cli, dirs),
+    }
+}
+
+/// The exit status after a bug or detected corruption (`EX_SOFTWARE`).
+const EXIT_FAULT: u8 = 70;
+
+/// Starts logging as configured, and logs the command line's warnings.
+///
+/// # Errors
+/// An output of the log cannot be opened.
+fn start_log(cli: &CommandLine) -> Result<(), Refusal> {
+    logging::start(&cli.settings)?;
+    for notice in &cli.notices {
+        tracing::warn!(event = "config_warning", "{notice}");
+    }
+    Ok(())
+}
