@@ -29,6 +29,7 @@ tests:
             exp_annotations:
               summary: "Member infra1 of quorate does not respond."
               description: "The cluster works while a majority is up. The last line of this member's log says why it exited."
+              runbook_url: "file:///usr/share/doc/quorate/docs/runbooks/member-down.md"
       - {alertname: QuorateQuorumLost, eval_time: 30m}
       - alertname: QuorateQuorumLost
         eval_time: 40m
@@ -36,7 +37,8 @@ tests:
           - exp_labels: {severity: critical, job: quorate}
             exp_annotations:
               summary: "Only 1 members of quorate respond. The cluster accepts no writes."
-              description: "Start the members that are down. If their data is permanently lost, see docs/operate/membership.md: Recover from a lost quorum."
+              description: "Start the members that are down. If their data is permanently lost, follow the runbook."
+              runbook_url: "file:///usr/share/doc/quorate/docs/runbooks/lost-quorum.md"
       - {alertname: QuorateNoLeader, eval_time: 30m}
       - alertname: QuorateNoLeader
         eval_time: 40m
@@ -45,6 +47,7 @@ tests:
             exp_annotations:
               summary: "Member infra0 of quorate has no leader. It accepts no writes."
               description: "A majority is down, or this member cannot reach it. Run quorate status."
+              runbook_url: "file:///usr/share/doc/quorate/docs/runbooks/no-leader.md"
       - {alertname: QuorateMemberBehind, eval_time: 10m}
       - alertname: QuorateMemberBehind
         eval_time: 40m
@@ -53,6 +56,7 @@ tests:
             exp_annotations:
               summary: "Member infra1 of quorate is 60k log entries behind."
               description: "Its serializable reads are stale. Its disk or network is slower than the others'. Run quorate status."
+              runbook_url: "file:///usr/share/doc/quorate/docs/runbooks/member-behind.md"
       - {alertname: QuorateSnapshotsFail, eval_time: 15m}
       - {alertname: QuorateSnapshotsFail, eval_time: 100m}
       - alertname: QuorateSnapshotsFail
@@ -62,6 +66,7 @@ tests:
             exp_annotations:
               summary: "Member infra0 of quorate cannot save snapshots."
               description: "Its log grows until one is saved. The log of the process has the error of the disk."
+              runbook_url: "file:///usr/share/doc/quorate/docs/runbooks/disk-full.md"
   # In Kubernetes, targets differ in more labels than `instance`.
   - interval: 1m
     input_series:
@@ -79,6 +84,7 @@ tests:
             exp_annotations:
               summary: "Member b of quorate is 20k log entries behind."
               description: "Its serializable reads are stale. Its disk or network is slower than the others'. Run quorate status."
+              runbook_url: "file:///usr/share/doc/quorate/docs/runbooks/member-behind.md"
   # The store of a fills up. b has no quota.
   - interval: 1m
     input_series:
@@ -97,6 +103,7 @@ tests:
             exp_annotations:
               summary: "Member a of quorate uses 96% of its quota."
               description: "At the quota, it refuses writes. Compact the history (-auto-compaction-retention), delete keys, or raise the nearest limit: -quota-backend-bytes, the memory or the disk."
+              runbook_url: "file:///usr/share/doc/quorate/docs/runbooks/store-full.md"
       - {alertname: QuorateStoreFull, eval_time: 48m}
       - alertname: QuorateStoreFull
         eval_time: 50m
@@ -105,6 +112,7 @@ tests:
             exp_annotations:
               summary: "quorate has raised the NOSPACE alarm. It refuses writes."
               description: "Delete keys and compact the history, or raise -quota-backend-bytes or the memory. The log names the limit and the largest prefixes."
+              runbook_url: "file:///usr/share/doc/quorate/docs/runbooks/store-full.md"
   # The remaining cases have pod labels too. Each compares all firing alerts, so the others stay quiet.
   # The store of a fills up, and is compacted.
   - interval: 1m
@@ -265,6 +273,7 @@ tests:
             exp_annotations:
               summary: "Member a of quorate has a stalled disk."
               description: "Its fsync latency exceeds the election timeout. Check the device and the kernel log."
+              runbook_url: "file:///usr/share/doc/quorate/docs/runbooks/slow-disk.md"
   - interval: 1m
     input_series:
       - {series: 'quorate_health_problem{job="quorate", instance="a", problem="directory_lost"}', values: 0x20 1x20}
@@ -277,6 +286,7 @@ tests:
             exp_annotations:
               summary: "Member a of quorate has lost its data directory, or a file in it."
               description: "Do not restart it yet: it may hold the last copy. Run quorate backup -local, and then quorate status."
+              runbook_url: "file:///usr/share/doc/quorate/docs/runbooks/directory-lost.md"
   - interval: 1m
     input_series:
       - {series: 'quorate_health_problem{job="quorate", instance="a", problem="clock_skew"}', values: 0x20 1x20}
@@ -289,6 +299,7 @@ tests:
             exp_annotations:
               summary: "The clocks of quorate differ by more than a second."
               description: "Synchronize them with NTP. quorate status names the member that differs."
+              runbook_url: "file:///usr/share/doc/quorate/docs/runbooks/clock-skew.md"
   - interval: 1m
     input_series:
       - {series: 'quorate_health_problem{job="quorate", instance="a", problem="certificate_expiring"}', values: 0x20 1x20}
@@ -301,6 +312,7 @@ tests:
             exp_annotations:
               summary: "Member a of quorate has a certificate that expires within a week."
               description: "Replace the file, which quorate status names. The member reloads it automatically."
+              runbook_url: "file:///usr/share/doc/quorate/docs/runbooks/certificate-expiring.md"
   - interval: 1m
     input_series:
       - {series: 'quorate_health_problem{job="quorate", instance="a", problem="damaged_files"}', values: 0x20 1x20}
@@ -312,7 +324,8 @@ tests:
           - exp_labels: {severity: critical, job: quorate, instance: a, problem: damaged_files}
             exp_annotations:
               summary: "Member a of quorate cannot repair its damaged files."
-              description: "Do not stop it. Its log names the files and keys; docs/operate/repair.md has the remedy."
+              description: "Do not stop it. Its log names the files and keys."
+              runbook_url: "file:///usr/share/doc/quorate/docs/runbooks/damaged-files.md"
   - interval: 1m
     input_series:
       - {series: 'quorate_repairs_total{job="quorate", instance="a"}', values: 0x20 1x20}
@@ -325,6 +338,7 @@ tests:
             exp_annotations:
               summary: "Member a of quorate has repaired damaged files."
               description: "Check its disk and its kernel log: the disk may be failing."
+              runbook_url: "file:///usr/share/doc/quorate/docs/runbooks/damaged-files.md"
   # Scrapes before and after an election see two leaders once.
   - interval: 1m
     input_series:
@@ -339,3 +353,4 @@ tests:
             exp_annotations:
               summary: "quorate has 2 leaders."
               description: "The cluster has split, and each side accepts its own writes. quorate status names the leaders and the remedy."
+              runbook_url: "file:///usr/share/doc/quorate/docs/runbooks/two-leaders.md"

@@ -6,19 +6,26 @@
 //! - `<!-- run: COMMAND -->` sets up the next block, or checks the result of the last one
 //! - `<!-- same on: infra1 infra2 -->` repeats the last block on other machines
 //! - `<!-- restart after: COMMAND -->` kills the last server, runs the command, and starts it again
-//! - `<!-- stop -->` stops all servers
+//! - `<!-- stop -->` stops all servers, and `<!-- stop: infra1 infra2 -->` those members
+//! - `<!-- cluster -->` starts the cluster of the runbooks, and waits until it is healthy. With
+//!   `<!-- cluster: FLAGS -->`, its members get more flags, in which `NAME` is the member's name
+//! - `<!-- start: infra2 -->` starts a member of that cluster again
+//! - `<!-- repeat until status: 5 -->` repeats each command of the block below it, until it has that
+//!   exit status and the output that the page shows
 //! - `<!-- not run: REASON -->` skips the block below it
 
 use std::collections::BTreeSet;
 use std::fs;
 use std::os::unix::fs::symlink;
-use std::process::Stdio;
+use std::process::{Command, Stdio};
+use std::time::Duration;
 
 use tempfile::TempDir;
 
 use crate::support::cluster::clean_command;
 use crate::support::generated::{defined_tests, read, root};
 use crate::support::process::{Process, Signal};
+use crate::support::wait::wait_within;
 use crate::support::{QUORATE, sandbox};
 
 /// Beginnings of commands that keep running, unless they contain one of [`PRINT_FLAGS`].
@@ -28,6 +35,16 @@ const PRINT_FLAGS: &[&str] = &["-help", "-print-config"];
 
 /// Seconds after which any other command is stopped, and the test fails with its name.
 const TIMEOUT_SECS: &str = "60";
+
+/// How long a command is repeated. Without a quorum, one attempt can take many seconds.
+const REPEAT_TIMEOUT: Duration = Duration::from_secs(180);
+
+/// The members of the cluster in `docs/runbooks/basics.md`.
+const MEMBERS: [&str; 3] = ["infra0", "infra1", "infra2"];
+
+/// Lets that cluster keep its leader on an overloaded machine.
+const CLUSTER_VARIABLES: [&str; 3] =
+    ["ETCD_ELECTION_TIMEOUT=5000", "ETCDCTL_DIAL_TIMEOUT=20s", "ETCDCTL_COMMAND_TIMEOUT=30s"];
 
 /// Makes curl retry, because a member that has just started does not respond yet.
 const CURLRC: &str =
@@ -64,6 +81,21 @@ page_tests! {
     salvage_page_commands_work: "docs/operate/salvage.md", "needs root";
     membership_page_commands_work: "docs/operate/membership.md", "needs root";
     sizing_page_commands_work: "docs/operate/sizing.md", "needs root";
+    backups_runbook_works: "docs/runbooks/backups.md", "needs root";
+    basics_runbook_works: "docs/runbooks/basics.md", "needs root";
+    certificate_expiring_runbook_works: "docs/runbooks/certificate-expiring.md", "needs root";
+    change_address_runbook_works: "docs/runbooks/change-address.md", "needs root";
+    damaged_files_runbook_works: "docs/runbooks/damaged-files.md", "needs root";
+    directory_lost_runbook_works: "docs/runbooks/directory-lost.md", "needs root";
+    drain_leader_runbook_works: "docs/runbooks/drain-leader.md", "needs root";
+    lost_quorum_runbook_works: "docs/runbooks/lost-quorum.md", "needs root";
+    member_down_runbook_works: "docs/runbooks/member-down.md", "needs root";
+    no_leader_runbook_works: "docs/runbooks/no-leader.md", "needs root";
+    replace_ca_runbook_works: "docs/runbooks/replace-ca.md", "needs root";
+    replace_member_runbook_works: "docs/runbooks/replace-member.md", "needs root";
+    restore_runbook_works: "docs/runbooks/restore.md", "needs root";
+    store_full_runbook_works: "docs/runbooks/store-full.md", "needs root";
+    writes_fail_runbook_works: "docs/runbooks/writes-fail.md", "needs root";
 }
 
 fn run_page(page: &str) {
@@ -81,6 +113,9 @@ fn run_page(page: &str) {
                 PageStep::Run(example) => runner.run(example),
                 PageStep::RestartAfter(example) => runner.restart_after(example),
                 PageStep::Stop => runner.stop_servers(),
+                PageStep::StartCluster(flags) => runner.start_cluster(flags),
+                PageStep::StartMember(member) => runner.start_member(member),
+                PageStep::StopMember(member) => runner.stop_member(member),
             }
         }
         runner.stop_servers();
@@ -91,6 +126,9 @@ enum PageStep {
     Run(Example),
     RestartAfter(Example),
     Stop,
+    StartCluster(String),
+    StartMember(String),
+    StopMember(String),
 }
 
 /// A command, and what the page shows of its output.
@@ -98,19 +136,23 @@ enum PageStep {
 struct Example {
     command: String,
     output: String,
+    /// If set, the command is repeated until it has this exit status and that output.
+    awaited_status: Option<i32>,
 }
 
 fn steps(page: &str) -> Vec<PageStep> {
     let mut steps = Vec::new();
-    let mut block = Vec::new();
+    let mut block: Vec<Example> = Vec::new();
     let mut is_skipped = false;
+    let mut awaited_status = None;
     let mut lines = page.lines();
     while let Some(line) = lines.next() {
         let comment = line.strip_prefix("<!-- ").and_then(|line| line.strip_suffix(" -->"));
         if ["```console", "```sh"].contains(&line) {
             let text: Vec<&str> = lines.by_ref().take_while(|line| *line != "```").collect();
             block = if is_skipped { Vec::new() } else { commands(&text.join("\n")) };
-            steps.extend(block.iter().cloned().map(PageStep::Run));
+            let examples = block.iter().map(|it| Example { awaited_status, ..it.clone() });
+            steps.extend(examples.map(PageStep::Run));
         }
         match comment.map(|comment| comment.split_once(": ").unwrap_or((comment, ""))) {
             Some(("run", command)) => steps.push(PageStep::Run(Example::new(command))),
@@ -123,10 +165,18 @@ fn steps(page: &str) -> Vec<PageStep> {
                     .flat_map(|machine| block.iter().map(|s| s.for_machine(machine)));
                 steps.extend(repeated.map(PageStep::Run));
             }
-            Some(("stop", _)) => steps.push(PageStep::Stop),
+            Some(("stop", "")) => steps.push(PageStep::Stop),
+            Some(("stop", members)) => {
+                steps.extend(members.split(' ').map(|it| PageStep::StopMember(it.to_owned())));
+            }
+            Some(("cluster", flags)) => steps.push(PageStep::StartCluster(flags.to_owned())),
+            Some(("start", member)) => steps.push(PageStep::StartMember(member.to_owned())),
             _ => {}
         }
         is_skipped = comment.is_some_and(|comment| comment.starts_with("not run: "));
+        awaited_status = comment
+            .and_then(|comment| comment.strip_prefix("repeat until status: "))
+            .map(|status| status.parse::<i32>().expect("an exit status is a number"));
     }
     steps
 }
@@ -152,13 +202,17 @@ impl Example {
     /// The command for another machine. `infra0` and that machine swap places, also in the member
     /// list, whose order does not matter.
     fn for_machine(&self, machine: &str) -> Self {
-        let address = machine.replace("infra", "10.0.1.1");
+        let address = address_of(machine);
         let swap = |text: &str, one: &str, other: &str| {
             text.split(one).map(|part| part.replace(other, one)).collect::<Vec<_>>().join(other)
         };
         let command = swap(&swap(&self.command, "infra0", machine), "10.0.1.10", &address);
         Self { command, ..Self::default() }
     }
+}
+
+fn address_of(machine: &str) -> String {
+    machine.replace("infra", "10.0.1.1")
 }
 
 /// `…` in the shown output matches anything.
@@ -180,11 +234,28 @@ fn is_server(command: &str) -> bool {
         && !PRINT_FLAGS.iter().any(|flag| command.contains(flag))
 }
 
+/// A command that keeps running.
+struct Server {
+    example: Example,
+    process: Process,
+}
+
+impl Server {
+    /// Waits for the exit. If the server was refused earlier, its exit status shows that here.
+    fn await_exit(mut self) {
+        let status = self.process.wait();
+        assert!(matches!(status.code(), Some(0) | None), "{status}: {}", self.process.log());
+    }
+}
+
 /// Runs the commands like a reader who types them.
 struct PageRunner {
     /// Dropped before the directory: a failing test still shows the logs.
-    servers: Vec<Process>,
-    last_server: Example,
+    servers: Vec<Server>,
+    /// How many servers were started. Each has a log of its own.
+    starts: usize,
+    /// The additional flags of the runbooks' cluster.
+    cluster_flags: String,
     /// The variables that the page has exported.
     variables: Vec<(String, String)>,
     dir: TempDir,
@@ -199,7 +270,13 @@ impl PageRunner {
         let dir = tempfile::tempdir().expect("a directory for the test");
         symlink(QUORATE, dir.path().join("quorate")).expect("a link is made");
         fs::write(dir.path().join(".curlrc"), CURLRC).expect("a file is written");
-        Self { servers: Vec::new(), last_server: Example::default(), variables: Vec::new(), dir }
+        Self {
+            servers: Vec::new(),
+            starts: 0,
+            cluster_flags: String::new(),
+            variables: Vec::new(),
+            dir,
+        }
     }
 
     fn run(&mut self, example: &Example) {
@@ -207,66 +284,121 @@ impl PageRunner {
         if let Some((name, value)) = text.strip_prefix("export ").and_then(|it| it.split_once('='))
         {
             self.variables.push((name.to_owned(), value.to_owned()));
-            return;
+        } else if is_server(text) {
+            let mut shell = self.command("sh");
+            shell.args(["-c", &format!("exec {text}")]);
+            let log = self.dir.path().join(format!("server{}.log", self.starts));
+            self.starts += 1;
+            let process = Process::start(shell, &log);
+            self.servers.push(Server { example: example.clone(), process });
+        } else if let Some(status) = example.awaited_status {
+            wait_within(REPEAT_TIMEOUT, text, || {
+                self.attempt(example, status).inspect_err(|failure| println!("{failure}")).ok()
+            });
+        } else {
+            self.attempt(example, 0).unwrap_or_else(|failure| panic!("{failure}"));
         }
+    }
+
+    fn command(&self, program: &str) -> Command {
         let dir = self.dir.path();
         let path = format!("{}:{}", dir.display(), std::env::var("PATH").expect("there is a path"));
-        let run = |program: &str| {
-            let mut command = clean_command(program);
-            command.current_dir(dir).env("PATH", &path).env("CURL_HOME", dir).stdin(Stdio::null());
-            command.envs(self.variables.iter().cloned());
-            command
-        };
-        if is_server(text) {
-            let mut shell = run("sh");
-            shell.args(["-c", &format!("exec {text}")]);
-            let log = dir.join(format!("server{}.log", self.servers.len()));
-            self.servers.push(Process::start(shell, &log));
-            self.last_server.clone_from(example);
-            return;
-        }
-        let mut shell = run("timeout");
+        let mut command = clean_command(program);
+        command.current_dir(dir).env("PATH", path).env("CURL_HOME", dir).stdin(Stdio::null());
+        command.envs(self.variables.iter().cloned());
+        command
+    }
+
+    /// Runs a command once. The error says how its exit status or output differs from the page.
+    fn attempt(&self, example: &Example, status: i32) -> Result<(), String> {
+        let text = &example.command;
+        let mut shell = self.command("timeout");
         shell.args(["--kill-after=5", TIMEOUT_SECS, "sh", "-ec", text]);
         let output = shell.output().expect("there is a shell");
         let [printed, stderr] = [output.stdout, output.stderr]
             .map(|bytes| String::from_utf8_lossy(&bytes).into_owned());
-        assert_ne!(
-            output.status.code(),
-            Some(124),
-            "timed out after {TIMEOUT_SECS} s: {text}\n{stderr}"
-        );
-        assert!(output.status.success(), "{text}\n{printed}{stderr}");
+        if output.status.code() == Some(124) {
+            return Err(format!("timed out after {TIMEOUT_SECS} s: {text}\n{stderr}"));
+        }
+        if output.status.code() != Some(status) {
+            return Err(format!("{text}: {}\n{printed}{stderr}", output.status));
+        }
         // The leading `…` skips the errors that curl printed before a retry succeeded.
-        let output = format!("…{}", example.output.trim());
-        assert!(
-            matches_output(&output, printed.trim()),
-            "{text} prints\n{printed}\nand not\n{output}"
-        );
+        let shown = format!("…{}", example.output.trim());
+        if !matches_output(&shown, printed.trim()) {
+            return Err(format!("{text} prints\n{printed}\nand not\n{shown}"));
+        }
+        Ok(())
     }
 
     fn restart_after(&mut self, example: &Example) {
-        self.servers.pop().expect("a server runs").kill();
+        let mut server = self.servers.pop().expect("a server runs");
+        server.process.kill();
         self.run(example);
-        let server = self.last_server.clone();
-        self.run(&server);
+        self.run(&server.example);
     }
 
-    /// Stops all servers. If one was refused earlier, its exit status shows that here.
+    fn start_cluster(&mut self, flags: &str) {
+        flags.clone_into(&mut self.cluster_flags);
+        let endpoints = MEMBERS.map(|member| self.url(member, 2379)).join(",");
+        self.run(&Example::new(&format!("export ETCDCTL_ENDPOINTS={endpoints}")));
+        for variable in CLUSTER_VARIABLES {
+            self.run(&Example::new(&format!("export {variable}")));
+        }
+        self.run(&Example::new("mkdir /var/lib/quorate"));
+        for member in MEMBERS {
+            self.start_member(member);
+        }
+        // The deletion succeeds once v3 is enabled, and changes nothing.
+        for command in ["quorate del absent", "quorate status"] {
+            self.run(&Example { awaited_status: Some(0), ..Example::new(command) });
+        }
+    }
+
+    fn start_member(&mut self, member: &str) {
+        let (client, peer) = (self.url(member, 2379), self.url(member, 2380));
+        let list = MEMBERS.map(|name| format!("{name}={}", self.url(name, 2380))).join(",");
+        let flags = self.cluster_flags.replace("NAME", member);
+        self.run(&Example::new(&format!(
+            "quorate -name {member} -data-dir /var/lib/quorate/{member} -initial-cluster {list} \
+             -listen-peer-urls {peer} -initial-advertise-peer-urls {peer} \
+             -listen-client-urls {client} -advertise-client-urls {client} {flags}"
+        )));
+    }
+
+    fn url(&self, member: &str, port: u16) -> String {
+        let scheme = if self.cluster_flags.contains("-cert-file") { "https" } else { "http" };
+        format!("{scheme}://{}:{port}", address_of(member))
+    }
+
+    fn stop_member(&mut self, member: &str) {
+        let flag = format!(" -name {member} ");
+        let position = self.servers.iter().position(|it| it.example.command.contains(&flag));
+        let server = self.servers.remove(position.expect("the member runs"));
+        server.process.signal(Signal::TERM);
+        server.await_exit();
+    }
+
     fn stop_servers(&mut self) {
         for server in &self.servers {
-            server.signal(Signal::TERM);
+            server.process.signal(Signal::TERM);
         }
-        for mut server in self.servers.drain(..) {
-            let status = server.wait();
-            assert!(matches!(status.code(), Some(0) | None), "{status}: {}", server.log());
-        }
+        self.servers.drain(..).for_each(Server::await_exit);
     }
 }
 
 #[test]
 fn links_resolve_and_index_links_to_every_page() {
     let pages = pages();
-    let index = read("docs/README.md");
+    let indexed: BTreeSet<String> = ["docs", "docs/runbooks"]
+        .iter()
+        .flat_map(|dir| {
+            let index = read(format!("{dir}/README.md"));
+            Vec::from_iter(
+                links(&index).map(|link| format!("{dir}/{link}").replace("docs/../", "")),
+            )
+        })
+        .collect();
     for page in &pages {
         let path = root().join(page);
         let text = read(page);
@@ -279,10 +411,10 @@ fn links_resolve_and_index_links_to_every_page() {
             let resolves = anchor.is_empty() || headings.any(|heading| heading == anchor);
             assert!(resolves, "{page}: {link}: there is no such heading");
         }
-        let is_linked = page.ends_with("README.md")
+        let is_linked = ["README.md", "docs/README.md"].contains(&page.as_str())
             || page.contains("/generated/")
-            || links(&index).any(|link| *page == format!("docs/{link}").replace("docs/../", ""));
-        assert!(is_linked, "docs/README.md has no link to {page}");
+            || indexed.contains(page);
+        assert!(is_linked, "no index of the manual has a link to {page}");
         let is_tested = steps(&text).is_empty() || TESTED_PAGES.contains(&page.as_str());
         assert!(is_tested, "{page} shows commands, and no test runs them");
     }
@@ -355,9 +487,19 @@ fn packages_and_tests_named_in_the_docs_exist() {
 
 /// All pages, by their paths from the root of the repository.
 fn pages() -> BTreeSet<String> {
-    let mut pages =
-        BTreeSet::from(["README.md", "CONTRIBUTING.md", "SECURITY.md"].map(str::to_owned));
-    for folder in ["", "/generated", "/internals", "/migrate", "/operate", "/reference", "/start"] {
+    let mut pages = BTreeSet::from(
+        ["README.md", "CHANGELOG.md", "CONTRIBUTING.md", "SECURITY.md"].map(str::to_owned),
+    );
+    for folder in [
+        "",
+        "/generated",
+        "/internals",
+        "/migrate",
+        "/operate",
+        "/reference",
+        "/runbooks",
+        "/start",
+    ] {
         let dir = format!("docs{folder}");
         let files = fs::read_dir(root().join(&dir)).expect("a directory can be listed");
         let names =

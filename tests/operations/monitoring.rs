@@ -1,5 +1,5 @@
 //! Tests that the alerts and the dashboard in `docs/monitoring/` use only exported metrics and
-//! labels.
+//! labels, and that each alert has a runbook.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
@@ -16,6 +16,9 @@ use crate::support::wait::{wait_for, wait_until};
 
 /// Labels that Prometheus itself adds to each metric.
 const TARGET_LABELS: [&str; 2] = ["job", "instance"];
+
+/// Where the Debian package installs the runbooks.
+const RUNBOOK_BASE: &str = "file:///usr/share/doc/quorate/docs/runbooks/";
 
 type Labels = BTreeSet<String>;
 
@@ -184,6 +187,29 @@ fn alerts_and_dashboard_use_only_exported_metrics_and_labels() {
             assert!(known.contains(label), "{label} is not an exported label: {query:?}");
         }
     }
+}
+
+#[test]
+fn every_alert_links_to_a_runbook_that_names_it() {
+    let text = read("docs/monitoring/alerts.yml");
+    let index = read("docs/runbooks/README.md");
+    let rules: Vec<&str> = text.split("- alert: ").skip(1).collect();
+    assert!(!rules.is_empty());
+    for rule in &rules {
+        let name = rule.lines().next().expect("an alert has a name");
+        let url = rule.lines().find_map(|line| line.trim().strip_prefix("runbook_url: "));
+        let page = url.and_then(|url| url.trim_matches('"').strip_prefix(RUNBOOK_BASE));
+        let page = page.unwrap_or_else(|| panic!("{name} has no runbook_url in {RUNBOOK_BASE}"));
+        let runbook = read(format!("docs/runbooks/{page}"));
+        assert!(runbook.contains(&format!("`{name}`")), "{page} does not name {name}");
+        let row = index.lines().find(|line| line.starts_with(&format!("| `{name}` |")));
+        let is_indexed = row.is_some_and(|row| row.contains(&format!("]({page})")));
+        assert!(is_indexed, "the index of the runbooks does not lead from {name} to {page}");
+    }
+    assert_eq!(index.matches("| `Quorate").count(), rules.len(), "the index has other alerts");
+    // The chart replaces this text with its own base URL.
+    let template = read("shell/daemon/packaging/chart/templates/prometheus.yaml");
+    assert!(template.contains(&format!("\"{RUNBOOK_BASE}\"")), "{template}");
 }
 
 /// Prometheus's own checker accepts all queries, and the alerts fire when they should.

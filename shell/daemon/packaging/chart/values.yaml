@@ -35,6 +35,8 @@ restore:
 prometheus:
   enabled: false
   labels: {}
+  # The URL at which you serve docs/runbooks/. Each alert links to its page there.
+  runbookBaseUrl: ""
 
 # With false, members only prefer separate nodes.
 requireSeparateNodes: false

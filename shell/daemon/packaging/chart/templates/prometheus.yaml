@@ -10,5 +10,7 @@ apiVersion: monitoring.coreos.com/v1
 kind: PrometheusRule
 metadata: {name: {{ include "quorate.name" . }}, labels: {{ toJson .Values.prometheus.labels }}}
 spec:
-  {{- .Files.Get "alerts.yml" | nindent 2 }}
+  {{- $installed := "file:///usr/share/doc/quorate/docs/runbooks/" }}
+  {{- $base := .Values.prometheus.runbookBaseUrl | default $installed | trimSuffix "/" }}
+  {{- .Files.Get "alerts.yml" | replace $installed (print $base "/") | nindent 2 }}
 {{- end }}
