@@ -42,6 +42,7 @@ mod discovery {
 mod manual {
     mod docs;
     mod left_out;
+    mod metrics;
     mod tables;
 }
 
