@@ -43,8 +43,8 @@ fn formats_and_peer_protocol_are_those_of_this_version() {
 }
 
 #[test]
-fn this_version_has_a_row_in_the_docs_and_stored_data() {
-    assert!(read("docs/operate/upgrading.md").contains(&format!("\n| {VERSION} |")));
+fn this_version_is_in_the_changelog_and_has_stored_data() {
+    assert!(read("CHANGELOG.md").contains(&format!("\n## {VERSION}\n")));
     assert!(read("tests/releases/stored_data.rs").contains(&format!("(\"{VERSION}\")")));
 }
 
