@@ -31,6 +31,8 @@ pub(super) struct FindingList {
     /// Whether the members are split over two clusters. Either may have the real data, so no log is
     /// then called the newest, and no remedy discards data.
     pub(super) has_two_clusters: bool,
+    /// Whether too few voters take part, or can write their logs, to commit an entry.
+    pub(super) cannot_commit: bool,
 }
 
 impl FindingList {
@@ -41,6 +43,7 @@ impl FindingList {
     fn add_quorum_loss(&mut self, problem: String, remedy: QuorumRemedy) {
         self.add(Severity::Error, problem, remedy.to_string());
         self.quorum_remedy = Some(remedy);
+        self.cannot_commit = true;
     }
 
     fn warn(&mut self, problem: impl Into<String>, remedy: impl Into<String>) {

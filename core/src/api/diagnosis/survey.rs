@@ -236,15 +236,16 @@ impl Survey {
         });
         let members: Vec<_> = members.collect();
         let store = fullest_store(&members);
-        let FindingList { mut findings, quorum_remedy, has_two_clusters } = checks::findings(
-            &report,
-            &members,
-            leader,
-            store.as_ref(),
-            &self.results,
-            &self.strangers,
-            now,
-        );
+        let FindingList { mut findings, quorum_remedy, has_two_clusters, cannot_commit } =
+            checks::findings(
+                &report,
+                &members,
+                leader,
+                store.as_ref(),
+                &self.results,
+                &self.strangers,
+                now,
+            );
         let has_lost_quorum = quorum_remedy.is_some() && report.formed;
         let logs = log_ends(if has_lost_quorum { &members } else { &[] }, has_two_clusters);
         let placement = placements(&members);
@@ -267,7 +268,7 @@ impl Survey {
         let usage_withheld = withheld.map(|(member, _)| member.id.clone()).collect();
         report.well = findings.iter().all(|finding| finding.severity == Severity::Advice);
         report.findings = findings;
-        let headline = headline(&report, capacity.as_ref());
+        let headline = headline(&report, capacity.as_ref(), cannot_commit);
         ClusterStatus {
             headline,
             capacity,
@@ -283,13 +284,26 @@ impl Survey {
     }
 }
 
-fn headline(report: &ClusterReport, capacity: Option<&Capacity>) -> &'static str {
-    let errors = report.findings.iter().filter(|finding| finding.severity == Severity::Error);
-    match errors.count() {
-        0 if report.well => "The cluster is healthy",
-        0 => "The cluster works, but needs attention",
-        1 if capacity.is_some_and(|capacity| capacity.full) => "The cluster refuses writes",
-        _ => "The cluster does not work",
+/// An error alone does not mean an outage: a majority serves while one member is out of service. An
+/// operator who is told otherwise may restart or force the members that work.
+fn headline(
+    report: &ClusterReport,
+    capacity: Option<&Capacity>,
+    cannot_commit: bool,
+) -> &'static str {
+    let has_error = report.findings.iter().any(|finding| finding.severity == Severity::Error);
+    if cannot_commit {
+        "The cluster does not work"
+    } else if report.members.is_empty() {
+        "The state of the cluster is unknown"
+    } else if capacity.is_some_and(|capacity| capacity.full) {
+        "The cluster refuses writes"
+    } else if has_error {
+        "The cluster needs urgent attention"
+    } else if report.well {
+        "The cluster is healthy"
+    } else {
+        "The cluster works, but needs attention"
     }
 }
 

@@ -89,6 +89,7 @@ fn check_disk_quorum(report: &ClusterReport, members: &[Respondent<'_>], found: 
     let working = voters.clone().filter(|member| member.is_reachable()).count() - faulty.len();
     let voters = voters.count();
     if working <= voters / 2 {
+        found.cannot_commit = true;
         found.add(
             Severity::Error,
             format!("{working} of {voters} voters have a working disk, so writes fail or wait"),

@@ -33,6 +33,17 @@ fn with_capacity(capacity: &Value, has_alarm: bool) -> ClusterStatus {
 }
 
 #[test]
+fn cluster_is_not_called_down_while_one_member_is_out_of_service() {
+    let status = status(|member, responses| {
+        let mut vars: Value = serde_json::from_slice(&responses[VARS].body).unwrap();
+        let cause = if member == 3 { "its keys differ" } else { "" };
+        vars["quorate.corruption"] = json!({"outOfService": cause, "mismatches": []});
+        responses[VARS] = response(200, &vars.to_string());
+    });
+    assert_eq!(status.headline, "The cluster needs urgent attention", "{:?}", status.report);
+}
+
+#[test]
 fn capacity_is_one_finding_with_a_remedy_that_fits() {
     let store = |bytes: u64, live: u64| json!({"bytes": bytes, "liveBytes": live, "quota": 1000});
     let with = |mut capacity: Value, name: &str, value: Value| {
