@@ -413,3 +413,18 @@ fn wal_without_an_identity_file_is_refused() {
     fs::copy(aside.path().join("identity"), &identity).expect("the file is copied back");
     assert_restarts(cluster);
 }
+
+/// No address space holds such a stack, so the system refuses each thread.
+#[test]
+fn refused_thread_is_named_and_is_not_called_a_bug() {
+    let dir = tempfile::tempdir().expect("a directory for the test");
+    for args in [&["-name", "infra0"][..], &["dev"], &["get", "key"]] {
+        let mut command = quorate(args);
+        command.current_dir(dir.path()).env("RUST_MIN_STACK", (1_u64 << 60).to_string());
+        let output = command.output().expect("the command runs");
+        let stderr = String::from_utf8_lossy(&output.stderr);
+        assert_eq!(output.status.code(), Some(1), "{args:?}: {stderr}");
+        assert!(stderr.starts_with("quorate: cannot start a thread: "), "{args:?}: {stderr}");
+        assert!(stderr.contains("\n  hint: raise the limit of threads"), "{args:?}: {stderr}");
+    }
+}

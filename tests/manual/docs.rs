@@ -458,9 +458,16 @@ fn anchor_of(heading: &str) -> String {
 #[test]
 fn packages_and_tests_named_in_the_docs_exist() {
     let mut names = defined_tests();
-    for dir in
-        ["core", "fuzz/bodies", "shell/ctl", "shell/daemon", "shell/driver", "sim", "sim/planted"]
-    {
+    for dir in [
+        "core",
+        "fuzz/bodies",
+        "shell/ctl",
+        "shell/daemon",
+        "shell/daemon/examples/etcd-client",
+        "shell/driver",
+        "sim",
+        "sim/planted",
+    ] {
         let manifest = read(format!("{dir}/Cargo.toml"));
         let quoted = manifest.lines().filter_map(|line| line.strip_prefix("name = \""));
         names.extend(quoted.map(|name| name.trim_end_matches('"').to_owned()));
