@@ -23,6 +23,9 @@ mod bootstrap {
 /// `quorate put` and the other client commands, and `quorate ctl`.
 mod client {
     mod commands;
+    mod etcd_names;
+    mod help_pages;
+    mod paths;
     mod v2;
     mod v3;
     mod v3_recording;

@@ -135,7 +135,8 @@ fn short_help_fits_on_one_screen_and_names_every_command() {
         rest.split("\n\n").next().unwrap_or_default().to_owned()
     };
     let (groups, all) = (section(&help), section(&sh(&unstarted, "quorate --help")));
-    for command in all.lines().filter_map(|line| line.split_whitespace().next()) {
+    let rows = all.lines().filter(|line| !line.starts_with("   "));
+    for command in rows.filter_map(|line| line.split_whitespace().next()) {
         let is_listed = groups.split([' ', ',', '\n']).any(|word| word == command);
         assert!(is_listed, "add {command} to shell/daemon/src/flags/short_help.txt");
     }
@@ -151,6 +152,7 @@ fn mistyped_command_gets_a_suggestion() {
         ("ptu a 1", "'quorate put'?"),
         ("Status", "'quorate status'?"),
         ("--cacert ca.pem memebr list", "'quorate member'?"),
+        ("undo /a", "'quorate revert'?"),
         ("delete a", "'quorate del'?"),
         ("lease grnat 5", "'grant'?"),
         ("mkdir /a", "quorate ctl mkdir"),

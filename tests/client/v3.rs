@@ -81,7 +81,7 @@ fn line_selects_the_api_and_its_output() {
         ("ctl get /none 2>&1 | grep -c hint || true", "0\n"),
         (
             "ctl get /a 2>&1 >/dev/null | tail -1; echo ${PIPESTATUS[0]}",
-            "hint: the v3 API has this key, and its keys are separate: use 'quorate get'\n4\n",
+            "  hint: the v3 API has this key, and its keys are separate: use 'quorate get'\n4\n",
         ),
         ("ctl version | tail -1; ctl --version | tail -1", "API version: 3.5\nAPI version: 2\n"),
         ("ctl help | grep COMMANDS:", "V3 COMMANDS:\nV2 COMMANDS:\n"),
@@ -193,7 +193,7 @@ fn read_is_repeated_and_write_is_not_when_the_response_is_lost() {
          wc -l <calls"
     );
     let hint = "the request may have been applied, so it was not repeated; check before you retry";
-    assert_eq!(sh(&cluster, &script), format!("hint: {hint}\n\"Version\" : 1\n2\n"));
+    assert_eq!(sh(&cluster, &script), format!("  hint: {hint}\n\"Version\" : 1\n2\n"));
 }
 
 #[test]

@@ -27,7 +27,8 @@ const FIXED_IDS: [&str; 4] =
     ["10276657743932975437", "14841639068965178418", "8e9e05c52164694d", "cdf818194e3a8c32"];
 
 /// The beginnings of lines on standard error that only one of the clients prints.
-const EXTRA_LINES: [&str; 4] = ["! hint: ", "! Deprecated: ", "! In etcd v3.6, ", "! Run 'etcdctl"];
+const EXTRA_LINES: [&str; 4] =
+    ["!   hint: ", "! Deprecated: ", "! In etcd v3.6, ", "! Run 'etcdctl"];
 
 /// Output with etcd 3.5, and the same with etcd 3.6 or Quorate.
 const SERVER_DIFFERENCES: [(&str, &str); 2] = [

@@ -59,9 +59,13 @@ fn malformed_command_lines_exit_with_2_and_name_the_cause() {
         let (code, text) = run(&Vec::from_iter(line.split(' ')));
         assert!(code == Some(2) && text.contains(cause), "{line}: {code:?} {text}");
     }
-    for line in [&["migrate"][..], &["help", "migrate"], &["migrate", "finish", "--help"]] {
+    for (line, expected) in [
+        (&["migrate"][..], "\n  finish "),
+        (&["help", "migrate"], "\n  finish "),
+        (&["migrate", "finish", "--help"], "Usage: quorate migrate finish"),
+    ] {
         let (code, text) = run(line);
-        assert!(code == Some(0) && text.contains("Usage: quorate migrate finish"), "{text}");
+        assert!(code == Some(0) && text.contains(expected), "{text}");
     }
 }
 

@@ -27,6 +27,8 @@ pub(crate) struct Command {
     pub(crate) arg_kinds: &'static [ArgKind],
     /// Whether its arguments end with another command line, whose flags are not parsed.
     pub(crate) takes_command: bool,
+    /// Its exit statuses, if they are not those of `etcdctl`.
+    pub(crate) statuses: &'static [(u8, &'static str)],
 }
 
 /// The kind of a positional argument.

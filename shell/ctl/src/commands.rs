@@ -100,6 +100,7 @@ const DEFAULT_COMMAND: Command = Command {
     commands: &[],
     arg_kinds: &[],
     takes_command: false,
+    statuses: &[],
 };
 
 pub(crate) const fn command(

@@ -5,18 +5,21 @@
 
 use std::collections::BTreeSet;
 
+use clap::ValueEnum as _;
+use clap_complete::Shell;
 use quorate_shell::Platform;
 
 use crate::args::{ArgKind, Command, Flag, ParsedArgs, parse_command, parse_global};
 use crate::commands::{COMMANDS, GLOBAL_FLAGS, find, visible};
 use crate::console::Console;
-use crate::dialect::{Dialect, ProgramName};
+use crate::dialect::Dialect;
 use crate::help::clap_arg;
 use crate::keys::{KeyAction, Node};
 use crate::net::{ClusterClient, basic_auth};
+use crate::page::sentence;
 use crate::settings::{Api, Environment, Settings};
 use crate::store::KeysClient;
-use crate::{Host, users, v3};
+use crate::{Host, ProgramName, users, v3};
 
 /// Describes `quorate ctl` to clap, for the binary's completions and manual page.
 pub fn command() -> clap::Command {
@@ -32,8 +35,7 @@ pub fn command() -> clap::Command {
 /// Describes `quorate put` and the other client commands of the binary to clap.
 pub fn binary_commands() -> impl Iterator<Item = clap::Command> {
     v3::binary_commands().flat_map(|command| {
-        let (first, rest) = command.usage.split_at(1);
-        let about = format!("{}{rest}.", first.to_uppercase());
+        let about = sentence(command.usage);
         subcommands(std::slice::from_ref(command), &[]).pop().map(|it| it.about(about))
     })
 }
@@ -60,21 +62,49 @@ fn args(new: &'static [Flag], old: &'static [Flag]) -> impl Iterator<Item = clap
     new.iter().chain(only_old).map(clap_arg)
 }
 
-/// Returns the script that extends clap's static completions to call `quorate ctl complete`.
-pub fn script(shell: &str) -> String {
+/// Returns the completion script of `quorate`, which `root` describes.
+pub fn script(shell: Shell, root: clap::Command) -> String {
+    let names = v3::binary_commands().map(|command| command.name).chain(["ctl"]);
+    generate(shell, root, "ctl complete", &names.collect::<Vec<_>>())
+}
+
+/// Returns the completion script of `etcdctl` or `etcdutl`, or `None` if the shell is unknown.
+pub(crate) fn script_of_link(program: ProgramName, shell: &str) -> Option<String> {
+    let commands = || v3::listed_commands(program);
+    let root = clap::Command::new(program.as_str())
+        .disable_help_flag(true)
+        .disable_help_subcommand(true)
+        .args(args(&v3::GLOBAL_FLAGS[1..], &[]))
+        .subcommands(commands().flat_map(|it| subcommands(std::slice::from_ref(it), &[])));
+    let names: Vec<_> = commands().map(|command| command.name).collect();
+    Some(generate(shell.parse().ok()?, root, "complete", &names))
+}
+
+/// Returns the remedy for an unknown shell.
+pub fn shell_hint() -> String {
+    let names: Vec<_> = Shell::value_variants().iter().map(Shell::to_string).collect();
+    format!("use one of {}", names.join(", "))
+}
+
+/// Generates clap's static completions, and extends them to run `query` after one of `commands`.
+fn generate(shell: Shell, mut root: clap::Command, query: &str, commands: &[&str]) -> String {
+    let (mut text, program) = (Vec::new(), root.get_name().to_owned());
+    clap_complete::generate(shell, &mut root, &program, &mut text);
     let (script, separator) = match shell {
-        "bash" => (include_str!("complete/bash.sh"), "|"),
-        "zsh" => (include_str!("complete/zsh.sh"), "|"),
-        "fish" => (include_str!("complete/fish.sh"), " "),
-        _ => return String::new(),
+        Shell::Bash => (include_str!("complete/bash.sh"), "|"),
+        Shell::Zsh => (include_str!("complete/zsh.sh"), "|"),
+        Shell::Fish => (include_str!("complete/fish.sh"), " "),
+        _ => ("", ""),
     };
-    let names: Vec<_> = v3::binary_commands().map(|command| command.name).chain(["ctl"]).collect();
-    script.replace("CLIENT_COMMANDS", &names.join(separator))
+    let script = script.replace("PROGRAM", &program).replace("QUERY", query);
+    String::from_utf8_lossy(&text).into_owned()
+        + &script.replace("CLIENT_COMMANDS", &commands.join(separator))
 }
 
 /// Prints the candidates for the last word of a line. Errors are silent, because the user is still
 /// typing.
 pub(crate) async fn print(
+    program: ProgramName,
     line: &str,
     environment: &Environment,
     host: &impl Host,
@@ -83,13 +113,14 @@ pub(crate) async fn print(
     let mut words = split_words(line);
     let last = words.pop().unwrap_or_default();
     let (program, start) = match words.iter().position(|word| word == "ctl") {
+        _ if program.is_of_etcd() => (program, words.len().min(1)),
         Some(at) => (ProgramName::QuorateCtl, at + 1),
         None => (ProgramName::Quorate, words.len().min(1)),
     };
     let words = &words[start..];
     let candidates = match Dialect::of(program, words, environment) {
         Dialect::V2 => v2_candidates(words, &last, environment, host).await,
-        Dialect::V3 => v3_candidates(words, &last, environment, host).await,
+        Dialect::V3 => v3_candidates(program, words, &last, environment, host).await,
     };
     for candidate in candidates.iter().flatten().filter(|candidate| candidate.starts_with(&last)) {
         // A candidate with a line break would be taken for two.
@@ -100,13 +131,14 @@ pub(crate) async fn print(
 }
 
 async fn v3_candidates(
+    program: ProgramName,
     words: &[String],
     last: &str,
     environment: &Environment,
     host: &impl Host,
 ) -> Option<Vec<String>> {
     let words: Vec<_> = words.iter().map(|word| word.clone().into()).collect();
-    let line = v3::CommandLine::parse(&words).ok()?;
+    let line = v3::CommandLine::parse_as(program, &words).ok()?;
     let command = line.command();
     if last.starts_with('-') {
         let own = command.map(|command| command.flags).unwrap_or_default();

@@ -8,6 +8,8 @@ use std::borrow::Cow;
 use std::fmt::{Display, Write as _};
 use std::io::{self, IsTerminal as _, Write, stderr, stdout};
 
+use crate::failure::hint_line;
+
 /// The standard output and the standard error.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Console {
@@ -47,7 +49,7 @@ impl Console {
 
     /// Prints a line of advice to standard error.
     pub(crate) fn hint(self, hint: impl Display) {
-        self.eprint(format!("hint: {hint}\n"));
+        self.eprint(hint_line(hint));
     }
 
     /// Says on standard error that a command has probably not done what the user meant.

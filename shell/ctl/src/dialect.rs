@@ -9,19 +9,7 @@ mod tests;
 use crate::args::{self, Command, Flag, FlagKind, looks_like_flag};
 use crate::commands::{COMMANDS, COMPLETE, GLOBAL_FLAGS, find};
 use crate::settings::Environment;
-use crate::v3;
-
-/// The name under which the client was called.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-#[non_exhaustive]
-pub enum ProgramName {
-    /// `quorate`, whose client commands always use v3.
-    Quorate,
-    /// `quorate ctl`.
-    QuorateCtl,
-    /// `etcdctl`, a link to the binary. Like etcdctl, it uses v3 unless `ETCDCTL_API` is 2.
-    Etcdctl,
-}
+use crate::{ProgramName, v3};
 
 /// The syntax and output of a command line.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -40,12 +28,13 @@ impl Dialect {
         let Outline { words, api, has_dash_3, has_v3_flag } = Outline::of(args);
         let api = api.or_else(|| has_dash_3.then_some("3"));
         let api = api.or_else(|| environment.get("ETCDCTL_API"));
-        if api.is_some_and(|api| api != "3") || words.first() == Some(&COMPLETE) {
+        let is_v2_named = api.is_some_and(|api| api != "3") && program != ProgramName::Etcdutl;
+        if is_v2_named || words.first() == Some(&COMPLETE) {
             return Self::V2;
         }
         let is_v2_command = lookup(&COMMANDS, &words).is_some();
         let is_v3 = match api {
-            _ if has_v3_flag || program == ProgramName::Etcdctl => true,
+            _ if has_v3_flag || program.is_of_etcd() => true,
             // Like their flags, these variables select TLS for endpoints without a scheme.
             None if words.first() == Some(&"status") => {
                 ["ETCDCTL_CACERT", "ETCDCTL_CERT"].iter().any(|it| environment.get(it).is_some())

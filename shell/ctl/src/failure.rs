@@ -40,6 +40,11 @@ pub(crate) struct RequestError {
     pub(crate) unreachable: bool,
 }
 
+/// Formats a hint as the daemon does.
+pub(crate) fn hint_line(hint: impl std::fmt::Display) -> String {
+    format!("  hint: {hint}\n")
+}
+
 impl RequestError {
     /// Creates an error with a single cause.
     pub(crate) fn new(text: impl Into<String>) -> Self {
@@ -62,14 +67,14 @@ impl RequestError {
 
     /// Formats the error as key commands report it, with the given exit status.
     pub(crate) fn with_status(&self, status: u8) -> CliError {
-        let mut text = format!("Error:  {}\n", self.text);
+        let mut text = format!("{}\n", self.text);
         if !self.causes.is_empty() {
             for (number, cause) in self.causes.iter().enumerate() {
                 text.push_str(&format!("error #{number}: {cause}\n"));
             }
             text.push('\n');
         }
-        CliError::with_status(status, text)
+        CliError { label: "Error:  ", ..CliError::with_status(status, text) }
     }
 
     /// Formats the error as key commands report it, with [`SERVER_ERROR`].
@@ -96,11 +101,14 @@ impl CliError {
 
     /// Returns the whole text for standard error.
     pub(crate) fn text(&self) -> String {
-        let mut text = format!("{}{}", self.label, self.message);
-        for hint in &self.hints {
-            text.push_str(&format!("hint: {hint}\n"));
-        }
-        text
+        let hints: String = self.hints.iter().map(hint_line).collect();
+        format!("{}{}{hints}", self.label, self.message)
+    }
+
+    /// Gives the error the prefix of Quorate's own commands. Scripts match that of `etcdctl` only
+    /// for its commands.
+    pub(crate) fn of_own_command(self) -> Self {
+        Self { label: if self.message.is_empty() { "" } else { "quorate: " }, ..self }
     }
 
     /// Appends a line with a remedy, or with a detail that etcdctl's message lacks.

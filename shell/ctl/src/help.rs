@@ -1,20 +1,14 @@
-//! Renders the help in the format of `etcdctl`, and describes flags to clap.
+//! Renders the help of the v2 syntax in the format of `etcdctl`, and describes flags to clap.
 
 use std::fmt::Write as _;
 
+use crate::ProgramName;
 use crate::args::{Command, Flag, FlagKind};
 use crate::commands::{HELP, visible};
 
-/// The client's name in help and messages.
-pub(crate) const PROGRAM: &str = "quorate ctl";
-
 /// Returns the help of a command. `path` is its full name, such as `member list`.
-pub(crate) fn command(path: &str, command: &'static Command) -> String {
-    command_of(PROGRAM, path, command)
-}
-
-/// Like [`command`], for a path that follows `program`.
-pub(crate) fn command_of(program: &str, path: &str, command: &'static Command) -> String {
+pub(crate) fn command(program: ProgramName, path: &str, command: &'static Command) -> String {
+    let program = program.as_str();
     if !command.commands.is_empty() {
         return group(program, command);
     }

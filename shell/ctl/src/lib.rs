@@ -21,13 +21,16 @@ mod layout;
 mod members;
 mod net;
 mod overview;
+mod page;
 mod password;
+mod program;
 pub mod progress;
 mod run;
 mod settings;
 mod store;
 mod users;
 mod v3;
+mod variables;
 
 use std::ffi::OsString;
 use std::fs::File;
@@ -49,18 +52,19 @@ use commands::{COMMANDS, COMPLETE, GLOBAL_FLAGS, find};
 use console::Console;
 use dialect::Dialect;
 use failure::{CliError, NO_COMMAND};
-use help::PROGRAM;
 use run::CommandRun;
 use settings::{Environment, Format, Settings};
 
-pub use complete::{binary_commands, command, script};
+pub use complete::{binary_commands, command, script, shell_hint};
 pub use connection::Connection;
-pub use dialect::ProgramName;
-pub use overview::{command_help, help};
+pub use overview::help;
+pub use page::HelpPage;
 pub use password::prompt_on_terminal;
-pub use settings::TlsFiles;
-pub use v3::migrate::{command as migrate_command, help as migrate_help, run as migrate};
-pub use v3::{command_position, is_binary_command};
+pub use program::ProgramName;
+pub use settings::{TlsFiles, with_host};
+pub use v3::migrate::{command as migrate_command, run as migrate};
+pub use v3::{command_help, command_position, is_binary_command};
+pub use variables::clean_variable;
 
 /// What the client needs from the binary.
 pub trait Host {
@@ -117,12 +121,15 @@ pub async fn run(
     let texts: Vec<String> = args.iter().map(|arg| arg.to_string_lossy().into_owned()).collect();
     let is_api_implied = dialect::is_api_implied(program, &texts, &environment);
     let result = match Dialect::of(program, &texts, &environment) {
-        Dialect::V2 => start_v2(&texts, is_api_implied, &environment, host, console).await,
+        Dialect::V2 => start_v2(program, &texts, is_api_implied, &environment, host, console).await,
         Dialect::V3 => start_v3(program, args, is_api_implied, &environment, host, console).await,
     };
     match result {
         Ok(()) => 0,
         Err(error) => {
+            let is_own = program == ProgramName::Quorate
+                && command_position(&texts).is_some_and(|at| v3::is_own_command(&texts[at]));
+            let error = if is_own { error.of_own_command() } else { error };
             console.eprint(error.text());
             error.status
         }
@@ -148,23 +155,25 @@ async fn start_v3(
     console: Console,
 ) -> Result<(), CliError> {
     let words: Vec<Bytes> = args.into_iter().map(|arg| arg.into_vec().into()).collect();
-    let mut line = match program {
-        ProgramName::Quorate => v3::CommandLine::parse_of_binary(&words)?,
-        _ => v3::CommandLine::parse(&words)?,
-    };
+    let mut line = v3::CommandLine::parse_as(program, &words)?;
     line.is_api_implied = is_api_implied;
     let command = line.command().filter(|command| command.name != COMPLETE);
     let Some(command) = command else {
-        console.print(if line.global.is_set("version") { v3::version() } else { overview::help() });
+        console.print(match program {
+            _ if line.global.is_set("version") => v3::version(program),
+            ProgramName::QuorateCtl => overview::help(program),
+            _ => v3::help(&line),
+        });
         return Ok(());
     };
     if line.global.is_set("help") || !command.commands.is_empty() {
-        console.print(overview::help_of(&line, command));
+        console.print(v3::help(&line));
         return Ok(());
     }
-    let settings = v3::V3Settings::new(&line.global, environment)?;
+    let add_hint = |error| line.with_help_hint(error);
+    let settings = v3::V3Settings::new(&line.global, environment).map_err(add_hint)?;
     if !line.is_v2_command {
-        return v3::run(&line, settings, environment, host, console).await;
+        return v3::run(&line, settings, environment, host, console).await.map_err(add_hint);
     }
     let (mut args, settings) = (line.to_v2_args(), &settings.common);
     if settings.format == Format::Json {
@@ -172,10 +181,12 @@ async fn start_v3(
         args.push("json", "true");
     }
     let args = &args;
-    execute(&CommandRun { group: command.name, command, args, settings, console }, host).await
+    execute(&CommandRun { program, group: command.name, command, args, settings, console }, host)
+        .await
 }
 
 async fn start_v2(
+    program: ProgramName,
     args: &[String],
     is_api_implied: bool,
     environment: &Environment,
@@ -183,21 +194,24 @@ async fn start_v2(
     console: Console,
 ) -> Result<(), CliError> {
     let (mut global, rest) = parse_global(&GLOBAL_FLAGS, args)
-        .map_err(|cause| usage_error(console, ". ", &cause, &overview::help()))?;
-    let (group, command, parsed) = match parse(rest, &mut global, console)? {
+        .map_err(|cause| usage_error(console, ". ", &cause, &overview::help(program)))?;
+    let (group, command, parsed) = match parse(program, rest, &mut global, console)? {
         Invocation::Text(text) => {
             console.print(text);
             return Ok(());
         }
         Invocation::Completions(line) => {
-            complete::print(line, environment, host, console).await;
+            complete::print(program, line, environment, host, console).await;
             return Ok(());
         }
         Invocation::Command(group, command, parsed) => (group, command, parsed),
     };
     let settings = Settings::new(&global, environment)?;
-    execute(&CommandRun { group, command, args: &parsed, settings: &settings, console }, host)
-        .await?;
+    execute(
+        &CommandRun { program, group, command, args: &parsed, settings: &settings, console },
+        host,
+    )
+    .await?;
     // etcdctl has these two names only for v3.
     if let Some(name @ ("put" | "del")) = rest.first().map(String::as_str)
         && is_api_implied
@@ -245,67 +259,70 @@ fn unknown_command(commands: &'static [Command], name: &str) -> CliError {
 }
 
 fn parse<'a>(
+    program: ProgramName,
     args: &'a [String],
     global: &mut ParsedArgs,
     console: Console,
 ) -> Result<Invocation<'a>, CliError> {
     if global.is_set("help") {
-        return Ok(Invocation::Text(overview::help()));
+        return Ok(Invocation::Text(overview::help(program)));
     }
     if global.is_set("version") {
-        let version = env!("CARGO_PKG_VERSION");
-        return Ok(Invocation::Text(format!("{PROGRAM} version: {version}\nAPI version: 2\n")));
+        return Ok(Invocation::Text(program.version("2")));
     }
     let Some((name, rest)) = args.split_first() else {
-        return Ok(Invocation::Text(overview::help()));
+        return Ok(Invocation::Text(overview::help(program)));
     };
     let command = find(&COMMANDS, name).ok_or_else(|| unknown_command(&COMMANDS, name))?;
     if command.name == COMPLETE {
         return Ok(Invocation::Completions(rest.last().map(String::as_str).unwrap_or_default()));
     }
     if command.name == "help" {
-        return help_for(&COMMANDS, rest, "");
+        return help_for(program, &COMMANDS, rest, "");
     }
     if command.commands.is_empty() {
-        return parse_leaf(command, command.name, command.name, rest, global, console);
+        return parse_leaf(program, command, command.name, command.name, rest, global, console);
     }
     match rest {
-        [] => Ok(Invocation::Text(help::command(name, command))),
+        [] => Ok(Invocation::Text(help::command(program, name, command))),
         [word, ..] if ["-h", "--h", "-help", "--help"].contains(&word.as_str()) => {
-            Ok(Invocation::Text(help::command(name, command)))
+            Ok(Invocation::Text(help::command(program, name, command)))
         }
         [word, rest @ ..] if word == "help" || word == "h" => {
-            help_for(command.commands, rest, command.name)
+            help_for(program, command.commands, rest, command.name)
         }
         [flag, ..] if flag.starts_with('-') => {
             let name = flag.trim_start_matches('-');
             let cause = format!("flag provided but not defined: -{name}");
-            Err(usage_error(console, ". ", &cause, &help::command(command.name, command)))
+            Err(usage_error(console, ". ", &cause, &help::command(program, command.name, command)))
         }
         [name, rest @ ..] => {
             let found = find(command.commands, name)
                 .ok_or_else(|| unknown_command(command.commands, name))?;
             let path = format!("{} {}", command.name, found.name);
-            parse_leaf(found, command.name, &path, rest, global, console)
+            parse_leaf(program, found, command.name, &path, rest, global, console)
         }
     }
 }
 
 /// Handles `help [COMMAND]` within `group`, which is empty at the top level.
 fn help_for<'a>(
+    program: ProgramName,
     commands: &'static [Command],
     args: &[String],
     group: &str,
 ) -> Result<Invocation<'a>, CliError> {
     let text = match args {
-        [] if group.is_empty() => overview::help(),
-        [] => find(&COMMANDS, group).map(|it| help::command(group, it)).unwrap_or_default(),
+        [] if group.is_empty() => overview::help(program),
+        [] => {
+            find(&COMMANDS, group).map(|it| help::command(program, group, it)).unwrap_or_default()
+        }
         [name, rest @ ..] => {
             let found = find(commands, name).ok_or_else(|| unknown_command(commands, name))?;
             if !found.commands.is_empty() && !rest.is_empty() {
-                return help_for(found.commands, rest, found.name);
+                return help_for(program, found.commands, rest, found.name);
             }
-            help::command(format!("{group} {}", found.name).trim_start(), found)
+            help::command(program, format!("{group} {}", found.name).trim_start(), found)
         }
     };
     Ok(Invocation::Text(text))
@@ -313,6 +330,7 @@ fn help_for<'a>(
 
 /// Parses the arguments of a command that is not a group. `path` is its full name.
 fn parse_leaf<'a>(
+    program: ProgramName,
     command: &'static Command,
     group: &'static str,
     path: &str,
@@ -320,7 +338,7 @@ fn parse_leaf<'a>(
     global: &mut ParsedArgs,
     console: Console,
 ) -> Result<Invocation<'a>, CliError> {
-    let help = || help::command(path, command);
+    let help = || help::command(program, path, command);
     let parsed = parse_command(command, &GLOBAL_FLAGS, args, global)
         .map_err(|cause| usage_error(console, ": ", &cause, &help()))?;
     if global.is_set("help") {

@@ -5,7 +5,6 @@ use quorate_shell::Platform;
 
 use crate::console::Console;
 use crate::failure::{CliError, RequestError};
-use crate::help::PROGRAM;
 use crate::net::{ClusterClient, Member, Request, decode, escape_segment};
 
 /// `member list`
@@ -67,6 +66,7 @@ pub(crate) async fn add<P: Platform>(
 pub(crate) async fn remove<P: Platform>(
     cluster: &ClusterClient<P>,
     console: Console,
+    program: &str,
     id: &str,
 ) -> Result<(), CliError> {
     let members = cluster.members().await.map_err(|error| {
@@ -76,7 +76,7 @@ pub(crate) async fn remove<P: Platform>(
         let named = members.iter().find(|member| member.name == id);
         let hint = named.map_or_else(String::new, |member| {
             format!(
-                "Found a member named {id}; if this is correct, please use its ID, eg:\n\t{PROGRAM} \
+                "Found a member named {id}; if this is correct, please use its ID, eg:\n\t{program} \
                  member remove {}\n",
                 member.id
             )

@@ -1,11 +1,11 @@
-//! The help pages that list global flags: that of `quorate ctl`, and those of the v3 commands.
+//! The top-level help of `quorate ctl`, and of `etcdctl` for v2.
 
 use std::fmt::Write as _;
 
 use crate::args::Command;
 use crate::commands::{COMMANDS, GLOBAL_FLAGS, visible};
-use crate::help::{PROGRAM, command_of, option_lines, push_commands};
-use crate::v3;
+use crate::help::{option_lines, push_commands};
+use crate::{ProgramName, v3};
 
 /// How a command line selects an API.
 const DESCRIPTION: &str = "\
@@ -21,12 +21,17 @@ const DESCRIPTION: &str = "\
    v2; with --api 3 or ETCDCTL_API=3 they use the v3 keys. Each global option of v3 has a variable,
    such as ETCDCTL_ENDPOINTS.";
 
-/// Returns the top-level help of `quorate ctl`.
-pub fn help() -> String {
+/// Returns the top-level help of a program that has the v2 syntax.
+pub fn help(program: ProgramName) -> String {
+    let description = match program.is_of_etcd() {
+        true => "ETCDCTL_API=2 selects the V2 commands. They have separate keys and users.",
+        false => DESCRIPTION,
+    };
+    let program = program.as_str();
     let mut text = format!(
-        "NAME:\n   {PROGRAM} - A simple command line client for etcd and Quorate.\n\nUSAGE:\n   \
-         {PROGRAM} [global options] command [command options] [arguments...]\n\nVERSION:\n   \
-         {}\n\nDESCRIPTION:\n   {DESCRIPTION}\n",
+        "NAME:\n   {program} - A simple command line client for etcd and Quorate.\n\nUSAGE:\n   \
+         {program} [global options] command [command options] [arguments...]\n\nVERSION:\n   \
+         {}\n\nDESCRIPTION:\n   {description}\n",
         env!("CARGO_PKG_VERSION")
     );
     let is_status = |command: &&Command| command.name == "status";
@@ -43,25 +48,4 @@ pub fn help() -> String {
         }
     }
     text
-}
-
-/// Returns the help of a client command of the binary, such as `["lease", "grant"]`.
-pub fn command_help(path: &[String]) -> Option<String> {
-    let words: Vec<_> = path.iter().map(|word| word.clone().into()).collect();
-    let line = v3::CommandLine::parse_of_binary(&words).ok()?;
-    Some(help_of(&line, line.command()?))
-}
-
-/// Returns the help of `command`, which `line` names.
-pub(crate) fn help_of(line: &v3::CommandLine, command: &'static Command) -> String {
-    let text = command_of(line.program(), &line.name(), command);
-    if line.program() == PROGRAM || !command.commands.is_empty() {
-        return text;
-    }
-    let flags = v3::GLOBAL_FLAGS.iter().filter(|flag| !matches!(flag.names[0], "3" | "api"));
-    format!(
-        "{}\n\nGLOBAL OPTIONS (each has a variable, such as ETCDCTL_ENDPOINTS):\n   {}\n",
-        text.trim_end(),
-        option_lines(flags).join("\n   ")
-    )
 }

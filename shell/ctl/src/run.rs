@@ -15,16 +15,17 @@ use crate::keys::{self, KeyAction, KeysResponse, Precondition};
 use crate::net::{ClusterClient, basic_auth};
 use crate::settings::{Api, Format, Settings};
 use crate::store::KeysClient;
-use crate::{health, members, password, users, v3};
+use crate::{ProgramName, health, members, password, users, v3};
 
 const V3_STAYS_OPEN: &str = "\
 this enabled auth for the v2 API. The v3 keys stay open without a password. To protect them, run:
-  quorate user add root --endpoints URL
-  quorate auth enable --endpoints URL
+  PROGRAM user add root --endpoints URL
+  PROGRAM auth enable --endpoints URL
 URL is a client URL with the password of the v2 root, such as http://root:PASSWORD@127.0.0.1:2379";
 
 /// A command with its arguments.
 pub(crate) struct CommandRun<'a> {
+    pub(crate) program: ProgramName,
     /// The command's group, or its own name if it has none.
     pub(crate) group: &'static str,
     pub(crate) command: &'static Command,
@@ -64,10 +65,11 @@ impl CommandRun<'_> {
             ("role", name) if name != "list" && count != 1 => {
                 usage_error("Please provide a role name\n")
             }
-            ("backup", _) => usage_error(
-                "'quorate ctl' does not copy data directories: back up the running cluster with \
+            ("backup", _) => usage_error(&format!(
+                "'{}' does not copy data directories: back up the running cluster with \
                  'quorate backup -endpoints URLS -to FILE'\n",
-            ),
+                self.program.as_str()
+            )),
             _ => Ok(()),
         }
     }
@@ -98,12 +100,14 @@ impl CommandRun<'_> {
         match (self.group, self.command.name) {
             ("member", "list") => members::print(&cluster, console).await,
             ("member", "add") => members::add(&cluster, console, first, second).await,
-            ("member", "remove") => members::remove(&cluster, console, first).await,
+            ("member", "remove") => {
+                members::remove(&cluster, console, self.program.as_str(), first).await
+            }
             ("member", _) => members::update(&cluster, console, first, second).await,
             ("auth", name) => {
                 users::auth(&cluster, console, name).await?;
                 if name == "enable" && self.count_v3_key(&cluster, "/").await.is_some() {
-                    console.warn(V3_STAYS_OPEN);
+                    console.warn(V3_STAYS_OPEN.replace("PROGRAM", self.program.with_v3()));
                 }
                 Ok(())
             }
@@ -157,7 +161,8 @@ impl CommandRun<'_> {
         if self.count_v3_key(cluster, key).await.unwrap_or(0) == 0 {
             return error;
         }
-        error.hint("the v3 API has this key, and its keys are separate: use 'quorate get'")
+        let v3 = self.program.with_v3();
+        error.hint(format!("the v3 API has this key, and its keys are separate: use '{v3} get'"))
     }
 
     async fn count_v3_key<P: Platform>(

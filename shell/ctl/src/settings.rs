@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use crate::args::ParsedArgs;
 use crate::failure::CliError;
+use crate::variables::clean_variable;
 
 const DEFAULT_ENDPOINTS: &str = "http://127.0.0.1:2379,http://127.0.0.1:4001";
 
@@ -12,7 +13,7 @@ pub(crate) struct Environment(Vec<(String, String)>);
 
 impl Environment {
     pub(crate) fn new(variables: Vec<(String, String)>) -> Self {
-        Self(variables)
+        Self(variables.iter().map(|(name, value)| clean_variable(name, value)).collect())
     }
 
     /// Returns a variable's value, unless it is unset or empty.
@@ -160,13 +161,28 @@ pub(crate) fn split_endpoints(text: &str) -> Vec<String> {
 /// Returns an endpoint as a URL, with `scheme` if it has none.
 pub(crate) fn endpoint_url(endpoint: &str, scheme: &str) -> String {
     let url = endpoint.trim_end_matches('/');
-    match url.split_once(':') {
+    let url = match url.split_once(':') {
         _ if url.contains("://") => url.to_owned(),
         // `unix:PATH` is a socket, and `unix:2379` a host with that name.
         Some((socket @ ("unix" | "unixs"), path)) if path.parse::<u16>().is_err() => {
             format!("{socket}://{path}")
         }
         _ => format!("{scheme}://{url}"),
+    };
+    with_host(&url)
+}
+
+/// Completes an endpoint that has a port but no host, which in Go means this machine.
+pub fn with_host(endpoint: &str) -> String {
+    let start = endpoint.find("://").map_or(0, |at| at + "://".len());
+    let start = endpoint.rfind('@').map_or(start, |at| at + 1);
+    let (before, address) = endpoint.split_at(start);
+    let port = address.trim().trim_end_matches('/').strip_prefix(':');
+    match port.filter(|port| port.parse::<u16>().is_ok() && !before.starts_with("unix")) {
+        // gRPC verifies the certificate for this name.
+        Some(port) if before.starts_with("https") => format!("{before}localhost:{port}"),
+        Some(port) => format!("{before}127.0.0.1:{port}"),
+        None => endpoint.to_owned(),
     }
 }
 
@@ -204,6 +220,15 @@ mod tests {
         assert_eq!(
             parse_endpoints(" \"http://a:1/, b:2 ,,'https://c' \" "),
             ["http://a:1", "http://b:2", "https://c"]
+        );
+    }
+
+    #[test]
+    fn endpoint_without_a_host_is_this_machine() {
+        assert_eq!(
+            parse_endpoints(":1, https://:2/,http://u:p@:3,[::1]:4,:x,unix://:5").join(" "),
+            "http://127.0.0.1:1 https://localhost:2 http://u:p@127.0.0.1:3 http://[::1]:4 \
+             http://:x unix://:5"
         );
     }
 

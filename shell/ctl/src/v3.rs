@@ -8,9 +8,11 @@ mod auth;
 mod client;
 mod commands;
 mod confirm;
+mod database;
 mod endpoints;
 mod error;
 mod go;
+mod help;
 mod key_range;
 mod kv;
 mod lease;
@@ -33,24 +35,24 @@ use tokio::signal::ctrl_c;
 
 pub(crate) use args::CommandLine;
 pub use args::is_binary_command;
-pub(crate) use commands::{COMMANDS, GLOBAL_FLAGS, binary_commands};
+pub(crate) use commands::{
+    COMMANDS, GLOBAL_FLAGS, binary_commands, is_own_command, listed_commands,
+};
+pub use help::command_help;
+pub(crate) use help::help;
 pub(crate) use lookup::{candidates, count_anonymously};
 pub use settings::command_position;
 pub(crate) use settings::{V3Settings, is_format_shorthand};
 
-use crate::Host;
 use crate::console::Console;
 use crate::failure::CliError;
-use crate::help::PROGRAM;
 use crate::net::discovery;
 use crate::password::{self, INTERRUPTED};
 use crate::settings::{Environment, TlsFiles};
+use crate::{Host, ProgramName, complete};
 use client::Client;
 use error::{FAILED, bad_arguments, error, silent};
 use report::Printer;
-
-/// The release of `etcdctl` whose output this client has.
-const API_VERSION: &str = "3.5";
 
 /// What a command works with.
 struct Context<'a, P> {
@@ -61,9 +63,9 @@ struct Context<'a, P> {
     printer: Printer,
 }
 
-/// Returns the output of `version`.
-pub(crate) fn version() -> String {
-    format!("{PROGRAM} version: {}\nAPI version: {API_VERSION}\n", env!("CARGO_PKG_VERSION"))
+/// Returns the output of `version`, which names the release of `etcdctl` whose output it has.
+pub(crate) fn version(program: ProgramName) -> String {
+    program.version(if program.is_of_etcd() { "3.6" } else { "3.5" })
 }
 
 /// Executes a command line.
@@ -77,8 +79,10 @@ pub(crate) async fn run(
     let printer = printer(&settings, console);
     let name = line.name();
     match name.as_str() {
-        "version" => return printer.line(version().trim_end()),
-        "snapshot status" => return snapshot::status(line, host, printer),
+        "version" => return printer.line(version(line.program).trim_end()),
+        "completion" => return printer.line(completion(line)?.trim_end()),
+        "hashkv" => return database::hash(line, host, printer),
+        "snapshot status" => return database::status(line, host, printer),
         "snapshot restore" => return snapshot::restore(line, host, printer),
         "history" if line.flags.value("from").is_some() => {
             return undo::history::of_backup(line, host, printer);
@@ -95,6 +99,16 @@ pub(crate) async fn run(
         result = execute(&context, &name, host) => result,
         _ = ctrl_c(), if needs_handler => Err(silent(INTERRUPTED)),
     }
+}
+
+fn completion(line: &CommandLine) -> Result<String, CliError> {
+    let script = match line.arguments.as_slice() {
+        [shell] => complete::script_of_link(line.program, &String::from_utf8_lossy(shell)),
+        _ => None,
+    };
+    script.ok_or_else(|| {
+        error(FAILED, "completion needs the name of a shell").hint(complete::shell_hint())
+    })
 }
 
 const fn printer(settings: &V3Settings, console: Console) -> Printer {

@@ -6,7 +6,6 @@
 mod directory;
 mod follow;
 
-use std::env;
 use std::fs::File;
 use std::io::{self, Error, ErrorKind, Seek as _, Write as _};
 use std::path::Path;
@@ -25,6 +24,7 @@ use quorate_shell::{FetchResult, fetch_with_head};
 use rustix::fs::{Advice, fadvise};
 use tempfile::NamedTempFile;
 
+use crate::connection::read_variable;
 use crate::flags::{CommandLine, DEFAULT_KEEP_FOR};
 use crate::new_dir::progress_bar;
 use crate::platform::{TokioPlatform, parent_dir, sync_dir};
@@ -69,7 +69,7 @@ impl<'a> Target<'a> {
             (_, None, Some(_)) => Refusal::new("-keep needs -to-dir"),
             (None, None, None) => backup::missing_flag("backup", "to", "the file to write"),
         };
-        let usage = "use -to FILE for one backup, or -to-dir DIR -keep N for the last N";
+        let usage = "use 'quorate backup FILE' for one backup, or DIR -keep N for the last N";
         Err(refusal.hint(usage).into_syntax_error())
     }
 }
@@ -82,8 +82,8 @@ pub(crate) fn run(cli: &CommandLine) -> Result<Vec<String>, Refusal> {
     if let Some(user) = cli.subcommand_flag("user") {
         sources = sources.with_user("--user", user)?;
     }
-    if let Some(user) = env::var_os(USER_VARIABLE).filter(|user| !user.is_empty()) {
-        sources = sources.with_user(USER_VARIABLE, &user.to_string_lossy())?;
+    if let Some(user) = read_variable(USER_VARIABLE) {
+        sources = sources.with_user(USER_VARIABLE, &user)?;
     }
     let config = Config::validate(cli.settings.clone(), TokioPlatform::random())?;
     match target {

@@ -4,12 +4,13 @@
 //! overrides the `ETCDCTL_*` variable, which may have been exported for another cluster.
 
 use std::env;
+use std::ffi::OsString;
 use std::io::{IsTerminal as _, stdin};
 
 use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
 use quorate_core::base::error::Refusal;
 use quorate_core::base::tls::TlsRole;
-use quorate_ctl::{Connection, TlsFiles, prompt_on_terminal};
+use quorate_ctl::{Connection, TlsFiles, clean_variable, prompt_on_terminal, with_host};
 
 use crate::flags::{Command, CommandLine, connection_flags};
 use crate::platform::EndpointTls;
@@ -18,6 +19,14 @@ use crate::{backup, ctl, serve};
 /// Installs the TLS settings, and rewrites two flags for the command: `endpoints` has whole URLs,
 /// and `user` is `NAME:PASSWORD`.
 pub(crate) fn resolve(cli: &mut CommandLine) -> Result<(), Refusal> {
+    // The client completes the endpoints of these two, once it has chosen their scheme.
+    let has_client = matches!(cli.command, Command::Backup | Command::Join);
+    if let Some(list) =
+        cli.subcommand_flag("endpoints").filter(|it| !has_client || it.contains('@'))
+    {
+        let list: Vec<_> = list.split(',').map(with_host).collect();
+        cli.set_subcommand_flag("endpoints", Some(list.join(",")));
+    }
     let (role, variables) = match cli.command {
         Command::Backup => (TlsRole::Client, variables("backup")),
         Command::Join => (TlsRole::Client, variables("join")),
@@ -78,8 +87,15 @@ fn variable(flag: &str) -> String {
 /// Reads the variables of a command's connection flags.
 fn variables(command: &str) -> Vec<(String, String)> {
     let flags = connection_flags(command).map(|flag| flag.name).chain(["endpoints"]);
-    let read = |name| env::var(&name).ok().filter(|it| !it.is_empty()).map(|value| (name, value));
-    flags.map(variable).filter_map(read).collect()
+    flags.map(variable).filter_map(|name| read_variable(&name).map(|it| (name, it))).collect()
+}
+
+/// Returns the cleaned value of a client's variable, unless it is empty.
+pub(crate) fn read_variable(name: &str) -> Option<String> {
+    let clean = |(name, value): (OsString, OsString)| {
+        clean_variable(&name.to_string_lossy(), &value.to_string_lossy())
+    };
+    env::vars_os().map(clean).find(|it| it.0 == name && !it.1.is_empty()).map(|it| it.1)
 }
 
 /// Returns the name and password that the connection flags or their variables ask for.
@@ -92,8 +108,7 @@ fn login(
     // `join` cannot log in at a Unix socket.
     let ignores_variable = endpoints.contains('@')
         || cli.command == Command::Join && endpoints.starts_with("unix")
-        || cli.command == Command::Backup
-            && env::var_os(backup::USER_VARIABLE).is_some_and(|user| !user.is_empty());
+        || cli.command == Command::Backup && read_variable(backup::USER_VARIABLE).is_some();
     let Some((name, password)) = connection.user().filter(|_| flag.is_some() || !ignores_variable)
     else {
         return Ok(None);

@@ -24,12 +24,21 @@ use crate::{flags, mmap, restore};
 
 /// Whether the binary was called through a link named `etcdctl` or `etcdutl`.
 pub(crate) fn is_called_as_etcdctl() -> bool {
+    link_name().is_some()
+}
+
+fn link_name() -> Option<ProgramName> {
     let program = std::env::args_os().next().unwrap_or_default();
-    matches!(Path::new(&program).file_name().and_then(OsStr::to_str), Some("etcdctl" | "etcdutl"))
+    match Path::new(&program).file_name().and_then(OsStr::to_str) {
+        Some("etcdctl") => Some(ProgramName::Etcdctl),
+        Some("etcdutl") => Some(ProgramName::Etcdutl),
+        _ => None,
+    }
 }
 
 /// Runs the client with the arguments of this process. Keys and values need not be UTF-8.
 pub(crate) fn run(program: ProgramName) -> Result<ExitCode, Refusal> {
+    let program = link_name().unwrap_or(program);
     let skipped = if program == ProgramName::QuorateCtl { 2 } else { 1 };
     run_client(skipped, async |args, variables, host| {
         quorate_ctl::run(program, args, variables, host).await

@@ -18,7 +18,7 @@ pub(crate) fn run_command(
     for notice in &cli.notices {
         console::error(format_args!("quorate: warning: {notice}"));
     }
-    for line in work(cli)? {
+    for line in work(cli).map_err(|refusal| cli.with_help_hint(refusal))? {
         console::line(line);
     }
     Ok(ExitCode::SUCCESS)

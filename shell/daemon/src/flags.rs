@@ -1,12 +1,14 @@
 //! Parses the command line, in Go's flag syntax.
 //!
 //! etcd accepts `-name infra0`, `--name infra0` and `-name=infra0` alike. The core normalizes these
-//! forms and interprets the values. clap parses the normalized form, and renders the help, the
-//! completions and the manual page (`command`).
+//! forms and interprets the values. `command` has the table of the commands, from which `help` and
+//! clap render the help, the completions and the manual page.
 
 mod command;
 mod connection;
+mod help;
 mod hints;
+mod operands;
 mod print_config;
 #[cfg(test)]
 mod tests;
@@ -14,20 +16,20 @@ mod tests;
 use std::ffi::OsString;
 use std::fs;
 
-use clap_complete::Shell;
 use quorate_core::base::error::Refusal;
-use quorate_core::base::secret::redact;
 use quorate_core::config::arguments::{self, Arguments};
 use quorate_core::config::{
     Flag, GivenValue, Settings, ValueSource, flags, sanitize_value, variable_name,
 };
 use quorate_core::state::cluster::version::ETCD_RELEASE;
+use quorate_ctl::ProgramName;
 
 pub(crate) use command::{DEFAULT_KEEP_FOR, DEFAULT_SALVAGE_FILE};
 pub(crate) use connection::connection_flags;
 pub(crate) use print_config::{ConfigFormat, command_line, print_config};
 
-use command::{Subcommand, serve};
+use command::{Operands, Subcommand};
+use operands::GivenFlags;
 
 /// The output of `quorate -h`. A test checks that it names every command, and fits on one screen.
 const SHORT_HELP: &str = include_str!("flags/short_help.txt");
@@ -40,6 +42,8 @@ pub(crate) struct CommandLine {
     pub(crate) notices: Vec<String>,
     /// The values of the member flags.
     pub(crate) settings: Settings,
+    /// The name of the subcommand, if the daemon parses its flags.
+    subcommand: Option<&'static str>,
     /// The values of the subcommand's own flags.
     subcommand_flags: Vec<(&'static str, String)>,
 }
@@ -107,11 +111,20 @@ impl CommandLine {
         self.subcommand_flags.extend(value.map(|value| (flag, value)));
     }
 
+    /// Points to the subcommand's help, if it has found its command line malformed.
+    pub(crate) fn with_help_hint(&self, refusal: Refusal) -> Refusal {
+        match self.subcommand {
+            Some(name) if refusal.syntax => refusal.hint(hints::see_help(name)),
+            _ => refusal,
+        }
+    }
+
     const fn new(command: Command) -> Self {
         Self {
             command,
             notices: Vec::new(),
             settings: Settings::new(),
+            subcommand: None,
             subcommand_flags: Vec::new(),
         }
     }
@@ -133,6 +146,10 @@ fn version() -> String {
 /// Moves the command before any connection flags, which `etcdctl` also takes first.
 pub(crate) fn move_command_first(args: &mut [OsString]) {
     let words: Vec<String> = args.iter().cloned().map(lossy_string).collect();
+    // Only the client knows which syntax `quorate help ctl COMMAND` means.
+    if words.len() > 2 && words[..2] == ["help", "ctl"] {
+        return args.swap(0, 1);
+    }
     let Some(at @ 1..) = quorate_ctl::command_position(&words) else { return };
     // A member has some of these flags too, and in `-debug false` the last word is no command.
     let may_be_member = arguments::read(&words[..at], flags::all()).is_ok();
@@ -153,51 +170,58 @@ pub(crate) fn parse(
 ) -> Result<CommandLine, Refusal> {
     let mut args: Vec<OsString> = args.into_iter().collect();
     move_command_first(&mut args);
+    let is_lossy = args.iter().any(|arg| arg.to_str().is_none());
     let args: Vec<String> = args.into_iter().map(lossy_string).collect();
     if hints::is_version_request(&args) {
         return Ok(CommandLine::print(version()));
     }
     let Some((first, rest)) = args.split_first() else { return parse_serve(&args, environment) };
-    let (subcommand, command) = match (first.as_str(), rest) {
+    let command: fn(Vec<String>) -> Command = match (first.as_str(), rest) {
         ("help", _) => return help(rest),
         ("-h", []) => return help(&[]),
         // The remaining commands handle `-help` with their flags.
-        ("ctl" | "migrate" | "man" | "completions" | "version", [arg])
-            if hints::is_help_flag(arg) =>
-        {
+        ("ctl" | "migrate", [arg]) if hints::is_help_flag(arg) => return help(&args[..1]),
+        ("version" | "completions", [.., arg]) if hints::is_help_flag(arg) => {
             return help(&args[..1]);
         }
         ("ctl", _) => return Ok(CommandLine::new(Command::Ctl)),
         ("migrate", _) => return Ok(CommandLine::new(Command::Migrate)),
+        ("completions", _) => return completions(rest),
         ("version", [flag, ..]) if flag.starts_with('-') => {
             return Ok(CommandLine::print(version()));
         }
-        ("completions", _) => return completions(rest),
-        ("man", []) => return Ok(CommandLine::print(command::man())),
-        ("gateway", _) => {
-            return parse_start(&command::GATEWAY, Command::Gateway, rest, environment);
-        }
-        ("grpc-proxy", _) => {
-            return parse_start(&command::GRPC_PROXY, Command::GrpcProxy, rest, environment);
-        }
-        ("replay", _) => return parse_replay(rest),
-        ("verify", _) => return parse_with_dir(&command::VERIFY, Command::Verify, rest),
-        ("salvage", _) => return parse_with_dir(&command::SALVAGE, Command::Salvage, rest),
-        // `import` takes no member flags, so it ignores the environment.
-        ("import", _) => return read_subcommand(&command::IMPORT, Command::Import, rest),
-        ("dev", _) => (&command::DEV, Command::Dev),
-        ("backup", _) => (&command::BACKUP, Command::Backup),
-        ("restore", _) => (&command::RESTORE, Command::Restore),
-        ("reset-root", _) => (&command::RESET_ROOT, Command::ResetRoot),
-        ("discovery", _) => (&command::DISCOVERY, Command::Discovery),
-        ("explain", _) => (&command::EXPLAIN, Command::Explain),
-        ("join", _) => (&command::JOIN, Command::Join),
+        ("version", _) => |_| Command::Print(version()),
+        ("man", _) => |_| Command::Print(command::man()),
+        ("gateway", _) => |_| Command::Gateway,
+        ("grpc-proxy", _) => |_| Command::GrpcProxy,
+        ("replay", _) => Command::Replay,
+        ("verify", _) => |dir| Command::Verify(dir.concat()),
+        ("salvage", _) => |dir| Command::Salvage(dir.concat()),
+        ("import", _) => |_| Command::Import,
+        ("dev", _) => |_| Command::Dev,
+        ("backup", _) => |_| Command::Backup,
+        ("restore", _) => |_| Command::Restore,
+        ("reset-root", _) => |_| Command::ResetRoot,
+        ("discovery", _) => |_| Command::Discovery,
+        ("explain", _) => |_| Command::Explain,
+        ("join", _) => |_| Command::Join,
         (name, _) if quorate_ctl::is_binary_command(name) => {
             return Ok(CommandLine::new(Command::Client));
         }
         _ => return parse_serve(&args, environment),
     };
-    let parsed = read_subcommand(subcommand, command, rest)?;
+    let subcommand = command::find(first).expect("the table has each of these names");
+    if is_lossy && subcommand.operands != Operands::None {
+        // With a replacement character, the path would name another file.
+        return Err(Refusal::new(format!("an argument of quorate {first} is not UTF-8"))
+            .hint("rename the file, or use a symbolic link to it"));
+    }
+    let parsed = parse_subcommand(subcommand, command, rest)
+        .map_err(|refusal| hints::add_hints(refusal, subcommand.name, rest))?;
+    // A command without member flags ignores the environment.
+    if !flags::all().any(|flag| (subcommand.accepts)(flag.name)) {
+        return Ok(parsed);
+    }
     merge_settings(parsed, environment, subcommand.accepts)
 }
 
@@ -205,17 +229,15 @@ pub(crate) fn parse(
 fn help(args: &[String]) -> Result<CommandLine, Refusal> {
     let text = match args {
         [] => Some(SHORT_HELP.to_owned()),
-        [arg, ..] if hints::is_help_flag(arg) => command::help("help"),
+        [arg, ..] if hints::is_help_flag(arg) => command::find("help").map(help::of),
         [flag, ..] if flag.starts_with('-') => Some(SHORT_HELP.to_owned()),
-        [name, ..] if quorate_ctl::is_binary_command(name) => quorate_ctl::command_help(args),
-        [name, ..] if name == "ctl" => Some(quorate_ctl::help()),
-        [name, ..] if name == "migrate" => Some(quorate_ctl::migrate_help()),
-        [name, ..] => command::help(name),
+        [name, ..] if name == "ctl" => Some(quorate_ctl::help(ProgramName::QuorateCtl)),
+        [name, ..] if name == "migrate" || quorate_ctl::is_binary_command(name) => {
+            quorate_ctl::command_help(args)
+        }
+        [name, ..] => command::find(name).map(help::of),
     };
-    let unknown = || {
-        let refusal = syntax_error(format!("there is no command '{}'", redact(&args.join(" "))));
-        hints::add_command_hint(refusal, args).hint("'quorate help' lists the commands")
-    };
+    let unknown = || hints::unknown_command(&args.join(" ")).into_syntax_error();
     text.map(CommandLine::print).ok_or_else(unknown)
 }
 
@@ -224,14 +246,14 @@ fn parse_serve(
     args: &[String],
     environment: impl IntoIterator<Item = (OsString, OsString)>,
 ) -> Result<CommandLine, Refusal> {
-    let add_hint = |refusal| hints::unknown_command(refusal, args);
-    let Arguments::Flags(args) = arguments::read(args, flags::all()).map_err(add_hint)? else {
-        return Ok(CommandLine::print(serve().render_long_help().to_string()));
+    let reword = |refusal| hints::reword_first_word(refusal, args);
+    let Arguments::Flags(given) = arguments::read(args, flags::all()).map_err(reword)? else {
+        return Ok(CommandLine::print(help::of_member()));
     };
     let mut parsed = CommandLine::new(Command::Serve);
-    read_flags(serve(), args, flags::all(), |flag, value| {
-        parsed.settings.set(flag.name, GivenValue { text: value, source: ValueSource::Flag });
-    })?;
+    for (flag, text) in last_values(flags::all(), &given) {
+        parsed.settings.set(flag.name, GivenValue { text, source: ValueSource::Flag });
+    }
     if parsed.settings.text("version").is_some_and(is_true) {
         return Ok(CommandLine::print(version()));
     }
@@ -242,88 +264,40 @@ fn parse_serve(
     merge_settings(parsed, environment, |_| true)
 }
 
-/// Parses `quorate COMMAND start [FLAGS]`.
-fn parse_start(
+/// Parses the words after a subcommand. `command` takes its operands. If the words include `-help`,
+/// the result prints the help instead.
+fn parse_subcommand(
     subcommand: &'static Subcommand,
-    command: Command,
+    command: fn(Vec<String>) -> Command,
     args: &[String],
-    environment: impl IntoIterator<Item = (OsString, OsString)>,
 ) -> Result<CommandLine, Refusal> {
     let name = subcommand.name;
+    let print_help = || Ok(CommandLine::print(help::of(subcommand)));
     let args = match args.split_first() {
+        _ if !subcommand.has_start => args,
         Some((first, rest)) if first == "start" => rest,
         Some((first, _)) if !hints::is_help_flag(first) => {
             return Err(syntax_error(format!("quorate {name} needs the command start")).hint(
                 format!("name it before the flags: quorate {name} start -endpoints HOST:PORT"),
             ));
         }
-        _ => return help(&[name.to_owned()]),
+        _ => return print_help(),
     };
-    let mut parsed = read_subcommand(subcommand, command, args)?;
-    // As in etcd, this flag adds to its earlier values.
-    if let Arguments::Flags(given) = arguments::read(args, subcommand.flags())?
-        && let Some((_, all)) = parsed.subcommand_flags.iter_mut().find(|it| it.0 == "endpoints")
-    {
-        let earlier = given.iter().rev().filter(|(name, _)| *name == "endpoints").skip(1);
-        earlier.for_each(|(_, list)| *all = format!("{list},{all}"));
-    }
-    merge_settings(parsed, environment, subcommand.accepts)
-}
-
-/// Parses `quorate replay DIR... [FLAGS]`.
-fn parse_replay(args: &[String]) -> Result<CommandLine, Refusal> {
-    let dir_count = args.iter().take_while(|arg| !arg.starts_with('-')).count();
-    let (dirs, args) = args.split_at(dir_count);
-    let parsed = read_subcommand(&command::REPLAY, Command::Replay(dirs.to_vec()), args)?;
-    if dirs.is_empty() && matches!(parsed.command, Command::Replay(_)) {
-        return Err(syntax_error("quorate replay needs the directory of a recording".to_owned())
-            .hint("name it first: quorate replay DIR")
-            .hint("to record a member, set -record or send it SIGUSR1"));
-    }
-    Ok(parsed)
-}
-
-/// Parses `quorate COMMAND DIR [FLAGS]`.
-fn parse_with_dir(
-    subcommand: &'static Subcommand,
-    command: fn(String) -> Command,
-    args: &[String],
-) -> Result<CommandLine, Refusal> {
-    let name = subcommand.name;
-    match args {
-        [dir, flags @ ..] if !dir.starts_with('-') => {
-            read_subcommand(subcommand, command(dir.clone()), flags)
+    let Some((given, operands)) = operands::read(subcommand, args)? else { return print_help() };
+    let mut parsed = CommandLine::new(command(operands));
+    parsed.subcommand = Some(name);
+    for (flag, mut text) in last_values(subcommand.flags(), &given) {
+        if subcommand.has_start && flag.name == "endpoints" {
+            // As in etcd, this flag adds to its earlier values.
+            let lists = given.iter().filter(|(name, _)| *name == flag.name);
+            text = Vec::from_iter(lists.map(|(_, list)| sanitize_value(flag, list))).join(",");
         }
-        [arg, ..] if hints::is_help_flag(arg) => help(&[name.to_owned()]),
-        _ => Err(syntax_error(format!("quorate {name} needs the data directory of a member"))
-            .hint(format!("name it before the flags: quorate {name} DIR"))),
-    }
-}
-
-/// Reads the flags of a subcommand. If they include `-help`, the result prints the help instead.
-fn read_subcommand(
-    subcommand: &'static Subcommand,
-    command: Command,
-    args: &[String],
-) -> Result<CommandLine, Refusal> {
-    let add_hint = |refusal| match command {
-        Command::Backup => hints::add_backup_hint(refusal, args),
-        Command::Explain => hints::add_command_hint(refusal, args),
-        _ => refusal,
-    };
-    let mut parser = subcommand.to_clap(|_| true);
-    let Arguments::Flags(args) = arguments::read(args, subcommand.flags()).map_err(add_hint)?
-    else {
-        return Ok(CommandLine::print(parser.render_long_help().to_string()));
-    };
-    let mut parsed = CommandLine::new(command);
-    read_flags(parser, args, subcommand.flags(), |flag, value| {
         if subcommand.non_member_flags().any(|own_flag| own_flag.name == flag.name) {
-            parsed.subcommand_flags.push((flag.name, sanitize_value(flag, &value)));
+            parsed.subcommand_flags.push((flag.name, sanitize_value(flag, &text)));
         } else {
-            parsed.settings.set(flag.name, GivenValue { text: value, source: ValueSource::Flag });
+            parsed.settings.set(flag.name, GivenValue { text, source: ValueSource::Flag });
         }
-    })?;
+    }
     Ok(parsed)
 }
 
@@ -368,24 +342,12 @@ fn merge_settings(
     Ok(parsed)
 }
 
-/// Parses the flags with clap, in the form `--name=value` because it is unambiguous.
-fn read_flags(
-    command: clap::Command,
-    args: Vec<(&'static str, String)>,
+/// Returns each flag that is given, with its last value.
+fn last_values(
     flags: impl Iterator<Item = &'static Flag>,
-    mut on_flag: impl FnMut(&'static Flag, String),
-) -> Result<(), Refusal> {
-    let args = args.into_iter().map(|(name, value)| format!("--{name}={value}"));
-    let matches = command
-        .no_binary_name(true)
-        .try_get_matches_from(args)
-        .map_err(|error| syntax_error(error.to_string()))?;
-    for flag in flags {
-        if let Some(value) = matches.get_one::<String>(flag.name) {
-            on_flag(flag, value.clone());
-        }
-    }
-    Ok(())
+    given: &GivenFlags,
+) -> impl Iterator<Item = (&'static Flag, String)> {
+    flags.filter_map(|flag| Some((flag, given.iter().rfind(|it| it.0 == flag.name)?.1.clone())))
 }
 
 /// Parses `quorate completions SHELL`.
@@ -395,9 +357,9 @@ fn completions(args: &[String]) -> Result<CommandLine, Refusal> {
     {
         return Ok(CommandLine::print(command::completions(shell)));
     }
-    let names: Vec<String> = command::SHELLS.iter().map(Shell::to_string).collect();
     Err(syntax_error("'quorate completions' needs the name of a shell".to_owned())
-        .hint(format!("use one of {}", names.join(", "))))
+        .hint(quorate_ctl::shell_hint())
+        .hint(hints::see_help("completions")))
 }
 
 fn syntax_error(message: String) -> Refusal {

@@ -20,6 +20,7 @@ use etcd_dir::EtcdDir;
 pub(crate) fn run(cli: &CommandLine) -> Result<Vec<String>, Refusal> {
     let from = cli.subcommand_flag("from").ok_or_else(|| {
         Refusal::new("'quorate import' needs -from DIR, the data directory of an etcd member")
+            .hint("use 'quorate import DIR -data-dir NEW_DIR'")
             .into_syntax_error()
     })?;
     let to = cli.subcommand_flag("data-dir").unwrap_or_default();

@@ -90,7 +90,8 @@ pub(crate) fn run(cli: &CommandLine, dirs: &[String]) -> Result<ExitCode, Refusa
     if let (Some(timeline), Some(path)) = (timeline, cli.subcommand_flag("timeline"))
         && let Err(cause) = fs::write(path, timeline.html())
     {
-        return Err(Refusal::new(format!("cannot write the timeline to {path}: {cause}")));
+        return Err(Refusal::new(format!("cannot write the timeline to {path}: {cause}"))
+            .hint("set -timeline to a file in a directory that you can write to"));
     }
     Ok(status)
 }

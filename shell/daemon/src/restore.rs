@@ -49,6 +49,7 @@ pub(crate) fn run(cli: &CommandLine) -> Result<Vec<String>, Refusal> {
     let from = cli.subcommand_flag("from").filter(|from| !from.is_empty());
     let from = from.ok_or_else(|| {
         backup::missing_flag("restore", "from", "a backup, or a snapshot of etcd")
+            .hint("use 'quorate restore FILE'")
     })?;
     let revisions = cli.subcommand_flag("bump-revision").unwrap_or("0");
     let bump = RevisionBump::parse(revisions, cli.is_subcommand_flag_set("mark-compacted"))?;

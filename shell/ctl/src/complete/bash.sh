@@ -1,16 +1,16 @@
 
-_quorate_with_ctl() {
+_PROGRAM_with_ctl() {
     if [[ ! ${COMP_WORDS[1]} =~ ^(CLIENT_COMMANDS)$ || $COMP_CWORD -lt 2 ]]; then
-        _quorate "$@"
+        _PROGRAM "$@"
         return
     fi
     local IFS=$'\n' word
     COMPREPLY=()
     while read -r word; do
         COMPREPLY+=("$(printf %q "$word")")
-    done < <("${COMP_WORDS[0]}" ctl complete -- "${COMP_LINE:0:COMP_POINT}" 2>/dev/null)
+    done < <("${COMP_WORDS[0]}" QUERY -- "${COMP_LINE:0:COMP_POINT}" 2>/dev/null)
     if [[ ${#COMPREPLY[@]} -eq 1 && ${COMPREPLY[0]} == */ ]]; then
         compopt -o nospace
     fi
 }
-complete -F _quorate_with_ctl -o bashdefault -o default quorate
+complete -F _PROGRAM_with_ctl -o bashdefault -o default PROGRAM

@@ -1,11 +1,11 @@
 
-_quorate_with_ctl() {
+_PROGRAM_with_ctl() {
     if [[ ${words[2]} != (CLIENT_COMMANDS) || $CURRENT -lt 3 ]]; then
-        _quorate "$@"
+        _PROGRAM "$@"
         return
     fi
     local -a found
-    found=("${(@f)$(${words[1]} ctl complete -- "${(j: :)words[1,CURRENT]}" 2>/dev/null)}")
+    found=("${(@f)$(${words[1]} QUERY -- "${(j: :)words[1,CURRENT]}" 2>/dev/null)}")
     compadd -Q -S '' -- ${found:#}
 }
-compdef _quorate_with_ctl quorate
+compdef _PROGRAM_with_ctl PROGRAM

@@ -4,13 +4,14 @@
 //! because keys and values need not be UTF-8.
 
 use bytes::Bytes;
+use quorate_core::config::closest;
 
-use super::commands::{COMMANDS, GLOBAL_FLAGS, UNSUPPORTED, binary_commands};
+use super::commands::{COMMANDS, GLOBAL_FLAGS, binary_commands, extra_commands, unsupported};
 use super::error::{BAD_ARGUMENTS, FAILED, bad_arguments, error};
+use crate::ProgramName;
 use crate::args::{self, Command, Flag, FlagKind, ParsedArgs, ValueError, looks_like_flag};
 use crate::commands::{self as v2, find};
 use crate::failure::CliError;
-use crate::help::PROGRAM;
 
 /// A parsed command line.
 #[derive(Debug, Default)]
@@ -19,8 +20,7 @@ pub(crate) struct CommandLine {
     pub(crate) path: Vec<&'static Command>,
     /// Whether only the v2 syntax has this command, like `status` and `export`.
     pub(crate) is_v2_command: bool,
-    /// Whether the path follows `quorate`, and not `quorate ctl`.
-    is_of_binary: bool,
+    pub(crate) program: ProgramName,
     /// Whether `quorate ctl` has chosen v3 only because of a command or flag.
     pub(crate) is_api_implied: bool,
     pub(crate) global: ParsedArgs,
@@ -31,15 +31,15 @@ pub(crate) struct CommandLine {
 }
 
 impl CommandLine {
-    /// Parses the words after the client's name.
+    /// Parses the words after `quorate ctl`.
     pub(crate) fn parse(words: &[Bytes]) -> Result<Self, CliError> {
-        Self::default().parse_rest(words)
+        Self::parse_as(ProgramName::QuorateCtl, words)
     }
 
-    /// Parses the words after `quorate`.
-    pub(crate) fn parse_of_binary(words: &[Bytes]) -> Result<Self, CliError> {
-        let line = Self { is_of_binary: true, ..Self::default() }.parse_rest(words)?;
-        if line.global.value("api").is_some_and(|api| api != "3") {
+    /// Parses the words after `program`.
+    pub(crate) fn parse_as(program: ProgramName, words: &[Bytes]) -> Result<Self, CliError> {
+        let line = Self { program, ..Self::default() }.parse_rest(words)?;
+        if program == ProgramName::Quorate && line.global.value("api").is_some_and(|it| it != "3") {
             return Err(error(FAILED, format!("quorate {} always uses the v3 API", line.name()))
                 .hint("for the v2 API, use 'quorate ctl'"));
         }
@@ -48,7 +48,8 @@ impl CommandLine {
 
     /// Parses the words after a command of the binary, which `group` describes.
     pub(super) fn parse_below(group: &'static Command, words: &[Bytes]) -> Result<Self, CliError> {
-        Self { path: vec![group], is_of_binary: true, ..Self::default() }.parse_rest(words)
+        Self { path: vec![group], program: ProgramName::Quorate, ..Self::default() }
+            .parse_rest(words)
     }
 
     fn parse_rest(self, words: &[Bytes]) -> Result<Self, CliError> {
@@ -62,7 +63,7 @@ impl CommandLine {
                 line.arguments.extend(rest.by_ref().cloned());
             } else if looks_like_flag(&text) {
                 let next = || rest.next().map(|word| String::from_utf8_lossy(word).into_owned());
-                line.parse_flag(&text, next).map_err(|cause| line.usage_error(&cause))?;
+                line.parse_flag(&text, next)?;
             } else {
                 line.arguments.push(word.clone());
             }
@@ -100,26 +101,26 @@ impl CommandLine {
         let commands = self.command().map_or(&COMMANDS[..], |group| group.commands);
         let exact = find(commands, name);
         let of_v2 = find(&v2::COMMANDS, name).filter(|_| is_top && exact.is_none());
-        let of_binary = binary_commands().find(|it| is_top && self.is_of_binary && it.name == name);
+        let extra = extra_commands(self.program).into_iter().find(|it| is_top && it.name == name);
         let prefixed: Vec<_> = commands.iter().filter(|it| it.name.starts_with(name)).collect();
         let unique = prefixed.first().copied().filter(|_| prefixed.len() == 1);
-        if let Some(command) = of_binary.or(exact).or(of_v2).or(unique) {
+        if let Some(command) = extra.or(exact).or(of_v2).or(unique) {
             self.is_v2_command = of_v2.is_some();
             self.path.push(command);
             return Ok(());
         }
-        let program = self.program();
-        if let Some((_, remedy)) = UNSUPPORTED.iter().find(|(known, _)| is_top && *known == name) {
-            return Err(error(FAILED, format!("{program} does not support {name}")).hint(remedy));
+        let program = self.program.as_str();
+        if let Some(remedies) = unsupported(self.program, name).filter(|_| is_top) {
+            let refusal = error(FAILED, format!("{program} does not support {name}"));
+            return Err(remedies.iter().fold(refusal, CliError::hint));
         }
         let parent = format!("{program} {}", self.name());
         let unknown =
             error(FAILED, format!("unknown command {name:?} for {:?}", parent.trim_end()));
-        let closest = quorate_core::config::closest(name, commands.iter().map(|it| it.name));
-        Err(match closest {
-            Some(closest) => unknown.hint(format!("did you mean '{closest}'?")),
-            None => unknown.hint(self.help_hint()),
-        })
+        let extras = extra_commands(self.program).into_iter().filter(|_| is_top);
+        let names = commands.iter().chain(extras).map(|it| it.name);
+        let suggestion = closest(name, names).map(|name| format!("did you mean '{name}'?"));
+        Err(suggestion.into_iter().chain([self.help_hint()]).fold(unknown, CliError::hint))
     }
 
     /// Parses one flag. `next` takes the following word.
@@ -127,7 +128,7 @@ impl CommandLine {
         &mut self,
         word: &str,
         next: impl FnOnce() -> Option<String>,
-    ) -> Result<(), String> {
+    ) -> Result<(), CliError> {
         let own = self.command().map(|command| command.flags).unwrap_or_default();
         let lookup = |word: &str| match args::find(own, word) {
             Some((flag, _)) => Some((flag, true)),
@@ -142,35 +143,47 @@ impl CommandLine {
         };
         let Some(((flag, is_own), value)) = lookup(name).map(|it| (it, value)).or_else(joined)
         else {
-            return Err(match name.chars().nth(1) {
+            let cause = match name.chars().nth(1) {
                 Some('-') | None => format!("unknown flag: {name}"),
                 Some(short) => format!("unknown shorthand flag: '{short}' in {name}"),
-            });
+            };
+            let names = own.iter().chain(&GLOBAL_FLAGS).map(|flag| flag.names[0]);
+            let suggestion = closest(name.trim_start_matches('-'), names.filter(|it| it.len() > 1));
+            let hints = suggestion.map(|name| format!("did you mean --{name}?")).into_iter();
+            return Err(hints.chain([self.help_hint()]).fold(error(FAILED, cause), CliError::hint));
         };
         let value = flag.take_value(value, next);
-        let value = value.ok_or_else(|| format!("flag needs an argument: {name}"))?;
+        let value =
+            value.ok_or_else(|| self.usage_error(&format!("flag needs an argument: {name}")))?;
         check_value(flag, &value).map_err(|cause| {
-            format!("invalid argument {value:?} for \"--{}\" flag: {cause}", flag.names[0])
+            let name = flag.names[0];
+            self.usage_error(&format!("invalid argument {value:?} for \"--{name}\" flag: {cause}"))
         })?;
         let parsed = if is_own { &mut self.flags } else { &mut self.global };
         parsed.push(flag.names[0], value);
         Ok(())
     }
 
-    fn usage_error(&self, cause: &str) -> CliError {
+    pub(super) fn usage_error(&self, cause: &str) -> CliError {
         error(FAILED, cause).hint(self.help_hint())
     }
 
-    fn help_hint(&self) -> String {
-        if self.is_of_binary {
-            return format!("see 'quorate {} --help'", self.name());
-        }
-        format!("see '{}'", format!("{PROGRAM} -3 help {}", self.name()).trim_end())
+    /// Points to the help, if the arguments were refused without a remedy.
+    pub(crate) fn with_help_hint(&self, error: CliError) -> CliError {
+        let lacks_remedy = error.status == BAD_ARGUMENTS && error.hints.is_empty();
+        if lacks_remedy { error.hint(self.help_hint()) } else { error }
     }
 
-    /// Returns the words before the command.
-    pub(crate) const fn program(&self) -> &'static str {
-        if self.is_of_binary { "quorate" } else { PROGRAM }
+    fn help_hint(&self) -> String {
+        // Without `-3`, `quorate ctl` would print the help of the v2 command with that name.
+        let api = if self.program == ProgramName::QuorateCtl { " -3" } else { "" };
+        let command = format!("{}{api} {}", self.program.as_str(), self.name());
+        format!("see '{} --help'", command.trim_end())
+    }
+
+    /// Whether this is a command of `quorate migrate`.
+    pub(super) fn is_migrate(&self) -> bool {
+        self.path.first().is_some_and(|group| group.name == "migrate")
     }
 
     /// Returns the command, or the group if the line ends there.
@@ -201,7 +214,7 @@ impl CommandLine {
 /// Whether the client handles `quorate NAME`, if only to say what replaces that command of `etcdctl`.
 pub fn is_binary_command(name: &str) -> bool {
     binary_commands().any(|command| command.name == name || command.aliases.contains(&name))
-        || UNSUPPORTED.iter().any(|(known, _)| *known == name)
+        || unsupported(ProgramName::Quorate, name).is_some()
 }
 
 /// Converts an argument that must be text, such as a name.
@@ -271,11 +284,14 @@ mod tests {
     #[test]
     fn errors_name_the_word_and_a_remedy() {
         for (text, expected) in [
-            ("put a -3", "unknown shorthand flag: '3' in -3\nhint: see 'quorate ctl -3 help put'"),
-            ("lease grnat", "\"grnat\" for \"quorate ctl lease\"\nhint: did you mean 'grant'?"),
+            (
+                "put a -3",
+                "unknown shorthand flag: '3' in -3\n  hint: see 'quorate ctl -3 put --help'",
+            ),
+            ("lease grnat", "\"grnat\" for \"quorate ctl lease\"\n  hint: did you mean 'grant'?"),
             ("l", "unknown command \"l\""),
-            ("make-mirror x", "does not support make-mirror\nhint: use etcdctl"),
-            ("get a --pasword=secret", "unknown flag: --pasword\n"),
+            ("make-mirror x", "does not support make-mirror\n  hint: use etcdctl"),
+            ("get a --pasword=secret", "unknown flag: --pasword\n  hint: did you mean --password?"),
         ] {
             let error = CommandLine::of(text).unwrap_err();
             assert!(error.text().contains(expected), "{text}: {}", error.text());

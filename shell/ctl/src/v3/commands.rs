@@ -5,19 +5,31 @@ mod undo;
 
 pub(crate) use flags::GLOBAL_FLAGS;
 
+use crate::ProgramName;
 use crate::args::ArgKind::{File, Key, Lease, Member, Role, Text, User};
 use crate::args::Command;
-use crate::commands::{command, group};
+use crate::commands::{command, find, group};
 
-/// Commands of `etcdctl` that this client lacks, and what to use instead.
-pub(super) const UNSUPPORTED: [(&str, &str); 3] = [
-    (
-        "make-mirror",
-        "use etcdctl, which works with Quorate, or 'quorate ctl -3 export' and 'import' for one copy",
-    ),
-    ("check", "use etcdctl, which works with Quorate"),
-    ("completion", "use 'quorate completions SHELL'"),
-];
+/// Returns the remedies, if `name` is a command of etcd's tools that `program` lacks.
+pub(super) fn unsupported(program: ProgramName, name: &str) -> Option<Vec<String>> {
+    let original = "use etcdctl from a release of etcd, which works with Quorate".to_owned();
+    Some(match name {
+        "check" => vec![original],
+        "make-mirror" => {
+            let client = if program.is_of_etcd() { "etcdctl" } else { "quorate ctl --api 3" };
+            vec![original, format!("for one copy, use '{client} export' and '{client} import'")]
+        }
+        "completion" => vec!["use 'quorate completions SHELL'".to_owned()],
+        "migrate" if program.is_of_etcd() => vec![
+            "that command rewrites etcd's own database, and this program is Quorate, which \
+             upgrades its files by itself"
+                .to_owned(),
+            "for a data directory of etcd, use that command from a release of etcd".to_owned(),
+            "to move a cluster from etcd to Quorate, run 'quorate migrate check'".to_owned(),
+        ],
+        _ => return None,
+    })
+}
 
 /// Every command, in the order of the help.
 pub(crate) static COMMANDS: [Command; 20] = [
@@ -113,13 +125,57 @@ pub(crate) static COMMANDS: [Command; 20] = [
 ];
 
 /// Unlike in `quorate ctl status`, `-w` selects the format, as it does for the other commands.
-static STATUS: Command = command(
-    "status",
-    "show whether the cluster is healthy, and if not, why",
-    " ",
-    &[],
-    &flags::STATUS,
-);
+static STATUS: Command = Command {
+    statuses: &[
+        (0, "The cluster is healthy."),
+        (1, "A flag is unknown or malformed."),
+        (4, "The output format is not supported."),
+        (5, "The cluster is unhealthy, or cannot be reached."),
+        (128, "A connection flag or its variable is invalid."),
+    ],
+    ..command(
+        "status",
+        "show whether the cluster is healthy, and if not, why",
+        " ",
+        &[],
+        &flags::STATUS,
+    )
+};
+
+/// The commands that exist only under etcd's names. Only `etcdutl` has the second.
+static ETCD_COMMANDS: [Command; 2] = [
+    command("completion", "print the completions for a shell", "<shell>", &[Text], &[]),
+    command(
+        "hashkv",
+        "show the hash of a file's key history",
+        "<file>",
+        &[File],
+        &[flags::HASH_REV],
+    ),
+];
+
+/// The commands that only this program has. No prefix selects them.
+pub(super) fn extra_commands(program: ProgramName) -> Vec<&'static Command> {
+    match program {
+        ProgramName::Quorate => binary_commands().collect(),
+        ProgramName::QuorateCtl => Vec::new(),
+        ProgramName::Etcdctl => vec![&ETCD_COMMANDS[0]],
+        ProgramName::Etcdutl => ETCD_COMMANDS.iter().collect(),
+    }
+}
+
+/// The commands in the help and the completions of `etcdctl` or `etcdutl`.
+pub(crate) fn listed_commands(program: ProgramName) -> impl Iterator<Item = &'static Command> {
+    let is_listed = move |command: &&Command| {
+        program != ProgramName::Etcdutl || matches!(command.name, "snapshot" | "version")
+    };
+    COMMANDS.iter().filter(is_listed).chain(extra_commands(program))
+}
+
+/// Whether `quorate NAME` is a client command that `etcdctl` lacks.
+pub(crate) fn is_own_command(name: &str) -> bool {
+    binary_commands().any(|command| command.name == name) && find(&COMMANDS, name).is_none()
+}
 
 /// The commands that follow `quorate` directly. The binary has a `version` of its own.
 pub(crate) fn binary_commands() -> impl Iterator<Item = &'static Command> {
@@ -161,7 +217,7 @@ const ENDPOINT: [Command; 3] = [
 
 const SNAPSHOT: [Command; 3] = [
     command("save", "save a snapshot of one endpoint", "<file>", &[File], &[]),
-    command("status", "show the hash, revision, rows and size of a file", "<file>", &[File], &[]),
+    command("status", "show the hash, revision, keys and size of a file", "<file>", &[File], &[]),
     command("restore", "create a data directory from a file", "<file>", &[File], &flags::RESTORE),
 ];
 

@@ -17,7 +17,7 @@ use tokio::time::Instant;
 use super::Context;
 use super::client::{CallError, Client};
 use super::error::{FAILED, error, silent};
-use super::report::{EndpointHealth, Report, alarm_name};
+use super::report::{EndpointHealth, Layout, Report, alarm_name};
 use crate::failure::CliError;
 
 /// Returns the name of each endpoint, or with `--cluster` of each client URL, and a client for it.
@@ -77,14 +77,14 @@ async fn check_health<P: Platform>(
 pub(super) async fn status<P: Platform>(context: &Context<'_, P>) -> Result<(), CliError> {
     let (statuses, failure) =
         query(context, &RpcRequest::Status(StatusRequest {}), "status").await?;
-    context.printer.print(&Report::Status(&statuses))?;
+    context.printer.print(&Report::Status(&statuses, Layout::of(context.line.program)))?;
     failure.map_or(Ok(()), |_| Err(silent(FAILED)))
 }
 
 pub(super) async fn hash<P: Platform>(context: &Context<'_, P>) -> Result<(), CliError> {
     let request = RpcRequest::HashKv(HashKvRequest { revision: context.line.flags.number("rev") });
     let (hashes, failure) = query(context, &request, "hash").await?;
-    context.printer.print(&Report::Hashes(&hashes))?;
+    context.printer.print(&Report::Hashes(&hashes, Layout::of(context.line.program)))?;
     failure.map_or(Ok(()), |failure| Err(error(FAILED, failure)))
 }
 
@@ -116,8 +116,10 @@ async fn query<P: Platform, R: Message + Default>(
 /// Defragments one endpoint at a time, because an etcd member serves no request meanwhile.
 pub(super) async fn defragment<P: Platform>(context: &Context<'_, P>) -> Result<(), CliError> {
     if context.line.flags.value("data-dir").is_some_and(|dir| !dir.is_empty()) {
-        return Err(error(FAILED, "quorate does not support defrag --data-dir").hint(
-            "Quorate reclaims space automatically; for a directory of etcd, use 'etcdutl defrag'",
+        let cause = format!("{} does not support defrag --data-dir", context.line.program.as_str());
+        return Err(error(FAILED, cause).hint(
+            "Quorate reclaims space automatically; for a directory of etcd, use 'etcdutl defrag' \
+             from a release of etcd",
         ));
     }
     let mut result = Ok(());

@@ -21,6 +21,19 @@ pub(super) const BAD_ARGUMENTS: u8 = 128;
 /// The reader has closed the pipe. Shells report this status for a process that SIGPIPE ends.
 pub(super) const BROKEN_PIPE: u8 = 141;
 
+/// The exit statuses of the commands of `etcdctl`, for their help.
+pub(super) const STATUSES: [(u8, &str); 9] = [
+    (0, "Success, also if a key is missing or a transaction's comparison fails."),
+    (FAILED, "A request has failed, or a command or flag is unknown or malformed."),
+    (BAD_CONNECTION, "The login has failed, or a lease cannot be queried or renewed."),
+    (INVALID_INPUT, "The input of txn or watch -i is malformed."),
+    (UNSUPPORTED, "A flag has an unsupported value."),
+    (INTERRUPTED, "A watch was canceled, or a snapshot was not saved."),
+    (IO, "The output cannot be written."),
+    (BAD_ARGUMENTS, "The arguments do not fit the command."),
+    (BROKEN_PIPE, "The reader has closed the pipe."),
+];
+
 pub(super) fn error(status: u8, cause: impl Display) -> CliError {
     CliError { label: "Error: ", ..CliError::with_status(status, format!("{cause}\n")) }
 }

@@ -21,7 +21,8 @@ use quorate_shell::Platform;
 use serde::Serialize;
 use tokio::signal::ctrl_c;
 
-pub use commands::{command, help};
+pub use commands::command;
+pub(super) use commands::{OUTPUT, UNUSED_FLAGS};
 
 use super::error::{bad_arguments, error, silent};
 use super::settings::Format;
@@ -61,8 +62,14 @@ pub async fn run(args: Vec<OsString>, variables: Vec<(String, String)>, host: &i
     let Err(failure) = start(args, variables, host, console).await else {
         return 0;
     };
+    let failure = failure.of_own_command();
     console.eprint(failure.text());
     failure.status
+}
+
+/// Parses the words after `quorate migrate`.
+pub(super) fn parse(words: &[Bytes]) -> Result<CommandLine, CliError> {
+    CommandLine::parse_below(&MIGRATE, words)
 }
 
 async fn start(
@@ -73,10 +80,10 @@ async fn start(
 ) -> Result<(), CliError> {
     let usage = |error| CliError { status: USAGE, ..error };
     let words: Vec<Bytes> = args.into_iter().map(|arg| arg.into_vec().into()).collect();
-    let line = CommandLine::parse_below(&MIGRATE, &words).map_err(usage)?;
+    let line = parse(&words).map_err(usage)?;
     let command = line.path.get(1).map(|command| command.name);
     if command.is_none() || line.global.is_set("help") {
-        console.print(commands::help_of(command));
+        console.print(super::help(&line));
         return Ok(());
     }
     let environment = Environment::new(variables.clone());
@@ -88,7 +95,10 @@ async fn start(
     let has_etcd_command = takes_settings && line.separator == Some(0);
     if !line.arguments.is_empty() && !has_etcd_command {
         let unexpected = error(USAGE, format!("quorate {} takes no arguments", line.name()));
-        let hint = if takes_settings { "put -- before etcd's command line" } else { "see --help" };
+        let hint = match takes_settings {
+            true => "put -- before etcd's command line",
+            false => "see 'quorate migrate finish --help'",
+        };
         return Err(unexpected.hint(hint));
     }
     let given = etcd_settings(&line, variables).map_err(usage)?;

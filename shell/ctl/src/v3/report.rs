@@ -1,4 +1,4 @@
-//! The results of v3 commands, and their output in the formats of `etcdctl` 3.5.
+//! The results of v3 commands, and their output in the formats of `etcdctl`.
 
 mod fields;
 mod json;
@@ -23,10 +23,12 @@ use quorate_core::proto::maintenance::{
     StatusResponse,
 };
 use quorate_core::proto::watch::WatchResponse;
+use quorate_core::state::v3::keyspace::KvHash;
 use quorate_core::tools::backup::SnapshotStatus;
 
 use super::error::{UNSUPPORTED, error};
 use super::settings::Format;
+use crate::ProgramName;
 use crate::console::Console;
 use crate::failure::CliError;
 use output::Output;
@@ -59,14 +61,20 @@ pub(super) enum Report<'a> {
         summary: String,
     },
     Health(&'a [EndpointHealth]),
-    Status(&'a [(String, StatusResponse)]),
-    Hashes(&'a [(String, HashKvResponse)]),
+    Status(&'a [(String, StatusResponse)], Layout),
+    Hashes(&'a [(String, HashKvResponse)], Layout),
     Alarms(&'a AlarmResponse),
     Downgrade {
         response: &'a DowngradeResponse,
         summary: String,
     },
-    Snapshot(&'a SnapshotStatus),
+    /// As of etcd 3.6, it has a version, and `keys` no longer counts all rows.
+    Snapshot {
+        status: &'a SnapshotStatus,
+        keys: u64,
+        version: Option<String>,
+    },
+    FileHash(KvHash),
     AuthStatus(&'a AuthStatusResponse),
     User {
         name: &'a str,
@@ -83,6 +91,21 @@ pub(super) enum Report<'a> {
         response: &'a HeaderResponse,
         summary: Vec<u8>,
     },
+}
+
+/// The release of `etcdctl` whose columns and fields a report has.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Layout {
+    Etcd35,
+    Etcd36,
+}
+
+impl Layout {
+    /// Under etcd's names, the output fits the version that they print. Quorate's own commands keep
+    /// their released columns.
+    pub(super) const fn of(program: ProgramName) -> Self {
+        if program.is_of_etcd() { Self::Etcd36 } else { Self::Etcd35 }
+    }
 }
 
 /// The result of one health check.
@@ -163,7 +186,11 @@ fn protobuf(report: &Report<'_>) -> Option<Vec<u8>> {
         Report::Role { response, .. } => response.encode_to_vec(),
         Report::Roles(response) => response.encode_to_vec(),
         Report::Done { response, .. } => response.encode_to_vec(),
-        Report::Health(_) | Report::Status(_) | Report::Hashes(_) | Report::Snapshot(_) => {
+        Report::Health(_)
+        | Report::Status(..)
+        | Report::Hashes(..)
+        | Report::Snapshot { .. }
+        | Report::FileHash(_) => {
             return None;
         }
     })

@@ -168,8 +168,6 @@ fn merge(given: &ParsedArgs, environment: &Environment) -> Result<ParsedArgs, Cl
             Some((environment.get(&variable)?, variable))
         });
         if let Some((value, variable)) = found {
-            // A password may begin or end with a blank.
-            let value = if matches!(name, "user" | "password") { value } else { value.trim() };
             check_value(flag, value).map_err(|cause| {
                 error(BAD_ARGUMENTS, format!("invalid value {value:?} for {variable}: {cause}"))
             })?;

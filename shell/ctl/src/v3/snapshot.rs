@@ -1,4 +1,4 @@
-//! `snapshot`: saves, inspects and restores snapshots in etcd's format.
+//! `snapshot`: saves and restores snapshots in etcd's format.
 
 use std::ffi::{OsStr, OsString};
 use std::fs::{self, File, OpenOptions};
@@ -10,14 +10,14 @@ use std::path::{Path, PathBuf};
 use quorate_core::api::v3::RpcRequest;
 use quorate_core::base::secret::redact;
 use quorate_core::proto::maintenance::{SnapshotRequest, SnapshotResponse};
-use quorate_core::tools::backup::{SnapshotStatus, SnapshotVerifier};
+use quorate_core::tools::backup::SnapshotVerifier;
 use quorate_shell::Platform;
 use quorate_shell::timer::with_timeout;
 
 use super::client::{CallError, Client};
 use super::error::{FAILED, INTERRUPTED, bad_arguments, error};
 use super::process::StopSignals;
-use super::report::{Printer, Report};
+use super::report::Printer;
 use super::{CommandLine, Context};
 use crate::Host;
 use crate::failure::CliError;
@@ -33,7 +33,7 @@ const RESTORE_FLAGS: [&str; 6] = [
     "skip-hash-check",
 ];
 
-fn file_argument<'a>(line: &'a CommandLine, usage: &str) -> Result<&'a Path, CliError> {
+pub(super) fn file_argument<'a>(line: &'a CommandLine, usage: &str) -> Result<&'a Path, CliError> {
     match line.arguments.as_slice() {
         [path] => Ok(Path::new(OsStr::from_bytes(path))),
         _ => Err(bad_arguments(usage)),
@@ -124,22 +124,6 @@ impl Drop for PartFile {
     fn drop(&mut self) {
         let _ = fs::remove_file(&self.path);
     }
-}
-
-pub(super) fn status(
-    line: &CommandLine,
-    host: &impl Host,
-    printer: Printer,
-) -> Result<(), CliError> {
-    let path = file_argument(line, "snapshot status requires exactly one argument")?;
-    let unreadable =
-        |cause: String| error(FAILED, format!("cannot read {}: {cause}", path.display()));
-    let file = File::open(path).and_then(|file| host.map(&file));
-    let file = file.map_err(|cause| unreadable(cause.to_string()))?;
-    let status = SnapshotStatus::of(&file).map_err(|cause| {
-        unreadable(cause).hint("'quorate restore -check' verifies a file of 'quorate backup'")
-    })?;
-    printer.print(&Report::Snapshot(&status))
 }
 
 pub(super) fn restore(

@@ -351,21 +351,63 @@ static REPLAY_FLAGS: [Flag; 3] = [
     Flag::new("state", "", Grammar::Bool, "false", "Print the member's full state at the end."),
 ];
 
-/// The shells that `quorate completions` supports.
-pub(super) const SHELLS: [Shell; 5] =
-    [Shell::Bash, Shell::Elvish, Shell::Fish, Shell::PowerShell, Shell::Zsh];
-
-const HELP_FOOTER: &str = "Without a command, quorate runs a member. Flags take one or two dashes. Each \
+pub(super) const HELP_FOOTER: &str = "Without a command, quorate runs a member. Flags take one or two dashes. Each \
                       flag is also an environment variable, such as ETCD_INITIAL_CLUSTER for \
                       -initial-cluster. A flag overrides its variable. If a flag is repeated, the \
-                      last one wins.";
+                      last one wins. 'quorate help COMMAND' lists the flags and exit statuses of a \
+                      command.";
 
-/// A subcommand that takes flags.
+/// An exit status, and its meaning.
+type Status = (u8, &'static str);
+
+const FAILED: Status = (1, "The command has failed, or an argument is not expected.");
+const MALFORMED: Status = (2, "A flag is unknown or malformed, or an argument is missing.");
+
+/// The statuses of a command that ends by itself.
+const COMMAND_STATUSES: [Status; 3] = [(0, "Success."), FAILED, MALFORMED];
+
+/// The statuses of a command that runs until it is stopped.
+pub(super) const MEMBER_STATUSES: [Status; 4] = [
+    (0, "It was asked to stop, or the member was removed."),
+    (1, "It has refused to run, or an argument is not expected."),
+    MALFORMED,
+    (70, "An internal fault has stopped it."),
+];
+
+/// The words of a command line that are not flags.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Operands {
+    None,
+    /// At most one path, which is the value of this flag.
+    Flag {
+        synopsis: &'static str,
+        flag: &'static str,
+    },
+    /// One operand, or a list of at least one. `needs` names it in an error.
+    Required {
+        synopsis: &'static str,
+        needs: &'static str,
+        is_list: bool,
+    },
+}
+
+const MEMBER_DIR: Operands = Operands::Required {
+    synopsis: "<dir>",
+    needs: "the data directory of a member",
+    is_list: false,
+};
+
+/// A command of the daemon.
 pub(super) struct Subcommand {
     pub(super) name: &'static str,
-    about: &'static str,
+    /// The first sentence is the summary.
+    pub(super) about: &'static str,
+    /// Whether the word `start` follows the name, as in etcd.
+    pub(super) has_start: bool,
+    pub(super) operands: Operands,
+    pub(super) statuses: &'static [Status],
     /// The flags that only this subcommand has.
-    own_flags: &'static [Flag],
+    pub(super) own_flags: &'static [Flag],
     /// Whether it also accepts the member flag with this name.
     pub(super) accepts: fn(&str) -> bool,
 }
@@ -381,83 +423,111 @@ impl Subcommand {
     }
 
     /// Builds the clap command, with the flags that `includes` selects.
-    pub(super) fn to_clap(&self, includes: impl Fn(&Flag) -> bool) -> Command {
-        let command = base(self.name).about(self.about);
-        let command = command.args(self.flags().filter(|flag| includes(flag)).map(arg));
-        if [GATEWAY.name, GRPC_PROXY.name].contains(&self.name) {
-            return command.override_usage(format!("quorate {} start [OPTIONS]", self.name));
-        }
-        if self.name == REPLAY.name {
-            return command.override_usage("quorate replay DIR... [OPTIONS]");
-        }
-        if [VERIFY.name, SALVAGE.name].contains(&self.name) {
-            return command.override_usage(format!("quorate {} DIR [OPTIONS]", self.name));
-        }
-        command
+    fn to_clap(&self, includes: impl Fn(&Flag) -> bool) -> Command {
+        base(self.name).about(self.about).args(self.flags().filter(|flag| includes(flag)).map(arg))
     }
 }
 
-pub(super) static DEV: Subcommand = Subcommand {
+const DEFAULTS: Subcommand = Subcommand {
+    name: "",
+    about: "",
+    has_start: false,
+    operands: Operands::None,
+    statuses: &COMMAND_STATUSES,
+    own_flags: &[],
+    accepts: |_| false,
+};
+
+static DEV: Subcommand = Subcommand {
     name: "dev",
-    about: "Run a cluster of three members on this machine, to try Quorate.",
+    about: "Run a cluster of three members on this machine, to try Quorate. The directory is \
+            that of --dir.",
     own_flags: &DEV_FLAGS,
     accepts: |name| DEV_MEMBER_FLAGS.contains(&name),
+    operands: Operands::Flag { synopsis: "[dir]", flag: "dir" },
+    statuses: &MEMBER_STATUSES,
+    ..DEFAULTS
 };
 
-pub(super) static IMPORT: Subcommand = Subcommand {
+static IMPORT: Subcommand = Subcommand {
     name: "import",
-    about: "Create a data directory from that of an etcd member, with the same IDs and indexes.",
+    about: "Create a data directory from that of an etcd member, with the same IDs and indexes. \
+            The directory of the etcd member may also be given as --from.",
     own_flags: &IMPORT_FLAGS,
-    accepts: |_| false,
+    operands: Operands::Flag { synopsis: "<dir>", flag: "from" },
+    ..DEFAULTS
 };
 
-pub(super) static BACKUP: Subcommand = Subcommand {
+static BACKUP: Subcommand = Subcommand {
     name: "backup",
-    about: "Save a backup of a running cluster to a file, into a directory, or continuously.",
+    about: "Save a backup of a running cluster to a file, into a directory, or continuously. The \
+            path may also be given as --to or --to-dir. It names a directory if that exists, if \
+            it ends in a slash, or with --keep or --follow.",
     own_flags: &BACKUP_FLAGS,
     accepts: |name| BACKUP_MEMBER_FLAGS.contains(&name),
+    operands: Operands::Flag { synopsis: "<file or dir>", flag: "to" },
+    ..DEFAULTS
 };
 
-pub(super) static RESTORE: Subcommand = Subcommand {
+static RESTORE: Subcommand = Subcommand {
     name: "restore",
     about: "Create a member's data directory from a backup or a snapshot of etcd, for a new \
-            cluster. Restore each of its members from the same file.",
+            cluster. Restore each of its members from the same file. The path may also be given \
+            as --from.",
     own_flags: &RESTORE_FLAGS,
     accepts: |name| RESTORE_MEMBER_FLAGS.contains(&name),
+    operands: Operands::Flag { synopsis: "<file or dir>", flag: "from" },
+    ..DEFAULTS
 };
 
-pub(super) static VERIFY: Subcommand = Subcommand {
+static VERIFY: Subcommand = Subcommand {
     name: "verify",
-    about: "Check the data directory of a stopped member, and change nothing. The exit status is 0 \
-            if it is intact, 3 if a start does not need the damaged data, and otherwise 1.",
+    about: "Check the data directory of a stopped member, and change nothing.",
     own_flags: &VERIFY_FLAGS,
-    accepts: |_| false,
+    operands: MEMBER_DIR,
+    statuses: &[
+        (0, "The directory is intact."),
+        (1, "The member cannot serve from it, or the command has failed."),
+        MALFORMED,
+        (3, "It is damaged, but a start does not need the damaged data."),
+    ],
+    ..DEFAULTS
 };
 
-pub(super) static SALVAGE: Subcommand = Subcommand {
+static SALVAGE: Subcommand = Subcommand {
     name: "salvage",
-    about: "Save the intact data of a stopped member as a backup, and list what is lost. The exit \
-            status is 0 if nothing is lost, 3 if the backup is incomplete, and 1 without a backup.",
+    about: "Save the intact data of a stopped member as a backup, and list what is lost.",
     own_flags: &SALVAGE_FLAGS,
-    accepts: |_| false,
+    operands: MEMBER_DIR,
+    statuses: &[
+        (0, "Nothing is lost."),
+        (1, "No backup was written."),
+        MALFORMED,
+        (3, "The backup is incomplete."),
+    ],
+    ..DEFAULTS
 };
 
-pub(super) static RESET_ROOT: Subcommand = Subcommand {
+static RESET_ROOT: Subcommand = Subcommand {
     name: "reset-root",
     about: "Replace a lost root password, in the data directory of a member. The new one takes \
-            effect in the whole cluster once that member is restarted.",
-    own_flags: &[],
+            effect in the whole cluster once that member is restarted. The directory is that of \
+            --data-dir.",
     accepts: |name| matches!(name, "name" | "data-dir" | "help"),
+    operands: Operands::Flag { synopsis: "[dir]", flag: "data-dir" },
+    ..DEFAULTS
 };
 
-pub(super) static DISCOVERY: Subcommand = Subcommand {
+static DISCOVERY: Subcommand = Subcommand {
     name: "discovery",
     about: "Run a public discovery service, which creates tokens for new clusters.",
     own_flags: &DISCOVERY_FLAGS,
     accepts: |name| DISCOVERY_MEMBER_FLAGS.contains(&name),
+    statuses: &MEMBER_STATUSES,
+    ..DEFAULTS
 };
 
-pub(super) static GATEWAY: Subcommand = Subcommand {
+static GATEWAY: Subcommand = Subcommand {
     name: "gateway",
     about: "Relay TCP connections to the members of a cluster, so that clients need only one address.",
     own_flags: &quorate_core::config::gateway::FLAGS,
@@ -465,44 +535,91 @@ pub(super) static GATEWAY: Subcommand = Subcommand {
         matches!(name, "discovery-srv-resolver" | "max-client-connections")
             || matches!(name, "log-level" | "log-outputs" | "log-format" | "help")
     },
+    has_start: true,
+    statuses: &MEMBER_STATUSES,
+    ..DEFAULTS
 };
 
-pub(super) static GRPC_PROXY: Subcommand = Subcommand {
+static GRPC_PROXY: Subcommand = Subcommand {
     name: "grpc-proxy",
     about: "Forward requests to these members, with the flags of 'etcd grpc-proxy start'.",
     own_flags: &quorate_core::config::grpc_proxy::FLAGS,
     accepts: |name| quorate_core::config::grpc_proxy::MEMBER_FLAGS.contains(&name),
+    has_start: true,
+    statuses: &MEMBER_STATUSES,
+    ..DEFAULTS
 };
 
-pub(super) static EXPLAIN: Subcommand = Subcommand {
+static EXPLAIN: Subcommand = Subcommand {
     name: "explain",
-    about: "Show what a member with these flags would do if it was started now, and why. Takes the \
-        flags and variables of a member. Opens no port, writes no file, and registers nothing. The \
-        exit status is 0 if the member would start, and 1 if it would refuse.",
+    about: "Show what a member with these flags would do if it was started now, and why. Takes \
+            the flags and variables of a member. Opens no port, writes no file, and registers \
+            nothing.",
     own_flags: &EXPLAIN_FLAGS,
     // These two flags start no member.
     accepts: |name| !matches!(name, "print-config" | "version"),
+    statuses: &[
+        (0, "The member would start."),
+        (1, "The member would refuse to start."),
+        MALFORMED,
+    ],
+    ..DEFAULTS
 };
 
-pub(super) static REPLAY: Subcommand = Subcommand {
+static REPLAY: Subcommand = Subcommand {
     name: "replay",
-    about: "Run a recorded member again, and print what it did and decided. Name the directory of \
-            its recording first. Several directories are replayed one after the other, and share a \
-            timeline. The exit status is 0 if the replay did the same as the member.",
+    about: "Run a recorded member again, and print what it did and decided. To record a member, \
+            set --record or send it SIGUSR1. Several directories are replayed one after the \
+            other, and share a timeline.",
     own_flags: &REPLAY_FLAGS,
-    accepts: |_| false,
+    operands: Operands::Required {
+        synopsis: "<dir>...",
+        needs: "the directory of a recording",
+        is_list: true,
+    },
+    statuses: &[
+        (0, "The replay did the same as the member."),
+        FAILED,
+        MALFORMED,
+        (70, "The replay differs from the recording."),
+    ],
+    ..DEFAULTS
 };
 
-pub(super) static JOIN: Subcommand = Subcommand {
+static JOIN: Subcommand = Subcommand {
     name: "join",
     about: "Add this member to a running cluster, and start it. If it already has data, only \
             start it.",
     own_flags: &JOIN_FLAGS,
     accepts: |name| !JOIN_EXCLUDED_FLAGS.contains(&name),
+    statuses: &MEMBER_STATUSES,
+    ..DEFAULTS
 };
 
-/// All subcommands with flags, in the order of the help.
-static SUBCOMMANDS: [&Subcommand; 13] = [
+static COMPLETIONS: Subcommand = Subcommand {
+    name: "completions",
+    about: "Print the completions for a shell. That is bash, elvish, fish, powershell or zsh.",
+    operands: Operands::Required { synopsis: "<shell>", needs: "a shell", is_list: false },
+    ..DEFAULTS
+};
+
+static MAN: Subcommand = Subcommand { name: "man", about: "Print the manual page.", ..DEFAULTS };
+
+static VERSION: Subcommand = Subcommand {
+    name: "version",
+    about: "Print the version, like -version, or -v alone.",
+    ..DEFAULTS
+};
+
+static HELP: Subcommand = Subcommand {
+    name: "help",
+    about: "Print a list of the commands, or the help of a command.",
+    operands: Operands::Required { synopsis: "[command]", needs: "a command", is_list: true },
+    ..DEFAULTS
+};
+
+/// All commands of the daemon, in the order of the help.
+static SUBCOMMANDS: [&Subcommand; 17] = [
     &DEV,
     &IMPORT,
     &BACKUP,
@@ -516,7 +633,16 @@ static SUBCOMMANDS: [&Subcommand; 13] = [
     &EXPLAIN,
     &REPLAY,
     &JOIN,
+    &COMPLETIONS,
+    &MAN,
+    &VERSION,
+    &HELP,
 ];
+
+/// Looks up a command of the daemon.
+pub(super) fn find(name: &str) -> Option<&'static Subcommand> {
+    SUBCOMMANDS.into_iter().find(|command| command.name == name)
+}
 
 /// Builds the top-level command: the member flags and all subcommands.
 pub(super) fn serve() -> Command {
@@ -543,10 +669,7 @@ fn root_command(includes: impl Fn(&Flag) -> bool) -> Command {
         .subcommand(quorate_ctl::command())
         .subcommand(quorate_ctl::migrate_command())
         .subcommands(SUBCOMMANDS.map(|subcommand| subcommand.to_clap(&includes)))
-        .subcommand(base("completions").about("Print the completions for a shell.").arg(shell))
-        .subcommand(base("man").about("Print the manual page."))
-        .subcommand(base("version").about("Print the version, like -version, or -v alone."))
-        .subcommand(base("help").about("Print a list of the commands, or the help of a command."))
+        .mut_subcommand(COMPLETIONS.name, |command| command.arg(shell))
         .subcommand_negates_reqs(true)
 }
 
@@ -555,20 +678,11 @@ pub(super) fn names() -> Vec<String> {
     root_command(|_| false).get_subcommands().map(|it| it.get_name().to_owned()).collect()
 }
 
-/// Renders the help of a subcommand, or returns `None` if the name is unknown.
-pub(super) fn help(name: &str) -> Option<String> {
-    let mut serve = serve();
-    let command = serve.find_subcommand_mut(name)?;
-    Some(command.render_long_help().to_string())
-}
-
 /// Renders the completion script for a shell.
 pub(super) fn completions(shell: Shell) -> String {
-    let mut text = Vec::new();
     // fish rejects flag names with a dot, and would then complete nothing.
-    let mut root = root_command(|flag| shell != Shell::Fish || !flag.name.contains('.'));
-    clap_complete::generate(shell, &mut root, "quorate", &mut text);
-    String::from_utf8_lossy(&text).into_owned() + &quorate_ctl::script(&shell.to_string())
+    let root = root_command(|flag| shell != Shell::Fish || !flag.name.contains('.'));
+    quorate_ctl::script(shell, root)
 }
 
 /// Renders the manual page in roff.
@@ -588,7 +702,8 @@ fn base(name: &'static str) -> Command {
         .disable_help_subcommand(true)
 }
 
-fn arg(flag: &Flag) -> Arg {
+/// Returns the text of a flag, with its scope and its default.
+pub(super) fn describe(flag: &Flag) -> String {
     let mut help = flag.help.to_owned();
     match flag.scope {
         Scope::FirstStart if flag.is_ignored_with_data() => {
@@ -601,18 +716,22 @@ fn arg(flag: &Flag) -> Arg {
     if !flag.default.is_empty() && flag.scope != Scope::Program {
         help = format!("{help} Default: {}", flag.default);
     }
-    let arg = Arg::new(flag.name)
-        .long(flag.name)
-        .help(help)
-        .action(ArgAction::Set)
-        .overrides_with(flag.name);
-    let value = match flag.grammar {
+    help
+}
+
+/// Returns the placeholder for a flag's value.
+pub(super) const fn value_name(flag: &Flag) -> &'static str {
+    match flag.grammar {
         _ if !flag.is_switch() => flag.value,
         Grammar::Bool => "BOOL",
         Grammar::OneOf(_) => "FORM",
         _ => "VALUE",
-    };
-    let arg = arg.value_name(value);
+    }
+}
+
+fn arg(flag: &Flag) -> Arg {
+    let arg = Arg::new(flag.name).long(flag.name).help(describe(flag)).action(ArgAction::Set);
+    let arg = arg.overrides_with(flag.name).value_name(value_name(flag));
     match flag.bare_value() {
         Some(bare) => arg
             .num_args(0..=1)

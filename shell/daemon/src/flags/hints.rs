@@ -11,7 +11,7 @@ const ETCDCTL_BACKUP_FLAGS: [&str; 5] =
     ["data-dir", "backup-dir", "wal-dir", "backup-wal-dir", "keep-cluster-id"];
 
 const BACKUP_HINT: &str = "backups are taken from running members, not from their files: quorate backup \
-                      -endpoints http://127.0.0.1:2379 -to FILE";
+                      -endpoints http://127.0.0.1:2379 FILE";
 
 /// Whether the arguments ask only for the version.
 pub(super) fn is_version_request(args: &[String]) -> bool {
@@ -24,22 +24,49 @@ pub(super) fn is_help_flag(arg: &str) -> bool {
     ["-h", "--h", "-help", "--help", "help"].contains(&arg)
 }
 
-/// Adds a hint about the intended command, if the first word is neither a flag nor a command.
-pub(super) fn add_command_hint(mut refusal: Refusal, args: &[String]) -> Refusal {
-    if let Some(hint) = args.first().and_then(|word| command_hint(word)) {
-        refusal.hints.insert(0, hint);
-    }
-    refusal
+/// Returns the hint that ends each error about a command line.
+pub(super) fn see_help(command: &str) -> String {
+    format!("see 'quorate {command} --help'")
+}
+
+/// Adds the hints for the malformed arguments of a subcommand.
+pub(super) fn add_hints(mut refusal: Refusal, command: &str, args: &[String]) -> Refusal {
+    let is_of_etcdctl = |arg: &String| {
+        let name = arg.trim_start_matches('-').split('=').next().unwrap_or_default();
+        arg.starts_with('-') && ETCDCTL_BACKUP_FLAGS.contains(&name)
+    };
+    let hint = match command {
+        "backup" if args.iter().any(is_of_etcdctl) => Some(BACKUP_HINT.to_owned()),
+        "explain" => args.first().and_then(|word| command_hint(word)),
+        _ => None,
+    };
+    refusal.hints.splice(..0, hint);
+    refusal.hint(see_help(command))
+}
+
+/// Returns the error for words that name no command.
+pub(super) fn unknown_command(words: &str) -> Refusal {
+    let refusal = Refusal::new(format!("unknown command '{}'", redact(words)));
+    let hints = match words.split_once(' ') {
+        Some((group, _)) if command::names().iter().any(|it| it == group) => Some(see_help(group)),
+        Some((first, _)) => command_hint(first),
+        None => command_hint(words),
+    };
+    hints.into_iter().fold(refusal, Refusal::hint).hint("'quorate help' lists the commands")
 }
 
 /// Rewords the refusal of a member's command line, if its first word may be meant as a command.
-pub(super) fn unknown_command(refusal: Refusal, args: &[String]) -> Refusal {
+pub(super) fn reword_first_word(mut refusal: Refusal, args: &[String]) -> Refusal {
     let Some(word) = args.first().filter(|word| word.starts_with(char::is_alphabetic)) else {
         return refusal;
     };
-    let unknown = |hint| Refusal::new(format!("unknown command '{}'", redact(word))).hint(hint);
-    // Any other word gets etcd's message.
-    command_hint(word).map_or(refusal, unknown).hint("'quorate help' lists the commands")
+    if command_hint(word).is_some() {
+        return unknown_command(word);
+    }
+    // The word may as well be a flag's lost value, so it gets etcd's message.
+    let hint = format!("'{}' is no command either; 'quorate help' lists them", redact(word));
+    refusal.hints.insert(0, hint);
+    refusal
 }
 
 fn command_hint(word: &str) -> Option<String> {
@@ -49,7 +76,13 @@ fn command_hint(word: &str) -> Option<String> {
         "rm" | "delete" => "del",
         "ls" | "list" => "get --prefix --keys-only PREFIX",
         "health" | "cluster-health" => "status",
-        "export" => "ctl -3 export",
+        "export" => "ctl --api 3 export",
+        "undo" | "rollback" | "undelete" => "revert",
+        "log" | "changes" => "history",
+        "save" | "dump" => "backup",
+        "recover" => "restore",
+        "fsck" | "repair" => "verify",
+        "hashkv" => "endpoint hashkv",
         "mk" | "mkdir" | "rmdir" | "setdir" | "update" | "updatedir" | "exec-watch" => {
             return Some(format!("only the v2 API has this command: quorate ctl {word}"));
         }
@@ -63,16 +96,4 @@ fn closest_command(word: &str) -> Option<String> {
     let padded = |name: &str| format!("-{name}");
     let names: Vec<_> = command::names().iter().map(|name| padded(name)).collect();
     closest(&padded(word), names.iter().map(String::as_str)).map(|name| name[1..].to_owned())
-}
-
-/// Adds a hint about `quorate backup`, if the arguments were written for `etcdctl backup`.
-pub(super) fn add_backup_hint(mut refusal: Refusal, args: &[String]) -> Refusal {
-    let name = |arg: &String| {
-        let flag = arg.trim_start_matches('-');
-        flag.split_once('=').map_or(flag, |(name, _)| name).to_owned()
-    };
-    if args.iter().any(|arg| ETCDCTL_BACKUP_FLAGS.contains(&name(arg).as_str())) {
-        refusal.hints.insert(0, BACKUP_HINT.to_owned());
-    }
-    refusal
 }

@@ -1,5 +1,6 @@
 //! Tests of command-line parsing, help and `-print-config`.
 
+use clap::ValueEnum as _;
 use clap_complete::Shell;
 use quorate_core::config::{Flag, Scope};
 
@@ -172,15 +173,16 @@ fn help_lists_every_flag_under_its_heading() {
         }
     }
     let text = printed(&["dev", "--help"]);
-    assert!(text.contains("--dir <DIR>") && !text.contains("--name"));
+    assert!(text.contains("--dir DIR") && !text.contains("--name"));
 }
 
 #[test]
 fn help_marks_flags_ignored_after_first_start() {
     let text = printed(&["--help"]);
     let help = |flag: &str| {
-        let (_, rest) = text.split_once(&format!("--{flag} <")).expect("the help lists the flag");
-        rest.split_once("\n      --").map_or(rest, |(help, _)| help)
+        let (_, rest) =
+            text.split_once(&format!("\n  --{flag} ")).expect("the help lists the flag");
+        rest.split_once("\n  --").map_or(rest, |(help, _)| help)
     };
     assert!(help("initial-cluster").contains("Ignored"));
     let resolver = help("discovery-srv-resolver");
@@ -189,7 +191,7 @@ fn help_marks_flags_ignored_after_first_start() {
 
 #[test]
 fn completions_and_man_page_list_every_flag() {
-    for shell in command::SHELLS {
+    for &shell in Shell::value_variants() {
         let text = printed(&["completions", &shell.to_string()]);
         let offered = |flag: &&Flag| shell != Shell::Fish || !flag.name.contains('.');
         for flag in flags::all().filter(offered) {

@@ -8,7 +8,7 @@ use std::fmt::{self, Display};
 use quorate_core::api::v3::{GrpcCode, RpcError};
 use quorate_shell::grpc_client::GrpcError;
 
-use crate::failure::CliError;
+use crate::failure::{CliError, hint_line};
 use crate::v3::error::{BAD_CONNECTION, FAILED, error};
 
 /// The names of the gRPC status codes, by number.
@@ -177,7 +177,7 @@ impl CallError {
 
     /// Returns the lines that follow the message.
     pub(in crate::v3) fn hints(&self) -> String {
-        self.hints.iter().map(|hint| format!("hint: {hint}\n")).collect()
+        self.hints.iter().map(hint_line).collect()
     }
 
     /// Converts the error for a command that has its own exit status.

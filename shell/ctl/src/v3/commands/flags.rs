@@ -18,7 +18,7 @@ pub(crate) static GLOBAL_FLAGS: [Flag; 23] = [
         "output format: simple, json, table, fields or protobuf",
     ),
     flag(&["hex"], Switch, "print keys and values in hexadecimal"),
-    flag(&["user"], Text(""), "name[:password] for authentication; prompts for a missing password"),
+    flag(&["user"], Text(""), "log in as NAME[:PASSWORD]; prompts for a missing password"),
     flag(&["password"], Text(""), "the password, if --user has only the name"),
     flag(&["cacert"], Text(""), "verify the servers' certificates with the CAs in this file"),
     flag(&["cert"], Text(""), "the client's certificate file"),
@@ -51,7 +51,7 @@ pub(super) const PREFIX: Flag = flag(&["prefix"], Switch, "all keys that begin w
 const FROM_KEY: Flag = flag(&["from-key"], Switch, "all keys from <key> on, in byte order");
 
 pub(super) const CONSISTENCY: Flag =
-    flag(&["consistency"], Text("l"), "l for linearizable, or s for serializable");
+    flag(&["consistency"], Text("l"), "use l for a linearizable read, or s for a serializable one");
 pub(super) const CLUSTER: Flag =
     flag(&["cluster"], Switch, "use the client URLs of all members as endpoints");
 pub(super) const PEER_URLS: Flag =
@@ -141,8 +141,9 @@ pub(super) const LOCK: [Flag; 1] =
 pub(super) const ELECT: [Flag; 1] =
     [flag(&["listen", "l"], Switch, "print each leader, without campaigning")];
 
-pub(super) const HASH_KV: [Flag; 2] =
-    [CLUSTER, flag(&["rev"], Integer(""), "hash up to this revision, instead of the latest")];
+pub(super) const HASH_REV: Flag =
+    flag(&["rev"], Integer(""), "hash up to this revision, instead of the latest");
+pub(super) const HASH_KV: [Flag; 2] = [CLUSTER, HASH_REV];
 
 pub(super) const DEFRAG: [Flag; 2] =
     [CLUSTER, flag(&["data-dir"], Text(""), "refused: only running members are defragmented")];

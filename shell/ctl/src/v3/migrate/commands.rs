@@ -1,19 +1,23 @@
 //! The commands and flags of `quorate migrate`, for the parser, the help and the completions.
 
+use super::{BLOCKED, FAILED, USAGE};
 use crate::args::FlagKind::{Switch, Text};
 use crate::args::{Command, Flag};
 use crate::commands::{command as leaf, flag, group};
-use crate::help::{clap_arg, option_lines};
+use crate::help::clap_arg;
 use crate::v3::GLOBAL_FLAGS;
 
 /// No registry serves this name, so a node never pulls a stranger's image.
 pub(super) const DEFAULT_IMAGE: &str = concat!("localhost/quorate:", env!("CARGO_PKG_VERSION"));
 
 /// The global flags of `etcdctl` that mean nothing here.
-const UNUSED_FLAGS: [&str; 6] =
+pub(crate) const UNUSED_FLAGS: [&str; 6] =
     ["3", "api", "hex", "max-request-bytes", "max-recv-bytes", "write-out"];
 
-static OUTPUT: Flag = flag(&["output", "o"], Text("simple"), "output format: simple or json");
+pub(crate) static OUTPUT: Flag =
+    flag(&["output", "o"], Text("simple"), "output format: simple or json");
+
+const MALFORMED: (u8, &str) = (USAGE, "The command line is malformed.");
 
 pub(super) static MIGRATE: Command = group(
     "migrate",
@@ -23,10 +27,13 @@ pub(super) static MIGRATE: Command = group(
             description: "\
 It reads the cluster and changes nothing. It also works during the move, and after it. Without
 --manifest, --config-file or a command line, it checks the flags that the etcd members report.
-With auth on, it needs root.
-
-The exit status is 0 if the cluster can move or has moved, 3 if a finding blocks that, 1 if the
-cluster cannot be read, and 2 if the command line is malformed.",
+With auth on, it needs root.",
+            statuses: &[
+                (0, "The cluster can move, or has moved."),
+                (FAILED, "The cluster cannot be read."),
+                MALFORMED,
+                (BLOCKED, "A finding blocks the move."),
+            ],
             ..leaf(
                 "check",
                 "Say whether a cluster can move, what will differ, what it needs, and the next step.",
@@ -48,10 +55,13 @@ cluster cannot be read, and 2 if the command line is malformed.",
             description: "\
 Run it on the member's machine, with the settings that etcd had. It checks the cluster, etcd's
 version and its quota. Once Quorate is stopped there, it replaces the member by a new one, and sets
-Quorate's files aside. It is safe to repeat. With auth on, it needs root.
-
-The exit status is 0 if etcd can start, 3 if a check fails and nothing was changed, 1 after any
-other failure, and 2 if the command line is malformed.",
+Quorate's files aside. It is safe to repeat. With auth on, it needs root.",
+            statuses: &[
+                (0, "etcd can start."),
+                (FAILED, "The command has failed."),
+                MALFORMED,
+                (BLOCKED, "A check has failed, and nothing was changed."),
+            ],
             ..leaf(
                 "back",
                 "Prepare the return of a member to etcd, and print the command that starts etcd.",
@@ -66,10 +76,13 @@ other failure, and 2 if the command line is malformed.",
         Command {
             description: "\
 All members must run Quorate. Afterwards, the cluster refuses etcd members for good. It asks
-before it acts, and does nothing if the migration is finished. With auth on, it needs root.
-
-The exit status is 0 if the way back is closed, 3 if a member is not known to run Quorate, 1 after
-any other failure, and 2 if the command line is malformed.",
+before it acts, and does nothing if the migration is finished. With auth on, it needs root.",
+            statuses: &[
+                (0, "The way back is closed."),
+                (FAILED, "The command has failed."),
+                MALFORMED,
+                (BLOCKED, "A member is not known to run Quorate."),
+            ],
             ..leaf(
                 "finish",
                 "Close the way back to etcd.",
@@ -96,26 +109,4 @@ pub fn command() -> clap::Command {
     };
     let commands = MIGRATE.commands.iter().map(|it| describe(it).args(flags(it).map(clap_arg)));
     describe(&MIGRATE).subcommands(commands)
-}
-
-/// Returns the help of `quorate migrate`, with that of its commands.
-pub fn help() -> String {
-    help_of(None)
-}
-
-/// Returns the help of the command with this name, or of all.
-pub(super) fn help_of(name: Option<&str>) -> String {
-    let describe = |command: &'static Command| {
-        let Command { name, usage, arguments, description, .. } = command;
-        let synopsis = format!("quorate migrate {name} [OPTIONS] {arguments}");
-        format!("Usage: {}\n\n{usage}\n{description}\n", synopsis.trim_end())
-    };
-    let Some(command) = MIGRATE.commands.iter().find(|command| Some(command.name) == name) else {
-        let commands: Vec<String> = MIGRATE.commands.iter().map(describe).collect();
-        let footer = "'quorate migrate COMMAND --help' lists the options.";
-        return format!("{}\n\n{}\n{footer}\n", MIGRATE.usage, commands.join("\n"));
-    };
-    let options = option_lines(flags(command)).join("\n  ");
-    let footer = "Those that etcdctl has are variables too, such as ETCDCTL_ENDPOINTS.";
-    format!("{}\nOptions:\n  {options}\n\n{footer}\n", describe(command))
 }

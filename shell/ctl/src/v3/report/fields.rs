@@ -11,7 +11,7 @@ use quorate_core::proto::kv::{
 use quorate_core::proto::maintenance::StatusResponse;
 
 use super::output::Output;
-use super::{Report, alarm_name, event_name};
+use super::{Layout, Report, alarm_name, event_name};
 use crate::v3::go::quote;
 
 /// Prints a report. Returns `None` if it has no such format.
@@ -46,19 +46,28 @@ pub(super) fn print(out: &mut Output, report: &Report<'_>) -> Option<()> {
             all.text("Endpoint", &it.endpoint).value("Health", it.error.is_empty());
             all.value("Took", &it.took).value("Error", &it.error).blank_line()
         }),
-        Report::Status(statuses) => statuses.iter().fold(fields, |all, (endpoint, status)| {
-            all.status(status).text("Endpoint", endpoint).blank_line()
-        }),
-        Report::Hashes(hashes) => hashes.iter().fold(fields, |all, (endpoint, it)| {
-            all.header(it.header).text("Endpoint", endpoint).value("Hash", it.hash).blank_line()
+        Report::Status(statuses, layout) => statuses
+            .iter()
+            .fold(fields, |all, (endpoint, status)| all.status(endpoint, status, *layout)),
+        Report::Hashes(hashes, layout) => hashes.iter().fold(fields, |all, (endpoint, it)| {
+            all.header(it.header).text("Endpoint", endpoint).value("Hash", it.hash);
+            if *layout == Layout::Etcd36 {
+                all.value("HashRevision", it.hash_revision);
+            }
+            all.blank_line()
         }),
         Report::Alarms(it) => it.alarms.iter().fold(fields.header(it.header), |all, alarm| {
             all.value("MemberID", alarm.member_id);
             all.value("AlarmType", alarm_name(alarm)).blank_line()
         }),
-        Report::Snapshot(it) => {
-            fields.value("Hash", it.hash).value("Revision", it.revision);
-            fields.value("Keys", it.rows).value("Size", it.size)
+        Report::Snapshot { status, keys, version } => {
+            fields.value("Hash", status.hash).value("Revision", status.revision);
+            fields.value("Keys", keys).value("Size", status.size);
+            version.iter().fold(fields, |all, version| all.value("Version", version))
+        }
+        Report::FileHash(it) => {
+            fields.value("Hash", it.hash).value("Hash revision", it.revision);
+            fields.value("Compact revision", it.compacted)
         }
         Report::Role { response, .. } => {
             response.perm.iter().fold(fields.header(response.header), |all, it| {
@@ -159,15 +168,28 @@ impl Fields<'_> {
         self.value("IsLearner", it.is_learner).blank_line()
     }
 
-    fn status(&mut self, it: &StatusResponse) -> &mut Self {
-        self.header(it.header)
-            .text("Version", &it.version)
-            .value("DBSize", it.db_size)
-            .value("Leader", it.leader)
+    fn status(&mut self, endpoint: &str, it: &StatusResponse, layout: Layout) -> &mut Self {
+        self.header(it.header).text("Version", &it.version);
+        match layout {
+            Layout::Etcd35 => self.value("DBSize", it.db_size),
+            Layout::Etcd36 => self
+                .text("StorageVersion", &it.storage_version)
+                .value("DBSize", it.db_size)
+                .value("DBSizeInUse", it.db_size_in_use)
+                .value("DBSizeQuota", it.db_size_quota),
+        };
+        self.value("Leader", it.leader)
             .value("IsLearner", it.is_learner)
             .value("RaftIndex", it.raft_index)
             .value("RaftTerm", it.raft_term)
             .value("RaftAppliedIndex", it.raft_applied_index)
             .value("Errors", format_args!("[{}]", it.errors.join(" ")))
+            .text("Endpoint", endpoint);
+        if layout == Layout::Etcd36 {
+            let downgrade = it.downgrade_info.clone().unwrap_or_default();
+            self.text("DowngradeTargetVersion", &downgrade.target_version);
+            self.value("DowngradeEnabled", downgrade.enabled);
+        }
+        self.blank_line()
     }
 }

@@ -22,8 +22,8 @@ use super::{EndpointHealth, Report};
 pub(super) fn print(out: &mut Output, report: &Report<'_>, hex: bool) {
     match report {
         Report::Health(checks) => array(out, checks, |out, it| object(out, |o| health(o, it))),
-        Report::Status(statuses) => per_endpoint(out, "Status", statuses, status),
-        Report::Hashes(hashes) => per_endpoint(out, "HashKV", hashes, hash),
+        Report::Status(statuses, _) => per_endpoint(out, "Status", statuses, status),
+        Report::Hashes(hashes, _) => per_endpoint(out, "HashKV", hashes, hash),
         Report::Members(response) if hex => object(out, |o| hex_members(o, response)),
         _ => object(out, |o| response(o, report)),
     }
@@ -68,9 +68,16 @@ fn response(o: &mut Object<'_>, report: &Report<'_>) {
         Report::Downgrade { response: it, .. } => {
             o.header(it.header).text("version", &it.version);
         }
-        Report::Snapshot(it) => {
-            o.always("hash", it.hash).always("revision", it.revision);
-            o.always("totalKey", it.rows).always("totalSize", it.size);
+        Report::Snapshot { status, keys, version } => {
+            o.always("hash", status.hash).always("revision", status.revision);
+            o.always("totalKey", keys).always("totalSize", status.size);
+            if let Some(version) = version {
+                o.always("version", quoted(version));
+            }
+        }
+        Report::FileHash(it) => {
+            o.always("hash", it.hash).always("hashRevision", it.revision);
+            o.always("compactRevision", it.compacted);
         }
         Report::AuthStatus(it) => {
             o.header(it.header).value("enabled", it.enabled);
@@ -95,7 +102,7 @@ fn response(o: &mut Object<'_>, report: &Report<'_>) {
             o.header(response.header);
         }
         // These are arrays.
-        Report::Health(_) | Report::Status(_) | Report::Hashes(_) => {}
+        Report::Health(_) | Report::Status(..) | Report::Hashes(..) => {}
     }
 }
 

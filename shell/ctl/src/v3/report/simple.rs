@@ -38,7 +38,11 @@ pub(super) fn print(out: &mut Output, report: &Report<'_>, hex: bool) {
             out.line(format!("found {} leases", response.leases.len()));
             response.leases.iter().for_each(|lease| out.line(format!("{:016x}", lease.id)));
         }
-        Report::Members(_) | Report::Status(_) | Report::Hashes(_) | Report::Snapshot(_) => {
+        Report::Members(_)
+        | Report::Status(..)
+        | Report::Hashes(..)
+        | Report::Snapshot { .. }
+        | Report::FileHash(_) => {
             let rows = Table::of(report).map(|table| table.rows).unwrap_or_default();
             rows.iter().for_each(|row| out.line(row.join(", ")));
         }

@@ -4,7 +4,7 @@ use quorate_core::proto::cluster::Member;
 use quorate_core::proto::maintenance::StatusResponse;
 
 use super::output::Output;
-use super::{Report, member_id};
+use super::{Layout, Report, member_id};
 use crate::v3::go;
 
 pub(super) struct Table {
@@ -28,23 +28,46 @@ impl Table {
                 });
                 ("ENDPOINT,HEALTH,TOOK,ERROR", rows.collect())
             }
-            Report::Status(statuses) => (
-                "ENDPOINT,ID,VERSION,DB SIZE,IS LEADER,IS LEARNER,RAFT TERM,RAFT INDEX,\
-                 RAFT APPLIED INDEX,ERRORS",
-                statuses.iter().map(|(endpoint, status)| status_row(endpoint, status)).collect(),
+            Report::Status(statuses, layout) => (
+                match layout {
+                    Layout::Etcd35 => {
+                        "ENDPOINT,ID,VERSION,DB SIZE,IS LEADER,IS LEARNER,RAFT TERM,RAFT INDEX,\
+                         RAFT APPLIED INDEX,ERRORS"
+                    }
+                    Layout::Etcd36 => {
+                        "ENDPOINT,ID,VERSION,STORAGE VERSION,DB SIZE,IN USE,PERCENTAGE NOT IN USE,\
+                         QUOTA,IS LEADER,IS LEARNER,RAFT TERM,RAFT INDEX,RAFT APPLIED INDEX,ERRORS,\
+                         DOWNGRADE TARGET VERSION,DOWNGRADE ENABLED"
+                    }
+                },
+                statuses.iter().map(|(name, status)| status_row(name, status, *layout)).collect(),
             ),
-            Report::Hashes(hashes) => {
+            Report::Hashes(hashes, Layout::Etcd35) => {
                 let rows = hashes.iter().map(|(name, it)| vec![name.clone(), it.hash.to_string()]);
                 ("ENDPOINT,HASH", rows.collect())
             }
-            Report::Snapshot(status) => (
-                "HASH,REVISION,TOTAL KEYS,TOTAL SIZE",
-                vec![vec![
+            Report::Hashes(hashes, Layout::Etcd36) => {
+                let rows = hashes.iter().map(|(name, it)| {
+                    vec![name.clone(), it.hash.to_string(), it.hash_revision.to_string()]
+                });
+                ("ENDPOINT,HASH,HASH REVISION", rows.collect())
+            }
+            Report::Snapshot { status, keys, version } => {
+                let row = [
                     format!("{:x}", status.hash),
                     status.revision.to_string(),
-                    status.rows.to_string(),
+                    keys.to_string(),
                     go::size(status.size),
-                ]],
+                ];
+                let headings = match version {
+                    Some(_) => "HASH,REVISION,TOTAL KEYS,TOTAL SIZE,VERSION",
+                    None => "HASH,REVISION,TOTAL KEYS,TOTAL SIZE",
+                };
+                (headings, vec![row.into_iter().chain(version.clone()).collect()])
+            }
+            Report::FileHash(it) => (
+                "HASH,HASH REVISION,COMPACT REVISION",
+                vec![vec![it.hash.to_string(), it.revision.to_string(), it.compacted.to_string()]],
             ),
             _ => return None,
         };
@@ -89,18 +112,34 @@ fn member_row(member: &Member) -> Vec<String> {
     ]
 }
 
-fn status_row(endpoint: &str, status: &StatusResponse) -> Vec<String> {
+fn status_row(endpoint: &str, status: &StatusResponse, layout: Layout) -> Vec<String> {
     let id = member_id(status.header);
-    vec![
-        endpoint.to_owned(),
-        format!("{id:x}"),
-        status.version.clone(),
-        go::size(status.db_size.cast_unsigned()),
+    let size = |bytes: i64| go::size(bytes.cast_unsigned());
+    let mut row = vec![endpoint.to_owned(), format!("{id:x}"), status.version.clone()];
+    match layout {
+        Layout::Etcd35 => row.push(size(status.db_size)),
+        Layout::Etcd36 => {
+            let used = status.db_size_in_use.saturating_mul(100).checked_div(status.db_size);
+            row.extend([
+                status.storage_version.clone(),
+                size(status.db_size),
+                size(status.db_size_in_use),
+                format!("{}%", 100_i64.saturating_sub(used.unwrap_or(100))),
+                size(status.db_size_quota),
+            ]);
+        }
+    }
+    row.extend([
         (status.leader == id).to_string(),
         status.is_learner.to_string(),
         status.raft_term.to_string(),
         status.raft_index.to_string(),
         status.raft_applied_index.to_string(),
         status.errors.join(", "),
-    ]
+    ]);
+    if layout == Layout::Etcd36 {
+        let downgrade = status.downgrade_info.clone().unwrap_or_default();
+        row.extend([downgrade.target_version, downgrade.enabled.to_string()]);
+    }
+    row
 }

@@ -1,0 +1,96 @@
+//! Separates the files and directories on a command line from its flags.
+//!
+//! Go's syntax ends the flags at the first other word. Here, as in the client, flags may also follow
+//! it, and only `--` ends them.
+
+use std::path::Path;
+
+use quorate_core::base::error::Refusal;
+use quorate_core::base::secret::redact;
+use quorate_core::config::arguments::{self, Arguments};
+
+use super::command::{Operands, Subcommand};
+
+/// The names and values of the flags on a command line.
+pub(super) type GivenFlags = Vec<(&'static str, String)>;
+
+/// Returns the flags and the operands, or `None` if the line asks for the help. An operand that
+/// stands for a flag is returned as that flag.
+pub(super) fn read(
+    subcommand: &Subcommand,
+    args: &[String],
+) -> Result<Option<(GivenFlags, Vec<String>)>, Refusal> {
+    if args == ["help"] && !Path::new("help").exists() {
+        return Ok(None);
+    }
+    let (words, mut operands) = split(subcommand, args);
+    let read = arguments::read(&words, subcommand.flags()).map_err(|mut refusal| {
+        // The first hint points to the flags of a member.
+        refusal.hints.remove(0);
+        refusal
+    });
+    let Arguments::Flags(mut flags) = read? else { return Ok(None) };
+    let name = subcommand.name;
+    if operands.iter().any(String::is_empty) {
+        return Err(Refusal::new(format!("quorate {name} needs a path, but it is empty"))
+            .hint("is a shell variable unset?"));
+    }
+    match (&subcommand.operands, operands.as_slice()) {
+        (Operands::Required { needs, .. }, []) => {
+            Err(Refusal::new(format!("quorate {name} needs {needs}")).into_syntax_error())
+        }
+        (Operands::Flag { .. } | Operands::Required { is_list: false, .. }, [one, other, ..]) => {
+            let (one, other) = (redact(one), redact(other));
+            Err(Refusal::new(format!("quorate {name} takes one path, not '{one}' and '{other}'"))
+                .hint("remove one, or put quotes around a path that has blanks"))
+        }
+        (Operands::Flag { flag, .. }, [path]) => {
+            let flag = if *flag == "to" { backup_flag(&flags, path) } else { flag };
+            if let Some((_, value)) = flags.iter().rfind(|(name, _)| *name == flag) {
+                let (path, value) = (redact(path), redact(value));
+                return Err(Refusal::new(format!("'{path}' and -{flag} '{value}' are both given"))
+                    .hint("they mean the same; remove one"));
+            }
+            flags.extend(operands.pop().map(|path| (flag, path)));
+            Ok(Some((flags, operands)))
+        }
+        _ => Ok(Some((flags, operands))),
+    }
+}
+
+/// Returns the words of the flags, and the operands.
+fn split(subcommand: &Subcommand, mut args: &[String]) -> (Vec<String>, Vec<String>) {
+    if subcommand.operands == Operands::None {
+        return (args.to_vec(), Vec::new());
+    }
+    let (mut words, mut operands) = (Vec::new(), Vec::new());
+    let mut follows_switch = false;
+    while let Some(word) = args.first() {
+        if word == "--" {
+            operands.extend_from_slice(&args[1..]);
+            break;
+        }
+        // Neither `-local true` nor `-`, for standard output, may create a file of that name.
+        let is_mistake = word == "-" || follows_switch && matches!(&**word, "true" | "false");
+        // The core knows which words are flags, also if their dashes are typographic.
+        let alone = arguments::read(&args[..1], subcommand.flags());
+        follows_switch = alone.is_ok();
+        let (list, count) = match alone {
+            Err(refusal) if refusal.syntax => (&mut words, args.len().min(2)),
+            Err(_) if !is_mistake => (&mut operands, 1),
+            _ => (&mut words, 1),
+        };
+        list.extend_from_slice(&args[..count]);
+        args = &args[count..];
+    }
+    (words, operands)
+}
+
+/// As with `cp`, the target of a backup may be a file or a directory.
+fn backup_flag(flags: &GivenFlags, path: &str) -> &'static str {
+    let has = |names: &[&str]| flags.iter().any(|(name, _)| names.contains(name));
+    let follows = flags.iter().rfind(|it| it.0 == "follow").is_some_and(|it| super::is_true(&it.1));
+    let is_dir = path.ends_with('/') || Path::new(path).is_dir();
+    let needs_dir = follows || has(&["to-dir", "keep", "keep-for"]);
+    if (is_dir || needs_dir) && !has(&["to"]) { "to-dir" } else { "to" }
+}
