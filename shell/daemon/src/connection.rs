@@ -19,13 +19,11 @@ use crate::{backup, ctl, serve};
 /// Installs the TLS settings, and rewrites two flags for the command: `endpoints` has whole URLs,
 /// and `user` is `NAME:PASSWORD`.
 pub(crate) fn resolve(cli: &mut CommandLine) -> Result<(), Refusal> {
-    // The client completes the endpoints of these two, once it has chosen their scheme.
-    let has_client = matches!(cli.command, Command::Backup | Command::Join);
-    if let Some(list) =
-        cli.subcommand_flag("endpoints").filter(|it| !has_client || it.contains('@'))
+    // These two parse their endpoints themselves.
+    if let (Command::Gateway | Command::GrpcProxy, Some(list)) =
+        (&cli.command, cli.subcommand_flag("endpoints"))
     {
-        let list: Vec<_> = list.split(',').map(with_host).collect();
-        cli.set_subcommand_flag("endpoints", Some(list.join(",")));
+        cli.set_subcommand_flag("endpoints", Some(with_hosts(list)));
     }
     let (role, variables) = match cli.command {
         Command::Backup => (TlsRole::Client, variables("backup")),
@@ -45,7 +43,7 @@ pub(crate) fn resolve(cli: &mut CommandLine) -> Result<(), Refusal> {
         Some(text)
             if text.is_empty() || text.contains('@') || cli.command == Command::Discovery =>
         {
-            text.to_owned()
+            with_hosts(text)
         }
         _ if has_endpoints || cli.command == Command::Backup => connection.endpoints().join(","),
         _ => return Ok(()),
@@ -78,6 +76,10 @@ pub(crate) fn resolve(cli: &mut CommandLine) -> Result<(), Refusal> {
         EndpointTls { role, files, server_name: connection.server_name() }.install();
     }
     Ok(())
+}
+
+fn with_hosts(list: &str) -> String {
+    list.split(',').map(with_host).collect::<Vec<_>>().join(",")
 }
 
 fn variable(flag: &str) -> String {
