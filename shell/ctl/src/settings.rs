@@ -13,7 +13,7 @@ pub(crate) struct Environment(Vec<(String, String)>);
 
 impl Environment {
     pub(crate) fn new(variables: Vec<(String, String)>) -> Self {
-        Self(variables.iter().map(|(name, value)| clean_variable(name, value)).collect())
+        Self(variables.into_iter().map(|(name, value)| clean_variable(&name, &value)).collect())
     }
 
     /// Returns a variable's value, unless it is unset or empty.

@@ -1,6 +1,6 @@
 //! `snapshot status` and `hashkv`, which read a snapshot or a copy of an etcd member's database.
 
-use std::collections::HashSet;
+use std::collections::BTreeSet;
 use std::error::Error;
 use std::fmt::Display;
 use std::fs::File;
@@ -72,7 +72,7 @@ fn unreadable(path: &Path, cause: impl Display) -> CliError {
 /// etcd 3.6.
 fn keys_and_version(file: &Bytes) -> Result<(u64, String), Box<dyn Error>> {
     let database = Database::open(file)?;
-    let mut keys = HashSet::new();
+    let mut keys = BTreeSet::new();
     for row in database.bucket(b"key")?.iter().flat_map(|bucket| bucket.pairs()) {
         let (revision, value) = row?;
         // A slice of the file is decoded without a copy of the value.

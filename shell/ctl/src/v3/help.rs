@@ -52,9 +52,14 @@ fn group(
 fn leaf(line: &CommandLine, path: &str, command: &'static Command) -> HelpPage {
     let flags = if command.flags.is_empty() { "" } else { "[FLAGS]" };
     let usage = format!("{path} {flags} {}", command.arguments);
+    let is_offline = line.program == ProgramName::Etcdutl
+        && matches!(
+            &*line.name(),
+            "snapshot status" | "snapshot restore" | "hashkv" | "completion" | "version"
+        );
     let is_used = |flag: &&Flag| match flag.names[0] {
         "3" | "api" | "help" => false,
-        name if line.program == ProgramName::Etcdutl => name == "write-out",
+        name if is_offline => name == "write-out",
         name => !line.is_migrate() || !super::migrate::UNUSED_FLAGS.contains(&name),
     };
     let output = line.is_migrate().then_some(&super::migrate::OUTPUT);
