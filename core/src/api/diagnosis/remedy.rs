@@ -100,9 +100,10 @@ pub enum QuorumRemedy {
 impl fmt::Display for QuorumRemedy {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            Self::StartAll => {
-                f.write_str("start the members, or list their client URLs with --endpoints")
-            }
+            Self::StartAll => f.write_str(
+                "start the members, or list their client URLs with --endpoints. If all have lost \
+                 their data, restore a backup instead: they would form an empty cluster",
+            ),
             Self::StartAwaited => {
                 f.write_str("start the missing members or services, or correct its flags")
             }

@@ -59,7 +59,8 @@ problems! {
     DirectoryLost = "directory_lost",
         "has lost its data directory, or a file in it, and takes no part in the cluster",
         "before you stop it, save its data with quorate backup -local. If the other members have a \
-         quorum, run quorate join -replace on its machine; otherwise restore that backup";
+         quorum, restart it with 'join -replace -endpoints URL' before all its usual flags; \
+         otherwise restore that backup";
     /// A write of the log takes longer than an election timeout.
     DiskStalled = "disk_stalled",
         "has a stalled disk: its fsync latency exceeds the election timeout",

@@ -83,7 +83,7 @@ pub(super) fn check(
         };
         let problem = format!("{} is unreachable at {}: {cause}", member.label(), member.url);
         if is_unverified(member) && !member.heard {
-            found.warn(problem, "check its certificate, and this client's. quorate status trusts the CAs in --cacert, \
+            found.warn(problem, "check its -cert-file and -peer-cert-file, and this client's certificate. quorate status trusts the CAs in --cacert, \
                  and the status page those in -trusted-ca-file");
             continue;
         }
@@ -103,8 +103,13 @@ pub(super) fn check(
         };
         let remedy = if found.has_two_clusters {
             "first follow the remedy for the two clusters"
+        } else if writes_fail {
+            // Only a quorum can replace a member.
+            "start it, or check its log. If its data is lost, follow the first remedy"
         } else {
-            "start it, or check its log. If its data is lost, run quorate join -replace on its machine"
+            // Without its flags, the command would add another member, with the default name and URLs.
+            "start it, or check its log. If its data is lost, start it with 'join -replace \
+             -endpoints URL' before all its usual flags"
         };
         found.warn(problem + &impact, remedy);
     }
