@@ -13,6 +13,7 @@ use crate::args::{ArgKind, Command, Flag, ParsedArgs, parse_command, parse_globa
 use crate::commands::{COMMANDS, GLOBAL_FLAGS, find, visible};
 use crate::console::Console;
 use crate::dialect::Dialect;
+use crate::failure::CliError;
 use crate::help::clap_arg;
 use crate::keys::{KeyAction, Node};
 use crate::net::{ClusterClient, basic_auth};
@@ -68,8 +69,18 @@ pub fn script(shell: Shell, root: clap::Command) -> String {
     generate(shell, root, "ctl complete", &names.collect::<Vec<_>>())
 }
 
-/// Returns the completion script of `etcdctl` or `etcdutl`, or `None` if the shell is unknown.
-pub(crate) fn script_of_link(program: ProgramName, shell: &str) -> Option<String> {
+/// Returns the script that the command `completion` of `etcdctl` or `etcdutl` asks for.
+pub(crate) fn script_of_link(line: &v3::CommandLine) -> Result<String, CliError> {
+    let shell = match line.arguments.as_slice() {
+        [name] => String::from_utf8_lossy(name).parse().ok(),
+        _ => None,
+    };
+    let Some(shell) = shell else {
+        return Err(
+            v3::error(v3::FAILED, "completion needs the name of a shell").hint(shell_hint())
+        );
+    };
+    let program = line.program;
     let commands = || v3::listed_commands(program);
     let root = clap::Command::new(program.as_str())
         .disable_help_flag(true)
@@ -77,7 +88,7 @@ pub(crate) fn script_of_link(program: ProgramName, shell: &str) -> Option<String
         .args(args(&v3::GLOBAL_FLAGS[1..], &[]))
         .subcommands(commands().flat_map(|it| subcommands(std::slice::from_ref(it), &[])));
     let names: Vec<_> = commands().map(|command| command.name).collect();
-    Some(generate(shell.parse().ok()?, root, "complete", &names))
+    Ok(generate(shell, root, "complete", &names))
 }
 
 /// Returns the remedy for an unknown shell.

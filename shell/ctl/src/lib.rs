@@ -171,6 +171,10 @@ async fn start_v3(
         return Ok(());
     }
     let add_hint = |error| line.with_help_hint(error);
+    if line.name() == "completion" {
+        console.print(complete::script_of_link(&line).map_err(add_hint)?);
+        return Ok(());
+    }
     let settings = v3::V3Settings::new(&line.global, environment).map_err(add_hint)?;
     if !line.is_v2_command {
         return v3::run(&line, settings, environment, host, console).await.map_err(add_hint);

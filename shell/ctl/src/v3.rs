@@ -49,9 +49,10 @@ use crate::failure::CliError;
 use crate::net::discovery;
 use crate::password::{self, INTERRUPTED};
 use crate::settings::{Environment, TlsFiles};
-use crate::{Host, ProgramName, complete};
+use crate::{Host, ProgramName};
 use client::Client;
-use error::{FAILED, bad_arguments, error, silent};
+pub(crate) use error::{FAILED, error};
+use error::{bad_arguments, silent};
 use report::Printer;
 
 /// What a command works with.
@@ -80,7 +81,6 @@ pub(crate) async fn run(
     let name = line.name();
     match name.as_str() {
         "version" => return printer.line(version(line.program).trim_end()),
-        "completion" => return printer.line(completion(line)?.trim_end()),
         "hashkv" => return database::hash(line, host, printer),
         "snapshot status" => return database::status(line, host, printer),
         "snapshot restore" => return snapshot::restore(line, host, printer),
@@ -99,16 +99,6 @@ pub(crate) async fn run(
         result = execute(&context, &name, host) => result,
         _ = ctrl_c(), if needs_handler => Err(silent(INTERRUPTED)),
     }
-}
-
-fn completion(line: &CommandLine) -> Result<String, CliError> {
-    let script = match line.arguments.as_slice() {
-        [shell] => complete::script_of_link(line.program, &String::from_utf8_lossy(shell)),
-        _ => None,
-    };
-    script.ok_or_else(|| {
-        error(FAILED, "completion needs the name of a shell").hint(complete::shell_hint())
-    })
 }
 
 const fn printer(settings: &V3Settings, console: Console) -> Printer {

@@ -24,7 +24,7 @@ use quorate_shell::{FetchResult, fetch_with_head};
 use rustix::fs::{Advice, fadvise};
 use tempfile::NamedTempFile;
 
-use crate::connection::read_variable;
+use crate::environment::read_variable;
 use crate::flags::{CommandLine, DEFAULT_KEEP_FOR};
 use crate::new_dir::progress_bar;
 use crate::platform::{TokioPlatform, parent_dir, sync_dir};

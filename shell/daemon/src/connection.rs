@@ -3,15 +3,14 @@
 //! A connection flag overrides a command's own spelling, such as `-trusted-ca-file`. That spelling
 //! overrides the `ETCDCTL_*` variable, which may have been exported for another cluster.
 
-use std::env;
-use std::ffi::OsString;
 use std::io::{IsTerminal as _, stdin};
 
 use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
 use quorate_core::base::error::Refusal;
 use quorate_core::base::tls::TlsRole;
-use quorate_ctl::{Connection, TlsFiles, clean_variable, prompt_on_terminal, with_host};
+use quorate_ctl::{Connection, TlsFiles, prompt_on_terminal, with_host};
 
+use crate::environment::read_variable;
 use crate::flags::{Command, CommandLine, connection_flags};
 use crate::platform::EndpointTls;
 use crate::{backup, ctl, threads};
@@ -90,14 +89,6 @@ fn variable(flag: &str) -> String {
 fn variables(command: &str) -> Vec<(String, String)> {
     let flags = connection_flags(command).map(|flag| flag.name).chain(["endpoints"]);
     flags.map(variable).filter_map(|name| read_variable(&name).map(|it| (name, it))).collect()
-}
-
-/// Returns the cleaned value of a client's variable, unless it is empty.
-pub(crate) fn read_variable(name: &str) -> Option<String> {
-    let clean = |(name, value): (OsString, OsString)| {
-        clean_variable(&name.to_string_lossy(), &value.to_string_lossy())
-    };
-    env::vars_os().map(clean).find(|it| it.0 == name && !it.1.is_empty()).map(|it| it.1)
 }
 
 /// Returns the name and password that the connection flags or their variables ask for.

@@ -11,6 +11,7 @@ mod dev;
 mod discovery;
 pub mod embed;
 mod entrypoint;
+mod environment;
 mod exit;
 mod explain;
 mod fd_limit;

@@ -1,6 +1,7 @@
 //! The table of the commands of `etcdctl` for v3.
 
 mod flags;
+pub(super) mod migrate;
 mod undo;
 
 pub(crate) use flags::GLOBAL_FLAGS;

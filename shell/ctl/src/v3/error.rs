@@ -5,7 +5,7 @@ use std::fmt::Display;
 use crate::failure::CliError;
 
 /// A request has failed, or a flag or command is unknown.
-pub(super) const FAILED: u8 = 1;
+pub(crate) const FAILED: u8 = 1;
 /// The login has failed, or a lease cannot be queried or renewed.
 pub(super) const BAD_CONNECTION: u8 = 2;
 /// The standard input of `txn` or `watch` is malformed.
@@ -34,7 +34,7 @@ pub(super) const STATUSES: [(u8, &str); 9] = [
     (BROKEN_PIPE, "The reader has closed the pipe."),
 ];
 
-pub(super) fn error(status: u8, cause: impl Display) -> CliError {
+pub(crate) fn error(status: u8, cause: impl Display) -> CliError {
     CliError { label: "Error: ", ..CliError::with_status(status, format!("{cause}\n")) }
 }
 

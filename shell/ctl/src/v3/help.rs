@@ -1,7 +1,7 @@
 //! The help pages of the v3 commands.
 
 use super::CommandLine;
-use super::commands::{GLOBAL_FLAGS, listed_commands};
+use super::commands::{GLOBAL_FLAGS, listed_commands, migrate};
 use super::error::STATUSES;
 use crate::ProgramName;
 use crate::args::{Command, Flag, FlagKind};
@@ -11,7 +11,9 @@ use crate::page::{HelpPage, sentence};
 pub fn command_help(path: &[String]) -> Option<String> {
     let words: Vec<_> = path.iter().map(|word| word.clone().into()).collect();
     let line = match words.split_first() {
-        Some((first, rest)) if first == "migrate" => super::migrate::parse(rest),
+        Some((first, rest)) if first == "migrate" => {
+            CommandLine::parse_below(&migrate::MIGRATE, rest)
+        }
         _ => CommandLine::parse_as(ProgramName::Quorate, &words),
     };
     line.ok().as_ref().map(help)
@@ -60,9 +62,9 @@ fn leaf(line: &CommandLine, path: &str, command: &'static Command) -> HelpPage {
     let is_used = |flag: &&Flag| match flag.names[0] {
         "3" | "api" | "help" => false,
         name if is_offline => name == "write-out",
-        name => !line.is_migrate() || !super::migrate::UNUSED_FLAGS.contains(&name),
+        name => !line.is_migrate() || !migrate::UNUSED_FLAGS.contains(&name),
     };
-    let output = line.is_migrate().then_some(&super::migrate::OUTPUT);
+    let output = line.is_migrate().then_some(&migrate::OUTPUT);
     HelpPage::new(command.usage, &usage, command.description)
         .flags(command.flags.iter().chain(output).map(flag_row))
         .section("Global flags", GLOBAL_FLAGS.iter().filter(is_used).map(flag_row))

@@ -4,7 +4,6 @@
 //! cluster with the flags and variables of `etcdctl`, and prints.
 
 mod back;
-mod commands;
 mod finish;
 mod observe;
 mod render;
@@ -21,9 +20,8 @@ use quorate_shell::Platform;
 use serde::Serialize;
 use tokio::signal::ctrl_c;
 
-pub use commands::command;
-pub(super) use commands::{OUTPUT, UNUSED_FLAGS};
-
+pub use super::commands::migrate::command;
+use super::commands::migrate::{BLOCKED, DEFAULT_IMAGE, FAILED, MIGRATE, USAGE};
 use super::error::{bad_arguments, error, silent};
 use super::settings::Format;
 use super::{CommandLine, Context, V3Settings};
@@ -32,14 +30,6 @@ use crate::console::Console;
 use crate::failure::CliError;
 use crate::password::INTERRUPTED;
 use crate::settings::Environment;
-use commands::MIGRATE;
-
-/// The cluster could not be queried, or the request failed.
-const FAILED: u8 = 1;
-/// The command line, or a file that it names, is malformed.
-const USAGE: u8 = 2;
-/// The cluster is not ready for the step.
-const BLOCKED: u8 = 3;
 
 /// The flags that suggested commands repeat. `--user` is repeated without its password.
 const CONNECTION_FLAGS: [&str; 11] = [
@@ -67,11 +57,6 @@ pub async fn run(args: Vec<OsString>, variables: Vec<(String, String)>, host: &i
     failure.status
 }
 
-/// Parses the words after `quorate migrate`.
-pub(super) fn parse(words: &[Bytes]) -> Result<CommandLine, CliError> {
-    CommandLine::parse_below(&MIGRATE, words)
-}
-
 async fn start(
     args: Vec<OsString>,
     variables: Vec<(String, String)>,
@@ -80,7 +65,7 @@ async fn start(
 ) -> Result<(), CliError> {
     let usage = |error| CliError { status: USAGE, ..error };
     let words: Vec<Bytes> = args.into_iter().map(|arg| arg.into_vec().into()).collect();
-    let line = parse(&words).map_err(usage)?;
+    let line = CommandLine::parse_below(&MIGRATE, &words).map_err(usage)?;
     let command = line.path.get(1).map(|command| command.name);
     if command.is_none() || line.global.is_set("help") {
         console.print(super::help(&line));
@@ -137,7 +122,7 @@ async fn check<P: Platform>(
     let observation = observe::cluster(context, !line.flags.is_set("skip-hashes")).await?;
     let mut options = CommandOptions::default();
     options.connection_flags = connection_flags(line);
-    options.image = line.flags.value("image").unwrap_or(commands::DEFAULT_IMAGE).trim().to_owned();
+    options.image = line.flags.value("image").unwrap_or(DEFAULT_IMAGE).trim().to_owned();
     let assessment = Assessment::of(&observation, given, &options);
     match printer.format {
         Format::Json => print_json(context, &assessment)?,

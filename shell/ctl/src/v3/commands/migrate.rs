@@ -1,14 +1,20 @@
 //! The commands and flags of `quorate migrate`, for the parser, the help and the completions.
 
-use super::{BLOCKED, FAILED, USAGE};
+use super::flags::GLOBAL_FLAGS;
 use crate::args::FlagKind::{Switch, Text};
 use crate::args::{Command, Flag};
 use crate::commands::{command as leaf, flag, group};
 use crate::help::clap_arg;
-use crate::v3::GLOBAL_FLAGS;
+
+/// The cluster could not be queried, or the request failed.
+pub(crate) const FAILED: u8 = 1;
+/// The command line, or a file that it names, is malformed.
+pub(crate) const USAGE: u8 = 2;
+/// The cluster is not ready for the step.
+pub(crate) const BLOCKED: u8 = 3;
 
 /// No registry serves this name, so a node never pulls a stranger's image.
-pub(super) const DEFAULT_IMAGE: &str = concat!("localhost/quorate:", env!("CARGO_PKG_VERSION"));
+pub(crate) const DEFAULT_IMAGE: &str = concat!("localhost/quorate:", env!("CARGO_PKG_VERSION"));
 
 /// The global flags of `etcdctl` that mean nothing here.
 pub(crate) const UNUSED_FLAGS: [&str; 6] =
@@ -19,7 +25,7 @@ pub(crate) static OUTPUT: Flag =
 
 const MALFORMED: (u8, &str) = (USAGE, "The command line is malformed.");
 
-pub(super) static MIGRATE: Command = group(
+pub(crate) static MIGRATE: Command = group(
     "migrate",
     "Move a running etcd cluster to Quorate: check that it can move, and finish or revert the move.",
     &[
