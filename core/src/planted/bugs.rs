@@ -539,6 +539,8 @@ bugs! {
     LeadWithoutCheckpoint,
     /// The leader drops the writes of a follower until its report of a full disk has expired.
     KeepOutdatedFullReport,
+    /// The status names no forced start while a voter that the quorum needs runs without its files.
+    AwaitLostDirectory,
 }
 
 /// 0 for none, else one more than the position of the bug in [`Bug`].

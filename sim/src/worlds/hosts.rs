@@ -27,6 +27,7 @@ mod volumes;
 
 use std::ops::{Index, IndexMut};
 
+pub(crate) use damage::delete_files;
 pub(crate) use exit::{ExitReasons, ProcessExit};
 pub(crate) use faults::Injector;
 pub(crate) use interface::{FaultEvent, Hosts, PendingCrash, WorldParts};

@@ -115,6 +115,8 @@ pub(crate) enum HostAction {
     Wipe,
     DropOrigin,
     DropRoster,
+    /// Deletes all log files, even if that costs the quorum.
+    DeleteLog,
     /// The next read of the newest snapshot returns a flipped bit.
     Misread,
     /// The same for the next two reads of the identity file.

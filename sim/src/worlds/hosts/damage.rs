@@ -21,6 +21,7 @@ use super::interface::{Hosts, WorldParts};
 use super::{DataLoss, HostState, HostStates, data};
 use crate::environment::disk::damage::Damage;
 use crate::environment::disk::log_damage::EntryId;
+use crate::environment::disk::loss::FileLoss;
 use crate::environment::disk::segments::{RecordId, SegmentChange};
 use crate::environment::disk::{FileKind, FileSystem, Rot};
 use crate::environment::mapped;
@@ -77,6 +78,20 @@ pub(super) fn inject(world: &mut impl Hosts, host: usize, damage: Damage) {
         let entries = &before - &intact(world.files(host)).unwrap_or_default();
         record(world, host, damage, Unrepaired { records, last_saved, entries }, is_spare);
     }
+}
+
+/// Deletes all files of one kind, whether or not the cluster can spare the member. Returns whether
+/// there were any.
+pub(crate) fn delete_files(world: &mut impl Hosts, host: usize, file: FileKind) -> bool {
+    let loss = FileLoss { file, age: None, kept_ppm: None };
+    let (last_saved, before) = (last_saved(world, host), world.files(host).intact_entries());
+    let is_hit = world.files(host).take_files(loss);
+    if is_hit {
+        let entries = &before - &world.files(host).intact_entries();
+        let unrepaired = Unrepaired { records: None, last_saved, entries };
+        record(world, host, Damage::Loss(loss), unrepaired, true);
+    }
+    is_hit
 }
 
 /// Damages a file other than a segment, if the cluster can repair that. Returns whether it has.

@@ -127,6 +127,7 @@ fn parse_host_action(verb: &str, arguments: &[&str]) -> Result<Option<HostAction
         ("restore", []) => HostAction::Restore,
         ("drop-origin", []) => HostAction::DropOrigin,
         ("drop-roster", []) => HostAction::DropRoster,
+        ("delete-log", []) => HostAction::DeleteLog,
         ("wipe", []) => HostAction::Wipe,
         ("misread", []) => HostAction::Misread,
         ("misread-identity", []) => HostAction::MisreadIdentity,

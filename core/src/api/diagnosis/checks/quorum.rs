@@ -46,10 +46,18 @@ pub(super) fn check(
     if writes_fail {
         let problem = format!("{problem}: {present} of {} voters are reachable", voters.len());
         let problem = with_causes(problem, report, &unable);
-        let has_disk_fault =
-            members.iter().any(|(it, own)| it.votes && own.verdict().disk_fault().is_some());
         let may_force = !may_have_leader(report, members) && !found.has_two_clusters;
         let survivor = if may_force { survivor(members) } else { None };
+        // Deleted files may never return, and only a quorum can replace their member. So that member
+        // counts as a voter that cannot vote, if another one can continue without it.
+        let is_lost = |own: &Responses| {
+            own.verdict().has(HealthProblem::DirectoryLost)
+                && survivor.is_some()
+                && !planted!(AwaitLostDirectory)
+        };
+        let has_disk_fault = members
+            .iter()
+            .any(|(it, own)| it.votes && own.verdict().disk_fault().is_some() && !is_lost(own));
         let remedy = if has_disk_fault && missing.is_empty() {
             QuorumRemedy::RepairDisks
         } else if !report.formed && !missing.is_empty() {

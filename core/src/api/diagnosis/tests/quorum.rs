@@ -38,6 +38,17 @@ fn remedy_looks_for_newer_data_before_a_forced_start() {
     }
 }
 
+#[test]
+fn forced_start_is_suggested_if_a_running_majority_has_lost_its_directories() {
+    let remedy = |lost| {
+        let problems = |member| if member <= lost { &["directory_lost"][..] } else { &[] };
+        let report = survey(|member| Ok(leaderless(member, (6, 100), problems(member))));
+        report.findings[0].remedy.clone()
+    };
+    assert!(remedy(2).contains("start infra3 with -force-new-cluster"), "{}", remedy(2));
+    assert_eq!(remedy(3), "follow the remedy for each disk or data directory below");
+}
+
 /// The remedy if `infra1` has committed index 120, but its disk has stalled at 100. `infra2` has
 /// `index` on disk, and the other voters are down.
 fn remedy_beside_stalled_disk(index: u64, is_older_release: bool) -> String {

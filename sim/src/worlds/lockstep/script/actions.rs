@@ -15,7 +15,7 @@ use crate::report::Violation;
 use crate::scenario::plan::{Change, Crash, Fault, Moment};
 use crate::workloads::{TTL_DIR, request};
 use crate::worlds::hosts::splits::ORIGIN;
-use crate::worlds::hosts::{FaultEvent, Hosts as _, Injector as _};
+use crate::worlds::hosts::{FaultEvent, Hosts as _, Injector as _, delete_files};
 use crate::worlds::lockstep::host::ScriptRequest;
 use crate::worlds::lockstep::{Event, MS, Process, World};
 use crate::worlds::script::{Action, HostAction, Writes};
@@ -111,6 +111,7 @@ impl World {
                 self.files(host).sync_dir(ROOT);
                 return true;
             }
+            (HostAction::DeleteLog, _) => return delete_files(self, host, FileKind::Log),
             (HostAction::DamageIdentity, _) => Fault::Rot { host, rot: flip(FileKind::Identity) },
             (HostAction::Start, None) => {
                 self.schedule_start(host, 0);
