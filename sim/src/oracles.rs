@@ -232,6 +232,7 @@ impl Oracles {
                     node,
                     self.time,
                     self.committed_log.configurations().all_quorate(),
+                    machine,
                 );
                 let verdict = self.durability.on_elected(node, *term, machine);
                 self.excuse_undetected_loss(node, verdict)?;

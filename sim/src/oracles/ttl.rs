@@ -6,6 +6,9 @@
 //! That keys do not live much longer is checked once the cluster is idle: its leader has no key
 //! with a longer TTL than any client requested.
 //!
+//! A new leader continues from the last time in its log, by its own monotonic clock. That time precedes
+//! the request, so the two leaders' clocks may also have drifted apart before the TTL began.
+//!
 //! Only its wall clock tells a member how long it was down. So each leader that has not applied a
 //! new SYNC entry since its start may shorten the TTLs by the error of the wall clocks, but no more.
 
@@ -45,6 +48,10 @@ pub struct TtlOracle {
     /// When leaders with an unsynchronized expiry clock were elected, and by how much each may have
     /// advanced it. All later leaders continue from their time.
     resumptions: Vec<(u64, u64)>,
+    /// The last entry that any member has applied, and the time of the last SYNC entry up to it.
+    last_applied: (u64, Option<i64>),
+    /// When leaders were elected, each with the time of the last SYNC entry in its log.
+    successions: Vec<(u64, i64)>,
     writes: BTreeMap<TtlKey, TtlWrite>,
     /// When the first member applied each expiry.
     expired: BTreeMap<TtlKey, u64>,
@@ -67,6 +74,8 @@ struct TtlWrite {
     /// When the client sent the request.
     called: u64,
     ttl_s: u64,
+    /// The time on the leader's expiry clock at which the TTL began.
+    stamp: i64,
 }
 
 impl TtlOracle {
@@ -76,6 +85,8 @@ impl TtlOracle {
             clocks: vec![ClockState::Synced; members],
             wall_error: 0,
             resumptions: Vec::new(),
+            last_applied: (0, None),
+            successions: Vec::new(),
             writes: BTreeMap::new(),
             expired: BTreeMap::new(),
             excused: 0,
@@ -94,6 +105,9 @@ impl TtlOracle {
 
     /// Records that a member applied the entries up to `last`.
     pub(super) fn on_apply<M: Machine>(&mut self, node: usize, last: u64, machine: &M) {
+        if last > self.last_applied.0 {
+            self.last_applied = (last, self.last_sync_time(last, machine));
+        }
         let ClockState::Unsynced(start) = self.clocks[node] else { return };
         // The entries that the member applies first were in its log at startup.
         let start = start.unwrap_or_else(|| machine.last().index);
@@ -101,6 +115,12 @@ impl TtlOracle {
         let synced = entries.any(|entry| sync_time(entry).is_some());
         self.clocks[node] =
             if synced { ClockState::Synced } else { ClockState::Unsynced(Some(start.max(last))) };
+    }
+
+    /// The time of the last SYNC entry up to `last` in the log of a member.
+    fn last_sync_time<M: Machine>(&self, last: u64, machine: &M) -> Option<i64> {
+        let (applied, time) = self.last_applied;
+        (applied + 1..=last).rev().find_map(|index| sync_time(machine.entry(index)?)).or(time)
     }
 
     /// Records that wall clocks are skewed, or that one has jumped, by this many milliseconds.
@@ -114,7 +134,15 @@ impl TtlOracle {
     }
 
     /// Records an election. Only a cluster without etcd members `logs_offsets` of its clock.
-    pub(super) fn on_elected(&mut self, node: usize, now: u64, logs_offsets: bool) {
+    pub(super) fn on_elected<M: Machine>(
+        &mut self,
+        node: usize,
+        now: u64,
+        logs_offsets: bool,
+        machine: &M,
+    ) {
+        let last_sync = self.last_sync_time(machine.last().index, machine);
+        self.successions.extend(last_sync.map(|time| (now, time)));
         if matches!(self.clocks[node], ClockState::Unsynced(_)) {
             let drift = now / 1_000_000 * (self.drift_ppm + SLEW_PPM);
             let error = self.wall_error.saturating_add(drift + OFFSET_PRECISION);
@@ -148,7 +176,7 @@ impl TtlOracle {
             }
         };
         let key = (event.node.path.clone(), expiry);
-        let write = TtlWrite { called, ttl_s };
+        let write = TtlWrite { called, ttl_s, stamp: expiry - (ttl_s * SECOND).cast_signed() };
         let expiration = self.expired.get(&key).copied();
         self.writes.insert(key, write);
         expiration.map_or(Ok(()), |expiration| self.check(node, event, write, expiration))
@@ -201,10 +229,15 @@ impl TtlOracle {
         &mut self,
         node: usize,
         event: &StoreEvent,
-        TtlWrite { called, ttl_s }: TtlWrite,
+        TtlWrite { called, ttl_s, stamp }: TtlWrite,
         at: u64,
     ) -> Result<(), Violation> {
-        let tolerance = ttl_s * SECOND / 1_000_000 * (self.drift_ppm + SLEW_PPM);
+        let successions = self.successions.iter().filter(|(time, _)| (called..=at).contains(time));
+        let unlogged =
+            successions.filter_map(|(_, last_sync)| u64::try_from(stamp - last_sync).ok());
+        // One clock may be slow by the drift, and the other fast.
+        let divergence = unlogged.max().unwrap_or(0) / 1_000_000 * 2 * self.drift_ppm;
+        let tolerance = ttl_s * SECOND / 1_000_000 * (self.drift_ppm + SLEW_PPM) + divergence;
         let resumptions = self.resumptions.iter().filter(|(time, _)| (called..=at).contains(time));
         let shortfall = (called + ttl_s * SECOND).saturating_sub(at + tolerance);
         if shortfall <= resumptions.map(|(_, error)| *error).fold(0, u64::saturating_add) {

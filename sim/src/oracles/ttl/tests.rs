@@ -12,7 +12,7 @@ const SECONDS: i64 = SECOND as i64;
 /// Member 0 leads.
 fn oracle() -> TtlOracle {
     let mut ttl = TtlOracle::new(2);
-    ttl.on_elected(0, 0, true);
+    ttl.on_elected(0, 0, true, &FakeNode::default());
     ttl
 }
 
@@ -60,6 +60,7 @@ fn is_ok(ttl: &TtlOracle, now: u64) -> bool {
         let mut ttl = TtlOracle {
             clocks: ttl.clocks.clone(),
             resumptions: ttl.resumptions.clone(),
+            successions: ttl.successions.clone(),
             drift_ppm: ttl.drift_ppm,
             ..TtlOracle::new(2)
         };
@@ -83,17 +84,36 @@ fn key_expiring_before_its_ttl_is_detected() {
 }
 
 #[test]
+fn new_leader_may_shorten_a_ttl_only_by_the_drift_since_the_last_logged_time() {
+    let stamp = WALL + 3595 * SECONDS;
+    // The drift during the TTL itself explains 105 ms.
+    for (drift_ppm, age_s, early_ms, is_accepted) in [
+        (20_000, 2, 180, true),
+        (20_000, 2, 190, false),
+        (20_000, -1, 110, false),
+        (0, 2, 10, false),
+    ] {
+        let mut ttl = oracle();
+        ttl.set_drift(drift_ppm);
+        let logged = stamp - age_s * SECONDS;
+        ttl.on_elected(1, 2 * SECOND, true, &swept(logged, logged, &sync(logged)));
+        let now = 6 * SECOND - early_ms * SECOND / 1000;
+        assert_eq!(is_ok(&ttl, now), is_accepted, "{drift_ppm} {age_s} {early_ms}");
+    }
+}
+
+#[test]
 fn restarted_leader_may_shorten_a_ttl_only_by_the_error_of_the_wall_clocks() {
     let mut ttl = oracle();
     ttl.on_start(1);
-    ttl.on_elected(1, 2 * SECOND, true);
+    ttl.on_elected(1, 2 * SECOND, true, &FakeNode::default());
     assert!(!is_ok(&ttl, 5 * SECOND), "the wall clocks are right");
     ttl.add_wall_error(2000);
-    ttl.on_elected(0, 2 * SECOND, true);
+    ttl.on_elected(0, 2 * SECOND, true, &FakeNode::default());
     assert!(!is_ok(&ttl, 5 * SECOND), "this leader has not restarted");
-    ttl.on_elected(1, SECOND / 2, true);
+    ttl.on_elected(1, SECOND / 2, true, &FakeNode::default());
     assert!(!is_ok(&ttl, 5 * SECOND), "the key was requested later");
-    ttl.on_elected(1, 2 * SECOND, true);
+    ttl.on_elected(1, 2 * SECOND, true, &FakeNode::default());
     assert!(is_ok(&ttl, 4 * SECOND) && !is_ok(&ttl, 3 * SECOND));
 }
 
@@ -107,7 +127,7 @@ fn only_a_new_sync_entry_synchronizes_a_restarted_member() {
             ttl.on_apply(0, 0, &FakeNode::default());
         }
         ttl.on_apply(0, 2, &swept(WALL, WALL, &sync(WALL)));
-        ttl.on_elected(0, 2 * SECOND, true);
+        ttl.on_elected(0, 2 * SECOND, true, &FakeNode::default());
         assert_eq!(is_ok(&ttl, 3 * SECOND), !is_new);
     }
 }
