@@ -51,6 +51,8 @@ pub enum RngStream {
     Damage = 144,
     /// Whether the values of all members become unreadable.
     UnreadableValues = 145,
+    /// Damage that only one check of a member can reveal.
+    AimedDamage = 146,
     /// The options for mistakes with directories and flags.
     Careless = 61,
     /// Those mistakes themselves.

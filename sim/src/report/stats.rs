@@ -572,7 +572,7 @@ pub const CEILINGS: &[(&str, u64)] = &[
     ("missing_names", 18),
 ];
 
-/// Whether to print a counter. The excuses and exceptions that were met always are, and the others
+/// Whether to print a counter. The excuses that were met always are, and the others
 /// only if `all` are requested.
 pub fn is_printed(name: &str, value: u64, all: bool) -> bool {
     all || value > 0 && CEILINGS.iter().any(|(excuse, _)| *excuse == name)

@@ -31,8 +31,26 @@ impl Plan {
                 self.faults.push(TimedFault { at_us: rng.below(safety_us), fault });
             }
         }
+        let rng = &mut SimRng::new(seed, RngStream::AimedDamage);
+        if options.damaged_files > 0 && rng.below(3) == 0 {
+            self.faults.extend(zero_end_after_stop(options, rng));
+        }
         self.faults.sort_by_key(|timed| timed.at_us);
     }
+}
+
+/// Stops a member, and zeroes the last page of its log. Only the marker of that stop tells this damage
+/// from a torn write.
+fn zero_end_after_stop(options: &Options, rng: &mut SimRng) -> [TimedFault; 2] {
+    let host = rng.index(options.members as usize);
+    let at_us = rng.between(options.safety_ms * 200, options.safety_ms * 600);
+    // A leader first hands over, which takes up to an election timeout.
+    let stop_us = options.election_ms * 1100;
+    let rot = Rot { file: FileKind::Log, age: 0, place_ppm: 999_999, damage: Corruption::LostPage };
+    [
+        TimedFault { at_us, fault: Fault::Stop { host, down_us: stop_us + 1000 } },
+        TimedFault { at_us: at_us + stop_us, fault: Fault::Rot { host, rot } },
+    ]
 }
 
 /// Stops or crashes all members, and damages the files of each. Often one member has fallen behind, and

@@ -1,6 +1,7 @@
 //! The operations phase, which follows the liveness phase in some runs: an operator administers the
 //! converged cluster through both APIs, and finally recovers one member with
-//! `-force-new-cluster`. In other runs, the operator watches the cluster survive sick disks.
+//! `-force-new-cluster`. In other runs, the operator watches the cluster survive sick disks,
+//! and a member replace its deleted snapshots.
 //!
 //! Among faults, a member may refuse almost any request. Here it has no excuse, so each request has
 //! exactly one correct response. The operator sends one request at a time, and runs the world's
@@ -9,6 +10,7 @@
 mod bridge;
 mod http;
 mod lost_majority;
+mod lost_snapshots;
 mod members;
 mod moved_addresses;
 mod neighbours;
@@ -128,7 +130,8 @@ impl<'a> Operator<'a> {
             return self.move_addresses();
         }
         if self.world.options.operations == 0 {
-            return self.survive_sick_disks();
+            self.survive_sick_disks()?;
+            return self.lose_snapshots();
         }
         self.check_lazy_writes()?;
         self.promote_learners()?;

@@ -1,7 +1,8 @@
 //! Lasting disk faults in a converged cluster, while one client writes and another renews a lease.
 //!
 //! If a minority of the disks hangs, is slow or is full, the other members must serve. If all disks
-//! are equally slow, leadership must stay in place. In both cases the lease must survive.
+//! are equally slow, leadership must stay in place. In both cases the lease must survive. A
+//! renewal that waits for the slow disks must not lose that time from its TTL.
 
 use quorate_core::interface::v3::{NodeRequest, NodeResponse, WriteRequest};
 use quorate_core::interface::{Request, Response};
@@ -14,11 +15,15 @@ use super::{Failure, Operator};
 use crate::workloads::request;
 use crate::workloads::v3::V3Op;
 use crate::worlds::hosts::Hosts as _;
-use crate::worlds::lockstep::MS;
+use crate::worlds::lockstep::{MS, World};
 
 /// No other client uses this lease ID.
 const LEASE: i64 = 0x51c4_d15c;
 const TTL_S: i64 = 3;
+
+/// A lease that stays idle until it has a checkpoint, so that its renewal needs a log entry.
+const IDLE_LEASE: i64 = LEASE + 1;
+const IDLE_TTL_S: i64 = 600;
 
 /// How long before the lease would expire the fault begins. The first renewal follows a tick later.
 const MARGIN: u64 = 450 * MS;
@@ -47,6 +52,8 @@ impl Operator<'_> {
         let (fault, sick) = self.choose_fault()?;
         let is_usable = |host: &usize| fault == DiskFault::AllSlow || !sick.contains(host);
         let via = self.pick(&self.voters().into_iter().filter(is_usable).collect::<Vec<_>>());
+        let has_idle_lease =
+            fault == DiskFault::AllSlow && self.grant(via, IDLE_LEASE, IDLE_TTL_S)?;
         let has_lease = self.grant_lease(via)?;
         if self.was_disturbed() {
             self.world.stats.operations_disturbed = 1;
@@ -56,6 +63,9 @@ impl Operator<'_> {
         self.world.stats.lasting_faults = 1;
         self.set_fault(&sick, Some(fault));
         self.run_clients(via, has_lease, fault, &sick)?;
+        if has_idle_lease {
+            self.renew_idle_lease()?;
+        }
         self.set_fault(&sick, None);
         self.await_replication(via)
     }
@@ -77,21 +87,67 @@ impl Operator<'_> {
         })
     }
 
-    /// Grants the lease if the cluster serves v3, and waits until it has nearly expired.
-    fn grant_lease(&mut self, via: usize) -> Result<bool, Failure> {
+    /// Grants a lease if the cluster serves v3. Returns whether it has.
+    fn grant(&mut self, via: usize, id: i64, ttl: i64) -> Result<bool, Failure> {
         if !self.view(via)?.has_v3 {
             return Ok(false);
         }
-        let until = self.world.time + TTL_S.unsigned_abs() * 1000 * MS - MARGIN;
-        let grant = Proposal::LeaseGrant(LeaseGrantRequest { id: LEASE, ttl: TTL_S });
+        let grant = Proposal::LeaseGrant(LeaseGrantRequest { id, ttl });
         let grant = Request::V3(Box::new(NodeRequest::Write(WriteRequest::internal(grant))));
         let response = self.request(via, grant)?;
-        self.world.oracles.v3().on_request(&V3Op::KeepAlive(LEASE));
+        self.world.oracles.v3().on_request(&V3Op::KeepAlive(id));
+        Ok(matches!(response, Response::V3(NodeResponse::Written { .. })))
+    }
+
+    /// Grants the short lease, and waits until it has nearly expired.
+    fn grant_lease(&mut self, via: usize) -> Result<bool, Failure> {
+        let until = self.world.time + TTL_S.unsigned_abs() * 1000 * MS - MARGIN;
+        if !self.grant(via, LEASE, TTL_S)? {
+            return Ok(false);
+        }
         let Some(remaining) = until.checked_sub(self.world.time) else {
             return Err(Failure::Wrong("a lease grant took nearly the whole TTL".to_owned()));
         };
         self.sleep(remaining)?;
-        Ok(matches!(response, Response::V3(NodeResponse::Written { .. })))
+        Ok(true)
+    }
+
+    /// Renews the idle lease at the leader. A client counts the TTL from the response.
+    fn renew_idle_lease(&mut self) -> Result<(), Failure> {
+        let hosts = self.hosts.clone();
+        let leader_with_checkpoint = |world: &World| {
+            let leader = hosts.iter().copied().find(|host| world.is_leader(*host))?;
+            let lease = world.hosts[leader].view()?.keys.lease(IDLE_LEASE)?;
+            (lease.remaining_ttl() > 0).then_some(leader)
+        };
+        self.wait_until("a lease checkpoint", |world| leader_with_checkpoint(world).is_some())?;
+        let leader = leader_with_checkpoint(self.world).expect("the wait has ended");
+        let term = self.view(leader)?.term;
+        // The entry may take longer than the request timeout. The retry then needs none.
+        if self.lease_ttl(leader, NodeRequest::KeepAlive(IDLE_LEASE))?.is_none() {
+            self.lease_ttl(leader, NodeRequest::KeepAlive(IDLE_LEASE))?;
+        }
+        let renewed_at = self.now(leader).mono;
+        let left = self.lease_ttl(leader, NodeRequest::TimeToLive(IDLE_LEASE))?;
+        let elapsed = self.now(leader).mono.since(renewed_at).as_secs().cast_signed();
+        // The response and `elapsed` are both truncated. Another leader has another clock.
+        match left {
+            Some(left) if left + elapsed + 1 < IDLE_TTL_S && self.view(leader)?.term == term => {
+                Err(Failure::Wrong(format!(
+                    "a lease of {IDLE_TTL_S} s has {left} s left, {elapsed} s after its renewal"
+                )))
+            }
+            _ => Ok(()),
+        }
+    }
+
+    /// The remaining TTL in the response to a request for a lease; `None` if that has timed out.
+    fn lease_ttl(&mut self, host: usize, request: NodeRequest) -> Result<Option<i64>, Failure> {
+        match self.request(host, Request::V3(Box::new(request)))? {
+            Response::V3(NodeResponse::Lease(Some(ttl))) => Ok(Some(ttl.left)),
+            Response::Failed(_) => Ok(None),
+            other => Err(Failure::Wrong(format!("a request for a live lease got {other:?}"))),
+        }
     }
 
     fn set_fault(&mut self, hosts: &[usize], fault: Option<DiskFault>) {
