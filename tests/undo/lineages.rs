@@ -145,6 +145,26 @@ fn seed_restores_only_the_first_founder_and_only_if_all_are_empty() {
 }
 
 #[test]
+fn seed_restores_nothing_beside_a_member_that_was_added_later() {
+    for founders in [&[0][..], &[0, 1]] {
+        let flags = ["-auto-join", "-initial-cluster-token", "seeded"];
+        let cluster = Cluster::new(founders.len() + 1).with_initial(founders);
+        let mut cluster = cluster.with_flags(&flags).launch();
+        run(&cluster, "backup -to-dir scheduled", 0);
+        for &founder in founders {
+            cluster.kill(founder);
+            fs::remove_dir_all(cluster.data_dir(founder)).expect("a directory is removed");
+        }
+        founders[1..].iter().for_each(|&founder| cluster.start(founder));
+        let mut command = restore_command(&cluster, 0, &cluster.dir().join("scheduled"));
+        command.arg("-seed");
+        let mut seed = Process::start(command, &cluster.dir().join("seed.log"));
+        seed.await_log(if founders.len() == 1 { "nothing is restored" } else { "newer data" });
+        assert!(!cluster.data_dir(0).exists(), "{}", seed.log());
+    }
+}
+
+#[test]
 fn seed_fails_if_files_without_data_prevent_the_restore() {
     let mut cluster = Cluster::new(2).with_flags(&["-auto-join"]).launch();
     run(&cluster, "backup -to-dir scheduled", 0);

@@ -7,9 +7,18 @@ use std::time::Duration;
 
 use quorate_core::Config;
 use quorate_core::base::error::Refusal;
+use quorate_core::base::http::head::head_len;
 use quorate_core::base::http::{Call, CallResponse};
+use quorate_core::base::tls::TlsRole;
+use quorate_core::interface::ListenError;
 use quorate_core::tools::backup::internal::{Seed, SeedStep};
-use quorate_shell::{FetchResult, FileOps as _, fetch_with_head};
+use quorate_shell::{
+    FetchResult, FileOps as _, Listener, PendingConnection, Platform as _, fetch_with_head,
+};
+use tokio::io::{AsyncRead, AsyncReadExt as _};
+use tokio::sync::mpsc;
+use tokio::task::JoinSet;
+use tokio::time::{sleep, timeout};
 
 use super::OPERATION;
 use crate::console;
@@ -18,6 +27,10 @@ use crate::platform::{DataDir, TokioPlatform};
 use crate::threads::runtime;
 
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
+
+/// The limits for reading one request's head. A member sends a short one at once.
+const MAX_HEAD_BYTES: u64 = 64 << 10;
+const HEAD_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// Continues with the `-initial-cluster` to restore, or breaks with the reason to restore nothing.
 pub(super) fn decide(config: &Config) -> Result<ControlFlow<String, String>, Refusal> {
@@ -31,7 +44,8 @@ pub(super) fn decide(config: &Config) -> Result<ControlFlow<String, String>, Ref
     let platform = TokioPlatform::new(runtime.handle().clone(), config, None);
     let mut reported = String::new();
     loop {
-        match seed.step(|call| runtime.block_on(get(&platform, call))) {
+        let listen = || runtime.block_on(listen(&platform, &seed));
+        match seed.step(|call| runtime.block_on(get(&platform, call)), listen) {
             SeedStep::Restore(list) => return Ok(ControlFlow::Continue(list)),
             SeedStep::Skip(reason) => return Ok(ControlFlow::Break(reason)),
             SeedStep::Wait(causes) if causes == reported => {}
@@ -53,5 +67,70 @@ async fn get(platform: &TokioPlatform, call: &Call) -> Result<CallResponse, Stri
         FetchResult::Refused(response) => Ok(response),
         FetchResult::Stopped(cause) => Err(cause.to_string()),
         FetchResult::Broken(cause) => Err(cause),
+    }
+}
+
+/// Listens at this member's peer URLs, and returns the first caller that has data.
+async fn listen(platform: &TokioPlatform, seed: &Seed) -> Option<String> {
+    let (found, mut callers) = mpsc::channel(1);
+    let mut ports = JoinSet::new();
+    for url in seed.peer_urls() {
+        match platform.bind(&url, TlsRole::Peer).await {
+            Ok(listeners) => {
+                for listener in listeners {
+                    ports.spawn(accept(listener, found.clone()));
+                }
+            }
+            // Behind a NAT or a Service, the URL is no address of this machine.
+            Err(
+                ListenError::Address(cause)
+                | ListenError::Overlap(cause)
+                | ListenError::Certificate(cause),
+            ) => {
+                console::error(format_args!(
+                    "quorate: warning: members that are not in -initial-cluster may go unnoticed: {cause}"
+                ));
+            }
+        }
+    }
+    let caller = timeout(Seed::LISTEN_TIME, callers.recv()).await.ok().flatten();
+    // The ports must be free for the next attempt.
+    ports.shutdown().await;
+    caller
+}
+
+async fn accept(
+    mut listener: impl Listener<Pending: PendingConnection<Stream: AsyncRead + Unpin + Send>>,
+    found: mpsc::Sender<String>,
+) {
+    loop {
+        let Ok(connection) = listener.accept().await else {
+            sleep(POLL_INTERVAL).await;
+            continue;
+        };
+        let found = found.clone();
+        tokio::spawn(async move {
+            let head = timeout(HEAD_TIMEOUT, read_head(connection)).await.ok().flatten();
+            if let Some(caller) = head.and_then(|head| Seed::caller_with_data(&head)) {
+                let _ = found.try_send(caller);
+            }
+        });
+    }
+}
+
+async fn read_head(
+    connection: impl PendingConnection<Stream: AsyncRead + Unpin>,
+) -> Option<Vec<u8>> {
+    let mut stream = connection.establish().await.ok()?.0.take(MAX_HEAD_BYTES);
+    let mut bytes = Vec::new();
+    loop {
+        let searched = bytes.len();
+        if stream.read_buf(&mut bytes).await.ok()? == 0 {
+            return None;
+        }
+        if let Some(len) = head_len(&bytes, searched) {
+            bytes.truncate(len);
+            return Some(bytes);
+        }
     }
 }
