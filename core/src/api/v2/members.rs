@@ -2,12 +2,14 @@
 
 pub mod change;
 
+use alloc::string::ToString;
 use alloc::vec::Vec;
 
 use crate::base::http::{Reply, reply};
 use crate::base::json::JsonWriter;
 use crate::base::member::Member;
 use crate::interface::View;
+use crate::state::cluster::learner::needs_manual_promotion;
 
 /// `GET /v2/members`: all members, sorted by ID. Unavailable until the cluster ID is known.
 pub(crate) fn list(view: &View) -> Reply {
@@ -23,6 +25,13 @@ pub(crate) fn list(view: &View) -> Reply {
     reply
         .headers
         .extend(view.mode().is_migrating().then(|| ("X-Quorate-Migrating", "true".into())));
+    // `quorate join -replace` must not turn one of these into a voter.
+    let mut learners = Vec::from_iter(view.cluster.members.keys().copied());
+    learners.retain(|id| needs_manual_promotion(&view.store, *id));
+    if !learners.is_empty() {
+        let ids = Vec::from_iter(learners.iter().map(ToString::to_string));
+        reply.headers.push(("X-Quorate-Permanent-Learners", ids.join(",")));
+    }
     reply
 }
 

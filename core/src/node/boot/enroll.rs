@@ -8,7 +8,8 @@
 //! `-replace` replaces a member that has lost its data. That member cannot return under its old ID,
 //! because it has forgotten its votes and acknowledgements. So it is removed, and this process is
 //! added as a new member. A removal is permanent, so the start first checks that the old member is
-//! not still running on another directory.
+//! not still running on another directory. A learner that only a client may promote is replaced by
+//! such a learner, because the cluster would otherwise gain a voter.
 //!
 //! Among etcd 3.5 to 3.7, this member adds itself as a learner. The replica promotes it later.
 
@@ -61,6 +62,8 @@ pub(super) struct Enrollment {
     call: CallId,
     /// Whether `-replace` is set.
     replaces: bool,
+    /// Whether the replaced member was a permanent learner. Only the v3 API can add one.
+    stays_learner: bool,
     step: EnrollStep,
 }
 
@@ -104,6 +107,7 @@ impl Enrollment {
             errors: Vec::new(),
             attempts: 0,
             replaces,
+            stays_learner: false,
             step: EnrollStep::AskingVersion,
         })
     }
@@ -142,6 +146,12 @@ impl Enrollment {
                 Err(failure) => self.handle_read_failure("log in", failure, fx)?,
             },
             EnrollStep::Listing if result.as_ref().is_ok_and(|it| self.needs_v3(it)) => {
+                self.api = MembersApi::V3(None);
+                self.list_members(fx);
+            }
+            // This precedes the removal, so a login that the v3 API refuses changes nothing.
+            EnrollStep::Listing if self.replaces_permanent_learner(&result) => {
+                self.stays_learner = true;
                 self.api = MembersApi::V3(None);
                 self.list_members(fx);
             }
@@ -184,8 +194,8 @@ impl Enrollment {
             .hint("nothing was changed; stop all members, and move each with 'quorate import'"));
         }
         // etcd 3.5 may serve the v2 API too, which would add a voter.
-        self.api =
-            if self.version == Some(ETCD_3_5) { MembersApi::V3(None) } else { MembersApi::V2 };
+        let adds_learner = self.version == Some(ETCD_3_5) || self.stays_learner;
+        self.api = if adds_learner { MembersApi::V3(None) } else { MembersApi::V2 };
         self.list_members(fx);
         Ok(())
     }
@@ -196,6 +206,17 @@ impl Enrollment {
         let lacks_v2 = list.status == 404 && self.version >= Some(ETCD_3_6);
         matches!(self.api, MembersApi::V2)
             && (lacks_v2 || list.header("x-quorate-migrating").is_some())
+    }
+
+    /// Whether a v2 list names the member that is being replaced as a permanent learner.
+    fn replaces_permanent_learner(&self, list: &Result<CallResponse, String>) -> bool {
+        let Ok(Some(ids)) = list.as_ref().map(|it| it.header("x-quorate-permanent-learners"))
+        else {
+            return false;
+        };
+        let members = self.api.members(list.clone()).unwrap_or_default();
+        let is_replaced = |member: &&ListedMember| self.replaces && self.has_local_urls(member);
+        members.iter().filter(is_replaced).any(|old| ids.split(',').any(|id| id == old.id))
     }
 
     fn list_members(&mut self, fx: &mut Effects<'_>) {

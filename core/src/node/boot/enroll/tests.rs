@@ -193,6 +193,32 @@ fn replace_removes_old_member_before_adding() {
 }
 
 #[test]
+fn permanent_learner_is_replaced_by_a_learner() {
+    let lost =
+        MEMBERS.replace("]}]}", r#"]},{"id":"b","name":"infra1","peerURLs":["http://h1:2380"]}]}"#);
+    let start = |learners: &str| {
+        let headers = [("x-quorate-permanent-learners".into(), learners.into())].into();
+        let list = CallResponse { status: 200, headers, body: lost.clone().into() };
+        expect_pending(Harness::begin("http://h0:2379", true).handle(Ok(list)))
+    };
+    assert_eq!(start("bb").last_request(), "GET http://h1:2380/members", "b is a voter");
+
+    let mut harness = start("bb,b");
+    harness.last_rpc(call::MEMBER_LIST);
+    let mut list = MembersResponse::decode(&*v3_members()).unwrap();
+    let peer_ur_ls = ["http://h1:2380".into()].into();
+    list.members.push(Member { id: 0xb, name: "infra1".into(), peer_ur_ls, ..Member::default() });
+    let harness = expect_pending(harness.respond_rpc(Ok(list.encode_to_vec())));
+    let mut harness = expect_pending(harness.respond(0, ""));
+    harness.last_rpc(call::MEMBER_REMOVE);
+    let harness = expect_pending(harness.respond_rpc(Ok(Vec::new())));
+    let mut harness = expect_pending(harness.respond_rpc(Ok(v3_members())));
+    assert!(
+        MemberAddRequest::decode(harness.last_rpc(call::MEMBER_ADD).message).unwrap().is_learner
+    );
+}
+
+#[test]
 fn replace_fails_if_removal_is_refused_or_keeps_failing() {
     let lost = MEMBERS.replace("infra0", "infra1").replace("h0:2380", "h1:2380");
     let removing = || {
