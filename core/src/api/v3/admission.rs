@@ -49,8 +49,14 @@ fn supports_v3(view: &View) -> bool {
 /// Returns whether a new or restored cluster has yet to confirm that all members run Quorate. The
 /// leader confirms that by logging the cluster's nonce. Requests wait instead of being refused.
 pub fn is_v3_support_undecided(method: RpcMethod, view: &View) -> bool {
+    if supports_v3(view) || is_always_served(method) {
+        return false;
+    }
     let is_new_or_restored = view.cluster.version.is_none() || view.has_v3;
-    !supports_v3(view) && is_new_or_restored && !is_always_served(method)
+    // The leader may log the version first. Only Quorate has incarnations, so if this member knows
+    // those of all its peers, the nonce will follow.
+    let runs_quorate = |id| Some(id) == view.member || view.peers.contains_key(&id);
+    is_new_or_restored || view.cluster.members.keys().copied().all(runs_quorate)
 }
 
 /// Checks that this member can serve a request now. `needs_leader` means that the client prefers an
@@ -85,6 +91,20 @@ mod tests {
     use super::*;
     use crate::api::v2::fixture::{self, MEMBER, with_cluster};
     use crate::state::cluster::identity::Nonce;
+
+    #[test]
+    fn request_waits_for_the_nonce_unless_a_member_may_run_etcd() {
+        let alone = with_cluster(&fixture::view(), |cluster| {
+            cluster.version = Some("3.4.0".into());
+            cluster.members.retain(|id, _| *id == MEMBER);
+        });
+        assert!(is_v3_support_undecided(RpcMethod::Put, &alone));
+        let with_stranger = with_cluster(&alone, |cluster| {
+            let stranger = cluster.members[&MEMBER].clone();
+            cluster.members.insert(crate::base::id::MemberId(MEMBER.0 + 1), stranger);
+        });
+        assert!(!is_v3_support_undecided(RpcMethod::Put, &with_stranger));
+    }
 
     #[test]
     fn admission_refuses_mixed_cluster_learner_and_missing_leader() {
