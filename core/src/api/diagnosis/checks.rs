@@ -131,6 +131,8 @@ fn check_no_members(report: &ClusterReport, results: &[EndpointResult], found: &
         causes => format!("no member is reachable. {}", causes.join("; ")),
     };
     found.add_quorum_loss(problem, QuorumRemedy::StartAll);
+    // The endpoints may only be wrong, or out of this client's reach.
+    found.cannot_commit = false;
 }
 
 fn check_elections(report: &ClusterReport, now_s: i64, found: &mut FindingList) {

@@ -57,7 +57,8 @@ impl fmt::Display for Survivor {
         if self.may_be_newer.is_empty() {
             return write!(
                 f,
-                "{force} {label} with -force-new-cluster: no member that responds reports newer data"
+                "{force} {label} with -force-new-cluster: no member that responds reports newer \
+                 data. Then add the others with quorate join"
             );
         }
         write!(

@@ -58,9 +58,9 @@ problems! {
     /// The data directory, or a file that a restart needs, was deleted.
     DirectoryLost = "directory_lost",
         "has lost its data directory, or a file in it, and takes no part in the cluster",
-        "before you stop it, save its data with quorate backup -local. If the other members have a \
-         quorum, restart it with 'join -replace -endpoints URL' before all its usual flags; \
-         otherwise restore that backup";
+        "before you stop it, save its data with quorate backup -local. Once the other members have a \
+         quorum, restart it with 'join -replace -endpoints URL' before all its usual flags. That \
+         backup lacks all later writes, so restore it only if no other member has data";
     /// A write of the log takes longer than an election timeout.
     DiskStalled = "disk_stalled",
         "has a stalled disk: its fsync latency exceeds the election timeout",
