@@ -11,6 +11,8 @@ fn commands_take_their_file_as_an_argument() {
         quorate backup plain; test -f plain
         quorate backup 'with blanks' --local; test -f 'with blanks'
         quorate backup -local -- -dash; test -f ./-dash
+        quorate backup at-10:30; test -f at-10:30
+        (quorate backup infra0 || true) 2>&1 | grep 'looks like the source'
         quorate backup -to released; test -f released
         quorate backup new/; mkdir old; quorate backup old; quorate backup kept -keep 1
         for dir in new old kept; do quorate restore $dir -check | grep intact; done
@@ -47,6 +49,8 @@ fn ambiguous_paths_are_refused_without_creating_files() {
         ("backup a b", "takes one path, not 'a' and 'b'"),
         ("verify a -- -b", "takes one path, not 'a' and '-b'"),
         ("restore -- a -check", "takes one path, not 'a' and '-check'"),
+        ("backup infra0:2379", "looks like the source of a backup"),
+        ("backup http://root:secret@infra0/ -keep 3", "looks like the source of a backup"),
         ("backup -local true", "'true' is not a valid flag"),
         ("backup -", "'-' is not a valid flag"),
         ("reset-root ''", "needs a path, but it is empty"),

@@ -135,6 +135,9 @@ fn cluster_forms_in_an_empty_root_with_dns_names_and_tls() {
         let output = quorate(&format!("{args} --endpoints https://{host}:2379 {tls}")).output();
         String::from_utf8(output.unwrap().stdout).unwrap()
     };
+    let default = Process::start(quorate(""), &dir.path().join("default.log"));
+    wait_until("the defaults work", || quorate("put a b").output().unwrap().status.success());
+    drop(default);
     let _members = hosts.map(start);
     wait_until("a member accepts a write", || client(hosts[0], "put greeting hello") == "OK\n");
 

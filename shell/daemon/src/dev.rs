@@ -7,6 +7,7 @@ use std::time::Duration;
 
 use quorate_core::Config;
 use quorate_core::base::error::Refusal;
+use quorate_core::internal::{Exit, StopCause};
 
 use crate::embed::{Cluster, ClusterBuilder, MemberPorts};
 use crate::exit::print_exit;
@@ -45,6 +46,17 @@ pub(crate) fn run(mut cli: CommandLine) -> Result<ExitCode, Refusal> {
     }
     // A failing member stops the rest, so only the worst exit is reported.
     let exits = cluster.wait_for_exit();
+    if let Some(removed) = exits.iter().position(|exit| *exit == Exit::Stopped(StopCause::Removed))
+    {
+        // The log would not show the reason at its default level.
+        console::refusal(
+            &Refusal::new(format!(
+                "dev{} was removed, and quorate dev needs all its members",
+                removed + 1
+            ))
+            .hint(format!("to start over with an empty cluster, delete {dir}")),
+        );
+    }
     Ok(exits.iter().rev().max_by_key(|exit| exit.code()).map_or(ExitCode::SUCCESS, print_exit))
 }
 

@@ -24,7 +24,8 @@
 //! - The members log through [`tracing`], in a span `member`. Install a subscriber to see the log.
 //! - The soft limit of open files is raised, as far as the hard limit allows.
 //! - With TLS files, SIGHUP reloads them. No other signal is handled.
-//! - A panic of a member's event loop or disk thread ends the process with status 70.
+//! - A panic of a member's event loop or disk thread ends the process with status 70. So may a
+//!   damaged value on its disk.
 
 mod builder;
 mod error;
@@ -38,7 +39,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use quorate_core::base::error::Refusal;
-use quorate_core::internal::Exit;
+use quorate_core::internal::{Exit, StopCause};
 use tempfile::TempDir;
 use tokio::runtime::{Handle, Runtime};
 
@@ -114,9 +115,14 @@ impl Cluster {
         self.stop(member)?;
         self.spawn(member)?;
         let states = self.states.get();
+        if let Some(exit) = states[member].exit() {
+            return Err(Error::of_exit(member, exit));
+        }
         let mut running: Vec<usize> = (0..states.len()).collect();
-        running.retain(|&index| index == member || states[index].exit().is_none());
-        if running.len() <= states.len() / 2 {
+        running.retain(|&index| states[index].exit().is_none());
+        let removed = MemberState::Exited(Exit::Stopped(StopCause::Removed));
+        let size = states.iter().filter(|state| **state != removed).count();
+        if running.len() <= size / 2 {
             return Ok(());
         }
         self.wait_until_serving(&running)

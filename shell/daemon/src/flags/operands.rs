@@ -8,6 +8,8 @@ use std::path::Path;
 use quorate_core::base::error::Refusal;
 use quorate_core::base::secret::redact;
 use quorate_core::config::arguments::{self, Arguments};
+use quorate_core::config::grammar::Grammar;
+use quorate_core::config::{Flag, sanitize_value};
 
 use super::command::{Operands, Subcommand};
 
@@ -45,7 +47,7 @@ pub(super) fn read(
                 .hint("remove one, or put quotes around a path that has blanks"))
         }
         (Operands::Flag { flag, .. }, [path]) => {
-            let flag = if *flag == "to" { backup_flag(&flags, path) } else { flag };
+            let flag = if *flag == "to" { backup_flag(&flags, path)? } else { flag };
             if let Some((_, value)) = flags.iter().rfind(|(name, _)| *name == flag) {
                 let (path, value) = (redact(path), redact(value));
                 return Err(Refusal::new(format!("'{path}' and -{flag} '{value}' are both given"))
@@ -87,10 +89,28 @@ fn split(subcommand: &Subcommand, mut args: &[String]) -> (Vec<String>, Vec<Stri
 }
 
 /// As with `cp`, the target of a backup may be a file or a directory.
-fn backup_flag(flags: &GivenFlags, path: &str) -> &'static str {
+fn backup_flag(flags: &GivenFlags, path: &str) -> Result<&'static str, Refusal> {
+    let path = &sanitize_value(&Flag::new("", "PATH", Grammar::Text, "", ""), path);
+    // A reader may take the operand for what is backed up. The command would then succeed with
+    // another cluster's data, or write among a member's files.
+    // A name may also end in a time, such as 10:30.
+    let has_port = |(_, port): (&str, &str)| port.parse::<u16>().is_ok_and(|port| port >= 1024);
+    let is_endpoint =
+        path.contains("://") || !path.contains('/') && path.rsplit_once(':').is_some_and(has_port);
+    let is_data_dir = ["member", "quorate"]
+        .iter()
+        .any(|name| Path::new(path).join(name).join("identity").exists());
+    if is_endpoint || is_data_dir {
+        return Err(Refusal::new(format!(
+            "'{}' looks like the source of a backup, not its target",
+            redact(path)
+        ))
+        .hint("name a running member with -endpoints URL, and the new file as the argument")
+        .hint("if that path is the target, name it with -to or -to-dir"));
+    }
     let has = |names: &[&str]| flags.iter().any(|(name, _)| names.contains(name));
     let follows = flags.iter().rfind(|it| it.0 == "follow").is_some_and(|it| super::is_true(&it.1));
     let is_dir = path.ends_with('/') || Path::new(path).is_dir();
     let needs_dir = follows || has(&["to-dir", "keep", "keep-for"]);
-    if (is_dir || needs_dir) && !has(&["to"]) { "to-dir" } else { "to" }
+    Ok(if (is_dir || needs_dir) && !has(&["to"]) { "to-dir" } else { "to" })
 }

@@ -10,7 +10,7 @@ mod static_libc;
 mod system;
 mod zoned;
 
-use std::net::SocketAddr;
+use std::net::{Ipv4Addr, SocketAddr};
 
 use hickory_resolver::net::{NetError, NoRecords};
 use hickory_resolver::proto::op::ResponseCode;
@@ -60,7 +60,13 @@ impl DnsResolver {
                 let found = found.map_err(|error| failure(&error))?;
                 found.iter().map(|ip| SocketAddr::new(ip, port)).collect()
             }
-            _ => self.system.lookup(&host).await.map_err(DnsError::Failed)?,
+            _ => match self.system.lookup(&host).await {
+                // The default URLs must work without a hosts file too (RFC 6761, section 6.3).
+                Err(_) if host.eq_ignore_ascii_case("localhost") => {
+                    vec![(Ipv4Addr::LOCALHOST, port).into()]
+                }
+                found => found.map_err(DnsError::Failed)?,
+            },
         };
         let mut addresses: Vec<SocketAddr> = Vec::new();
         for mut address in found {
