@@ -175,9 +175,12 @@ impl<P: Platform> Drop for WatchCall<P> {
 
 impl<P: Platform> ResponseStream for WatchCall<P> {
     fn take_deferred(&mut self) -> Option<DeferredEvents> {
-        self.stream
-            .take_deferred()
-            .inspect(|_| self.slow_watches.set(self.stream.unsynced().max(1)))
+        let events = self.stream.take_deferred()?;
+        self.slow_watches.set(self.stream.unsynced().max(1));
+        // They are built only as the client reads, so their number is unknown. A stalled client must
+        // still show, so they count as one.
+        self.pending_events.set(1);
+        Some(events)
     }
 
     fn poll_response(&mut self, cx: &mut Context<'_>) -> Poll<Option<Result<RpcResponse, Status>>> {
