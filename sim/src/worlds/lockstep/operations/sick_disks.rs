@@ -5,7 +5,7 @@
 //! renewal that waits for the slow disks must not lose that time from its TTL.
 
 use quorate_core::interface::v3::{NodeRequest, NodeResponse, WriteRequest};
-use quorate_core::interface::{Request, Response};
+use quorate_core::interface::{Request, RequestFailure, Response};
 use quorate_core::internal::Input;
 use quorate_core::proto::lease::LeaseGrantRequest;
 use quorate_core::proto::log::Proposal;
@@ -24,6 +24,9 @@ const TTL_S: i64 = 3;
 /// A lease that stays idle until it has a checkpoint, so that its renewal needs a log entry.
 const IDLE_LEASE: i64 = LEASE + 1;
 const IDLE_TTL_S: i64 = 600;
+
+/// On slow disks, that entry and the one before it may each outlast a request.
+const LEASE_ATTEMPTS: u32 = 4;
 
 /// How long before the lease would expire the fault begins. The first renewal follows a tick later.
 const MARGIN: u64 = 450 * MS;
@@ -123,31 +126,29 @@ impl Operator<'_> {
         self.wait_until("a lease checkpoint", |world| leader_with_checkpoint(world).is_some())?;
         let leader = leader_with_checkpoint(self.world).expect("the wait has ended");
         let term = self.view(leader)?.term;
-        // The entry may take longer than the request timeout. The retry then needs none.
-        if self.lease_ttl(leader, NodeRequest::KeepAlive(IDLE_LEASE))?.is_none() {
-            self.lease_ttl(leader, NodeRequest::KeepAlive(IDLE_LEASE))?;
-        }
+        self.remaining_ttl(leader, &NodeRequest::KeepAlive(IDLE_LEASE))?;
         let renewed_at = self.now(leader).mono;
-        let left = self.lease_ttl(leader, NodeRequest::TimeToLive(IDLE_LEASE))?;
+        let left = self.remaining_ttl(leader, &NodeRequest::TimeToLive(IDLE_LEASE))?;
         let elapsed = self.now(leader).mono.since(renewed_at).as_secs().cast_signed();
         // The response and `elapsed` are both truncated. Another leader has another clock.
-        match left {
-            Some(left) if left + elapsed + 1 < IDLE_TTL_S && self.view(leader)?.term == term => {
-                Err(Failure::Wrong(format!(
-                    "a lease of {IDLE_TTL_S} s has {left} s left, {elapsed} s after its renewal"
-                )))
-            }
-            _ => Ok(()),
+        if left + elapsed + 1 < IDLE_TTL_S && self.view(leader)?.term == term {
+            return Err(Failure::Wrong(format!(
+                "a lease of {IDLE_TTL_S} s has {left} s left, {elapsed} s after its renewal"
+            )));
         }
+        Ok(())
     }
 
-    /// The remaining TTL in the response to a request for a lease; `None` if that has timed out.
-    fn lease_ttl(&mut self, host: usize, request: NodeRequest) -> Result<Option<i64>, Failure> {
-        match self.request(host, Request::V3(Box::new(request)))? {
-            Response::V3(NodeResponse::Lease(Some(ttl))) => Ok(Some(ttl.left)),
-            Response::Failed(_) => Ok(None),
-            other => Err(Failure::Wrong(format!("a request for a live lease got {other:?}"))),
+    /// Sends a request for a live lease, and returns the remaining TTL in the response.
+    fn remaining_ttl(&mut self, host: usize, request: &NodeRequest) -> Result<i64, Failure> {
+        for _ in 0..LEASE_ATTEMPTS {
+            match self.request(host, Request::V3(Box::new(request.clone())))? {
+                Response::V3(NodeResponse::Lease(Some(ttl))) => return Ok(ttl.left),
+                Response::Failed(RequestFailure::TimedOut) => {}
+                other => return Err(Failure::Wrong(format!("{request:?} got {other:?}"))),
+            }
         }
+        Err(Failure::Wrong(format!("{request:?} has timed out {LEASE_ATTEMPTS} times")))
     }
 
     fn set_fault(&mut self, hosts: &[usize], fault: Option<DiskFault>) {
