@@ -108,8 +108,21 @@ pub(super) fn written_len(file: &[u8]) -> usize {
 }
 
 /// The term and index of each entry in an intact batch.
+///
+/// Only the file's salt tells a batch from a client's value that looks like one. So a file has no
+/// usable entry if it has lost the salt both at its beginning and in its last write.
 pub(super) fn entries(file: &[u8]) -> Vec<(u64, u64)> {
-    let records = batches(file).into_iter().flat_map(|batch| records(file, batch.start));
+    let mut batches = batches(file);
+    let has_salt = batches.last().is_some_and(|last| {
+        [SALT_OFFSET, HEADER_BYTES]
+            .map(|at| read_u64(file, at))
+            .contains(&read_u64(file, last.start))
+            || file[last.end..].iter().all(|byte| *byte == 0)
+    });
+    if !has_salt {
+        batches.clear();
+    }
+    let records = batches.into_iter().flat_map(|batch| records(file, batch.start));
     records.filter(|(kind, _)| *kind == ENTRY).map(|(_, id)| id).collect()
 }
 

@@ -175,3 +175,15 @@ fn identity_file_can_be_corrupted_at_any_offset() {
     }
     assert_eq!(seen.len(), 10);
 }
+
+#[test]
+fn log_file_has_no_usable_entry_without_its_beginning_and_its_end() {
+    let zero = |place_ppm| Rot { file: FileKind::Log, age: 0, place_ppm, damage: Corruption::Zero };
+    for (places, has_entries) in [(&[0][..], true), (&[999_999], true), (&[0, 999_999], false)] {
+        let mut disk = disk_with_log(10);
+        for place in places {
+            assert!(disk.files().corrupt(&zero(*place)));
+        }
+        assert_eq!(!disk.files().intact_entries().is_empty(), has_entries, "{places:?}");
+    }
+}
