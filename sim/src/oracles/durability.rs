@@ -35,6 +35,8 @@ struct Promises {
     committed_ack: u64,
     /// Whether the data was wiped: the member must never send a message again.
     wiped: bool,
+    /// Whether an older copy has no write, so that the member continues its first start.
+    has_blank_log: bool,
     /// Whether `committed_ack` is still to be compared with the log after a restart.
     restarted: bool,
     /// The highest acknowledged term and index, and the term of the entry there.
@@ -117,6 +119,10 @@ impl Durability {
         self.members[node].wiped = true;
     }
 
+    pub(super) fn on_blank_log(&mut self, node: usize) {
+        self.members[node].has_blank_log = true;
+    }
+
     pub(super) fn on_swap(&mut self, a: usize, b: usize) {
         self.members.swap(a, b);
     }
@@ -142,7 +148,8 @@ impl Durability {
             return self.check_restart(node, own_id, machine);
         }
         // A member without data may contact its peers, which refuse it.
-        if restart || promises.wiped || promises.committed_ack == 0 && promises.term == 0 {
+        let is_empty = promises.wiped || promises.has_blank_log;
+        if restart || is_empty || promises.committed_ack == 0 && promises.term == 0 {
             return Ok(());
         }
         let detail = format!(

@@ -76,6 +76,12 @@ impl Oracles {
         self.durability.on_replace(node);
     }
 
+    /// Records that such a copy is from before the first write. Unlike a wiped directory it has its
+    /// identity, so the peers may accept the member again.
+    pub(crate) fn on_blank_log(&mut self, node: usize) {
+        self.durability.on_blank_log(node);
+    }
+
     /// Records that a member votes again despite its data loss, and so gives up its earlier promises.
     /// Raft's oracles still demand that no committed entry is lost by that.
     pub(crate) fn on_newest_log_wins(&mut self, node: usize) {

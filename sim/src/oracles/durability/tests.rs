@@ -38,6 +38,18 @@ fn acknowledged_entry_must_survive_restart_even_if_uncommitted() {
 }
 
 #[test]
+fn member_with_a_blank_log_may_repeat_its_first_start_and_take_part() {
+    let mut oracle = after_ack(&[1, 2]);
+    oracle.on_replace(0);
+    assert!(oracle.on_boot(0, OWN_ID, false, &member(&[])).is_err());
+    oracle.on_blank_log(0);
+    assert_eq!(oracle.on_boot(0, OWN_ID, false, &member(&[])), Ok(()));
+    let body = Body::Appended { index: 2 };
+    let message = Message { from: OWN_ID, to: MemberId(2), term: 2, body };
+    assert_eq!(oracle.on_send(0, &member(&[1, 2]), &message, &CommittedLog::new(1)), Ok(()));
+}
+
+#[test]
 fn acknowledged_entry_may_be_dropped_only_in_a_later_term() {
     for (term, is_valid) in [(2, false), (3, true)] {
         let mut oracle = after_ack(&[1, 2]);

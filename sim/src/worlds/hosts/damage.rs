@@ -108,7 +108,7 @@ fn corrupt(world: &mut impl Hosts, host: usize, rot: &Rot, is_spare: bool) -> bo
             let has_no_writes = files.has_no_writes();
             data::roll_back(world, host, files, 0);
             if has_no_writes {
-                world.parts().oracles.on_wipe(host);
+                world.parts().oracles.on_blank_log(host);
             }
         }
         return false;
