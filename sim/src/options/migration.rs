@@ -55,7 +55,11 @@ impl Options {
             change_mean_ms: 0,
             cut_length_ms: options.cut_length_ms / 2,
             // Disk faults are more frequent than in `lockstep`, because they miss the hosts of etcd.
-            rot_mean_ms: zero_or_one_of([1000, 2000, 4000, 8000], rng),
+            rot_mean_ms: match zero_or_one_of([1000, 2000, 4000, 8000], rng) {
+                // Peers repair most damage, so few starts would have to refuse it.
+                0 if variants.below(3) > 0 => 1000,
+                mean_ms => mean_ms,
+            },
             misread_mean_ms: zero_or_one_of([1000, 2000, 5000, 10_000], rng),
             segment_rot: u64::from(rng.below(4) == 0),
             sync_error_ppm: [0, 300, 1000, 5000][rng.index(4)],
