@@ -47,6 +47,7 @@ impl Oracles {
         // The member may reuse the terms and the uncommitted positions of the removed members.
         self.election = Default::default();
         self.matching = Default::default();
+        self.salvages.forget_after(self.committed_log.last_index());
         let log = &self.committed_log;
         let is_kept = |index| {
             let own = machine.entry(index).map(|entry| (entry.term, entry_digest(entry)));

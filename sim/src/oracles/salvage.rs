@@ -200,6 +200,13 @@ pub(super) struct Salvages {
     pub(super) compared_incomplete: u64,
 }
 
+impl Salvages {
+    /// Forgets the results that end after this index.
+    pub(super) fn forget_after(&mut self, index: u64) {
+        self.waiting.retain(|salvaged| salvaged.last.index <= index);
+    }
+}
+
 impl Oracles {
     /// Checks the result of a salvage, now or once a member has reached its entry.
     ///
