@@ -146,10 +146,15 @@ fn seed_restores_only_the_first_founder_and_only_if_all_are_empty() {
 
 #[test]
 fn seed_restores_nothing_beside_a_member_that_was_added_later() {
-    for founders in [&[0][..], &[0, 1]] {
+    // Only in the first case do the later members have a quorum.
+    for (founders, size) in [(&[0][..], 3), (&[0], 2), (&[0, 1], 3)] {
         let flags = ["-auto-join", "-initial-cluster-token", "seeded"];
-        let cluster = Cluster::new(founders.len() + 1).with_initial(founders);
+        let cluster = Cluster::new(size).with_initial(founders);
         let mut cluster = cluster.with_flags(&flags).launch();
+        wait_until("all members vote", || {
+            let listed = run(&cluster, "member list", 0);
+            listed.lines().filter(|line| line.ends_with(", false")).count() == size
+        });
         run(&cluster, "backup -to-dir scheduled", 0);
         for &founder in founders {
             cluster.kill(founder);
@@ -159,7 +164,10 @@ fn seed_restores_nothing_beside_a_member_that_was_added_later() {
         let mut command = restore_command(&cluster, 0, &cluster.dir().join("scheduled"));
         command.arg("-seed");
         let mut seed = Process::start(command, &cluster.dir().join("seed.log"));
-        seed.await_log(if founders.len() == 1 { "nothing is restored" } else { "newer data" });
+        let has_quorum = size - founders.len() == 2;
+        let expected = if has_quorum { "nothing is restored" } else { "newer data" };
+        wait_until(expected, || seed.log().contains(expected));
+        assert!(if has_quorum { seed.wait().success() } else { seed.is_running() });
         assert!(!cluster.data_dir(0).exists(), "{}", seed.log());
     }
 }

@@ -101,7 +101,7 @@ impl Grammar {
     }
 }
 
-pub(super) fn urls(value: &str) -> Result<Vec<Url>, String> {
+pub(crate) fn urls(value: &str) -> Result<Vec<Url>, String> {
     Url::parse_list(value).map_err(|error| error.to_string())
 }
 

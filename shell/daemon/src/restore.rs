@@ -55,10 +55,11 @@ pub(crate) fn run(cli: &CommandLine) -> Result<Vec<String>, Refusal> {
     let bump = RevisionBump::parse(revisions, cli.is_subcommand_flag_set("mark-compacted"))?;
     let skips_hash = cli.is_subcommand_flag_set("skip-hash-check");
     let point = RestorePoint::parse(cli.subcommand_flag("rev"), cli.subcommand_flag("time"))?;
-    let mut settings = cli.settings.clone();
+    // Only the seed listens. A restore must not fail over a member's variable that it does not use.
+    let mut settings = cli.settings.clone().only(|flag| flag != "listen-peer-urls");
     if cli.is_subcommand_flag_set("seed") && !cli.is_subcommand_flag_set("check") {
         let config = Config::validate(locate_data(settings.clone()), TokioPlatform::random())?;
-        match seed::decide(&config)? {
+        match seed::decide(&config, cli.settings.text("listen-peer-urls"))? {
             ControlFlow::Continue(list) => settings = settings.flag("initial-cluster", list),
             ControlFlow::Break(reason) => {
                 return Ok(vec![format!("nothing is restored: {reason}")]);

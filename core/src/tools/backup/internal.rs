@@ -6,7 +6,7 @@ use alloc::vec::Vec;
 
 pub use super::lineage::Lineage;
 use super::retention::{self, BackupName};
-pub use super::seed::{Seed, SeedStep};
+pub use super::seed::{Seed, SeedCaller, SeedStep};
 pub use super::source::{BackupSource, DirContents};
 
 /// Chooses the backups to delete, oldest first, so that `keep` of the `new` one's lineage remain.

@@ -6,7 +6,7 @@
 //! form without the first one meanwhile, so no second cluster can arise.
 
 use alloc::format;
-use alloc::string::{String, ToString as _};
+use alloc::string::String;
 use alloc::vec::Vec;
 
 use super::refusals;
@@ -17,26 +17,52 @@ use crate::base::http::{Call, CallResponse};
 use crate::base::id::MemberId;
 use crate::base::time::Duration;
 use crate::base::tls::TlsRole;
-use crate::base::url::Url;
-use crate::config::{Config, MemberSource};
-use crate::node::boot::members_response::MembersResponse;
-use crate::peer::headers::STREAM_PREFIX;
-use crate::peer::members::UNLISTED_HEADER;
+use crate::base::url::{Scheme, Url};
+use crate::config::security::CertSource;
+use crate::config::{Config, MemberSource, grammar};
+use crate::node::boot::members_response::{ConfirmedBy, MembersResponse};
+use crate::peer::headers::{PEER_URLS, STREAM_PREFIX};
+use crate::peer::members::{CONFIRM_QUERY, UNLISTED_HEADER};
 use crate::state::cluster::list::InitialCluster;
 use crate::storage::disk_state::{DiskState, ROOT, classify_dir, find_file};
 use crate::storage::wal::location::LOCATION_FILE;
 
 const TIMEOUT: Duration = Duration::from_secs(3);
 
-/// The consequence of a dial, and the remedies.
-const HAS_DATA: &str = ", and may have newer data than the backup. To keep that data, start that \
-    member with -force-new-cluster, and join it. To discard it, stop that member, and restart the founders";
+/// The consequence of a dial, and the remedies. A forced member no longer dials, so the founders must
+/// be told where it is.
+const HAS_DATA: &str = ", and may have newer data than the backup. First stop this command and all \
+    founders. To keep that data, start that member with -force-new-cluster, and start the founders \
+    with 'quorate join', without -seed. To discard it, stop that member, and start over";
+
+/// A member with data that has dialled this member.
+#[derive(Clone, Debug)]
+pub struct SeedCaller {
+    id: MemberId,
+    peer_urls: Vec<Url>,
+}
+
+impl SeedCaller {
+    /// Reads the head of an HTTP request. Empty processes call too, but only a member of a formed
+    /// cluster opens a Raft stream.
+    pub fn parse(head: &[u8]) -> Option<Self> {
+        let head = RawHead::parse(head).ok()?;
+        let (_kind, id) =
+            str::from_utf8(head.target).ok()?.strip_prefix(STREAM_PREFIX)?.split_once('/')?;
+        let urls = head.fields.iter().find(|(name, _)| name.eq_ignore_ascii_case(PEER_URLS));
+        let urls = urls.and_then(|(_, urls)| Url::parse_list(str::from_utf8(urls).ok()?).ok());
+        Some(Self { id: MemberId::parse_hex(id)?, peer_urls: urls.unwrap_or_default() })
+    }
+}
 
 /// A member with an empty data directory, which may have to restore its cluster.
 #[derive(Debug)]
 pub struct Seed {
     name: String,
     list: InitialCluster,
+    listen_urls: Vec<Url>,
+    /// It is never forgotten: a caller that falls silent still has its data.
+    caller: Option<SeedCaller>,
 }
 
 /// What that member does next.
@@ -55,20 +81,6 @@ impl Seed {
     /// the members dial again only after their default read timeout of five seconds.
     pub const LISTEN_TIME: Duration = Duration::from_secs(7);
 
-    /// The peer URLs at which the members of an earlier cluster would dial this member.
-    pub fn peer_urls(&self) -> Vec<Url> {
-        let own = self.list.iter().filter(|(name, _)| *name == self.name);
-        own.flat_map(|(_, urls)| urls.to_vec()).collect()
-    }
-
-    /// The member that has sent this head of an HTTP request, if the request shows that it has data.
-    /// Empty processes call too, but only a member of a formed cluster opens a Raft stream.
-    pub fn caller_with_data(head: &[u8]) -> Option<String> {
-        let path = RawHead::parse(head).ok()?.head().path;
-        let (_kind, member) = path.strip_prefix(STREAM_PREFIX)?.split_once('/')?;
-        MemberId::parse_hex(member).map(|member| member.to_string())
-    }
-
     /// Whether the data directory, whose paths `list` lists, keeps its member from forming a cluster.
     ///
     /// Not every file does. A start ignores those of other programs, and those of an earlier start
@@ -82,46 +94,89 @@ impl Seed {
             )
     }
 
-    /// Reads the founders.
+    /// Reads the founders. `listen_urls` is the value of `-listen-peer-urls`. By default, this member
+    /// listens at its URLs in the list.
     ///
     /// # Errors
-    /// `-initial-cluster` is invalid.
-    pub fn new(config: &Config) -> Result<Self, Refusal> {
+    /// A list is invalid, or the first founder lacks the certificate with which it must listen.
+    pub fn new(config: &Config, listen_urls: Option<&str>) -> Result<Self, Refusal> {
         let MemberSource::New(list) = config.bootstrap()?.members else {
             return Err(refusals::no_initial_cluster());
         };
-        Ok(Self { name: config.name.clone(), list: InitialCluster::parse(&list)? })
+        let list = InitialCluster::parse(&list)?;
+        let listen_urls = match listen_urls.filter(|urls| !urls.is_empty()) {
+            Some(urls) => grammar::urls(urls).map_err(|cause| {
+                Refusal::new(format!("-listen-peer-urls: {cause}"))
+                    .hint("give it the value that the member has")
+            })?,
+            None => own_urls(&list, &config.name).unwrap_or_default().to_vec(),
+        };
+        let needs_certificate = own_urls(&list, &config.name).is_some()
+            && listen_urls.iter().any(|url| url.scheme() == Scheme::Https);
+        if needs_certificate && !matches!(config.security.peer.own, CertSource::Files { .. }) {
+            return Err(Refusal::new("-seed listens for peers with TLS, but has no certificate")
+                .hint("set -peer-cert-file, -peer-key-file and -peer-trusted-ca-file, as for the member"));
+        }
+        Ok(Self { name: config.name.clone(), list, listen_urls, caller: None })
     }
 
-    /// Asks the other founders through `call`, and decides. `listen` returns a
-    /// [caller with data](Self::caller_with_data), if one dials within [`Self::LISTEN_TIME`].
+    /// Asks the other founders through `call`, and decides. `listen` listens at some URLs for
+    /// [`Self::LISTEN_TIME`], and returns the first caller, or why it cannot listen.
     pub fn step(
-        &self,
+        &mut self,
         mut call: impl FnMut(&Call) -> Result<CallResponse, String>,
-        listen: impl FnOnce() -> Option<String>,
+        listen: impl FnOnce(&[Url]) -> Result<Option<SeedCaller>, String>,
     ) -> SeedStep {
-        let first = self.ask_founders(&mut call);
-        if !matches!(first, SeedStep::Restore(_)) {
-            return first;
+        let founders = self.ask_founders(&mut call);
+        if !matches!(founders, SeedStep::Restore(_)) {
+            return founders;
         }
-        match listen() {
-            // Its start waits for any caller too, and asks it for a place.
-            Some(caller) if self.list.iter().count() == 1 => {
-                SeedStep::Skip(format!("member {caller} has data, and dials this member"))
+        if self.caller.is_none() {
+            match listen(&self.listen_urls) {
+                Ok(caller) => self.caller = caller,
+                Err(cause) => {
+                    return SeedStep::Wait(format!(
+                        "{cause}; set -listen-peer-urls as for the member"
+                    ));
+                }
             }
-            // Several founders would ignore a caller with another cluster ID, and form an empty cluster.
-            Some(caller) => SeedStep::Wait(format!("member {caller} dials this member{HAS_DATA}")),
+        }
+        match &self.caller {
             // The others have listened meanwhile too.
             None => self.ask_founders(&mut call),
+            Some(caller) if self.will_be_admitted(caller, &mut call) => {
+                SeedStep::Skip(format!("the cluster of member {} has a quorum", caller.id))
+            }
+            Some(caller) => {
+                SeedStep::Wait(format!("member {} has dialled this member{HAS_DATA}", caller.id))
+            }
         }
+    }
+
+    /// Whether an empty start will join the caller's cluster, and not form a new one. Only a sole
+    /// founder waits for any caller, and a cluster dials it only as long as it lists it.
+    fn will_be_admitted(
+        &self,
+        caller: &SeedCaller,
+        call: &mut impl FnMut(&Call) -> Result<CallResponse, String>,
+    ) -> bool {
+        let own = own_urls(&self.list, &self.name).unwrap_or_default();
+        let mut has_quorum_and_lists_us = |url: &Url| {
+            let request =
+                Call::get(format!("{url}/members?{CONFIRM_QUERY}"), TlsRole::Peer, TIMEOUT);
+            let response = call(&request).and_then(|response| MembersResponse::parse(&response));
+            let Ok(MembersResponse::Running(info)) = response else { return false };
+            let mut listed = info.members.iter().flat_map(|member| &member.peer_urls);
+            info.confirmed_by == ConfirmedBy::Quorum && listed.any(|url| own.contains(url))
+        };
+        self.list.iter().count() == 1 && caller.peer_urls.iter().any(&mut has_quorum_and_lists_us)
     }
 
     fn ask_founders(
         &self,
         call: &mut impl FnMut(&Call) -> Result<CallResponse, String>,
     ) -> SeedStep {
-        let mut founders = self.list.iter();
-        let Some((_, own_urls)) = founders.next().filter(|(first, _)| *first == self.name) else {
+        let Some(own_urls) = own_urls(&self.list, &self.name) else {
             return SeedStep::Skip("only the first founder restores, and the others join".into());
         };
         let mut ask = |url: &Url| {
@@ -135,7 +190,7 @@ impl Seed {
             }
         };
         let mut missing = Vec::new();
-        for (name, urls) in founders {
+        for (name, urls) in self.list.iter().skip(1) {
             let Some(response) = urls.iter().map(&mut ask).reduce(Result::or) else { continue };
             match response {
                 Ok(MembersResponse::Empty { .. }) => {}
@@ -150,4 +205,9 @@ impl Seed {
             false => SeedStep::Wait(missing.join("; ")),
         }
     }
+}
+
+/// The peer URLs of the member `name`, if it is the first founder.
+fn own_urls<'a>(list: &'a InitialCluster, name: &str) -> Option<&'a [Url]> {
+    list.iter().next().filter(|(first, _)| *first == name).map(|(_, urls)| urls)
 }

@@ -117,10 +117,11 @@ static BACKUP_FLAGS: [Flag; 7] = [
 ];
 
 /// The member flags that `quorate restore` accepts.
-const RESTORE_MEMBER_FLAGS: [&str; 11] = [
+const RESTORE_MEMBER_FLAGS: [&str; 12] = [
     "name",
     "data-dir",
     "wal-dir",
+    "listen-peer-urls",
     "peer-cert-file",
     "peer-key-file",
     "peer-trusted-ca-file",
@@ -146,7 +147,8 @@ static RESTORE_FLAGS: [Flag; 8] = [
         Grammar::Bool,
         "false",
         "For a step before each start with -auto-join: restore only the first founder, and only \
-         if all founders are empty. The others then join it. It asks them at their peer URLs.",
+         if all founders are empty. The others then join it. It asks them at their peer URLs, \
+         and listens at its own for other members.",
     ),
     Flag::new(
         "rev",

@@ -10,8 +10,9 @@ use quorate_core::base::error::Refusal;
 use quorate_core::base::http::head::head_len;
 use quorate_core::base::http::{Call, CallResponse};
 use quorate_core::base::tls::TlsRole;
+use quorate_core::base::url::Url;
 use quorate_core::interface::ListenError;
-use quorate_core::tools::backup::internal::{Seed, SeedStep};
+use quorate_core::tools::backup::internal::{Seed, SeedCaller, SeedStep};
 use quorate_shell::{
     FetchResult, FileOps as _, Listener, PendingConnection, Platform as _, fetch_with_head,
 };
@@ -33,18 +34,21 @@ const MAX_HEAD_BYTES: u64 = 64 << 10;
 const HEAD_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// Continues with the `-initial-cluster` to restore, or breaks with the reason to restore nothing.
-pub(super) fn decide(config: &Config) -> Result<ControlFlow<String, String>, Refusal> {
+pub(super) fn decide(
+    config: &Config,
+    listen_urls: Option<&str>,
+) -> Result<ControlFlow<String, String>, Refusal> {
     // The command is retried without an operator, who could delete what a killed run has left.
     discard_staging(&config.data_dir, OPERATION)?;
     let mut dir = DataDir::new(config.data_dir.as_str().into());
     if Seed::has_data(|path| dir.list(path)) {
         return Ok(ControlFlow::Break(format!("{} is not empty", config.data_dir)));
     }
-    let (seed, runtime) = (Seed::new(config)?, runtime()?);
+    let (mut seed, runtime) = (Seed::new(config, listen_urls)?, runtime()?);
     let platform = TokioPlatform::new(runtime.handle().clone(), config, None);
     let mut reported = String::new();
     loop {
-        let listen = || runtime.block_on(listen(&platform, &seed));
+        let listen = |urls: &[Url]| runtime.block_on(listen(&platform, urls));
         match seed.step(|call| runtime.block_on(get(&platform, call)), listen) {
             SeedStep::Restore(list) => return Ok(ControlFlow::Continue(list)),
             SeedStep::Skip(reason) => return Ok(ControlFlow::Break(reason)),
@@ -70,38 +74,31 @@ async fn get(platform: &TokioPlatform, call: &Call) -> Result<CallResponse, Stri
     }
 }
 
-/// Listens at this member's peer URLs, and returns the first caller that has data.
-async fn listen(platform: &TokioPlatform, seed: &Seed) -> Option<String> {
+/// Returns the first caller that has data.
+async fn listen(platform: &TokioPlatform, urls: &[Url]) -> Result<Option<SeedCaller>, String> {
+    let mut listeners = Vec::new();
+    for url in urls {
+        listeners.extend(platform.bind(url, TlsRole::Peer).await.map_err(|error| {
+            let (ListenError::Address(cause)
+            | ListenError::Overlap(cause)
+            | ListenError::Certificate(cause)) = error;
+            cause
+        })?);
+    }
     let (found, mut callers) = mpsc::channel(1);
     let mut ports = JoinSet::new();
-    for url in seed.peer_urls() {
-        match platform.bind(&url, TlsRole::Peer).await {
-            Ok(listeners) => {
-                for listener in listeners {
-                    ports.spawn(accept(listener, found.clone()));
-                }
-            }
-            // Behind a NAT or a Service, the URL is no address of this machine.
-            Err(
-                ListenError::Address(cause)
-                | ListenError::Overlap(cause)
-                | ListenError::Certificate(cause),
-            ) => {
-                console::error(format_args!(
-                    "quorate: warning: members that are not in -initial-cluster may go unnoticed: {cause}"
-                ));
-            }
-        }
+    for listener in listeners {
+        ports.spawn(accept(listener, found.clone()));
     }
     let caller = timeout(Seed::LISTEN_TIME, callers.recv()).await.ok().flatten();
     // The ports must be free for the next attempt.
     ports.shutdown().await;
-    caller
+    Ok(caller)
 }
 
 async fn accept(
     mut listener: impl Listener<Pending: PendingConnection<Stream: AsyncRead + Unpin + Send>>,
-    found: mpsc::Sender<String>,
+    found: mpsc::Sender<SeedCaller>,
 ) {
     loop {
         let Ok(connection) = listener.accept().await else {
@@ -111,7 +108,7 @@ async fn accept(
         let found = found.clone();
         tokio::spawn(async move {
             let head = timeout(HEAD_TIMEOUT, read_head(connection)).await.ok().flatten();
-            if let Some(caller) = head.and_then(|head| Seed::caller_with_data(&head)) {
+            if let Some(caller) = head.and_then(|head| SeedCaller::parse(&head)) {
                 let _ = found.try_send(caller);
             }
         });

@@ -74,6 +74,7 @@ spec:
     - restore
     - -seed
     - -from=$(RESTORE_FROM)
+    - -listen-peer-urls={{ include "quorate.scheme" . }}://0.0.0.0:2380
     - -initial-cluster-token={{ .Release.Namespace }}/{{ $name }}
     # Clients outlive the cluster, and may have seen later revisions than the backup has.
     - -bump-revision=1000000000
