@@ -97,6 +97,9 @@ trait ResponseStream: Send {
         None
     }
 
+    /// Called once a second while the client does not read.
+    fn record_stall(&mut self) {}
+
     /// The history that the stream pins in memory, if it reads from one version of the store.
     fn pinned_history(&self) -> Option<PinnedHistory> {
         None

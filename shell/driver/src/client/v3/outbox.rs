@@ -127,6 +127,7 @@ impl<P: Platform> Outbox<P> {
 
     /// See [`BodyStream::check_budget`](crate::http::BodyStream::check_budget).
     pub(super) fn check_budget(&mut self) -> Result<(), BodyError> {
+        self.responses.record_stall();
         self.pinned.as_mut().map_or(Ok(()), HistoryPin::check_budget)?;
         self.current.as_mut().map_or(Ok(()), Pull::park)
     }

@@ -36,7 +36,7 @@ pub(super) struct WatchCall<P: Platform> {
     requests: Option<RequestStream>,
     stream: WatchStream,
     open_watches: GaugeShare,
-    /// Both are 0 except between a message with events and the next poll, which a slow client delays.
+    /// Both are 0 except from a message with events, or a stall, to the next poll.
     slow_watches: GaugeShare,
     pending_events: GaugeShare,
     /// Until the next poll: when the last message was built, its number of events, and whether it
@@ -177,10 +177,14 @@ impl<P: Platform> ResponseStream for WatchCall<P> {
     fn take_deferred(&mut self) -> Option<DeferredEvents> {
         let events = self.stream.take_deferred()?;
         self.slow_watches.set(self.stream.unsynced().max(1));
-        // They are built only as the client reads, so their number is unknown. A stalled client must
-        // still show, so they count as one.
-        self.pending_events.set(1);
         Some(events)
+    }
+
+    /// The last message may be in the connection's buffer, or be built only as the client reads. Its
+    /// events are then not counted, so they count as one.
+    fn record_stall(&mut self) {
+        self.slow_watches.set(self.stream.unsynced().max(1));
+        self.pending_events.set(self.last_message.map_or(1, |(_, events, _)| events.max(1)));
     }
 
     fn poll_response(&mut self, cx: &mut Context<'_>) -> Poll<Option<Result<RpcResponse, Status>>> {
