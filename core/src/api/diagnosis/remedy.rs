@@ -58,7 +58,7 @@ impl fmt::Display for Survivor {
             return write!(
                 f,
                 "{force} {label} with -force-new-cluster: no member that responds reports newer \
-                 data. Then add the others with quorate join"
+                 data. Then add the others with quorate join, and empty data directories"
             );
         }
         write!(

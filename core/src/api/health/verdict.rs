@@ -60,7 +60,7 @@ problems! {
         "has lost its data directory, or a file in it, and takes no part in the cluster",
         "before you stop it, save its data with quorate backup -local. Once the other members have a \
          quorum, restart it with 'join -replace -endpoints URL' before all its usual flags. That \
-         backup lacks all later writes, so restore it only if no other member has data";
+         backup lacks any later writes, so restore it only if no other member has newer data";
     /// A write of the log takes longer than an election timeout.
     DiskStalled = "disk_stalled",
         "has a stalled disk: its fsync latency exceeds the election timeout",

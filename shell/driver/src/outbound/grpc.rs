@@ -35,7 +35,9 @@ pub(super) async fn call<P: Platform>(
 }
 
 async fn exchange(channel: &GrpcChannel, call: &GrpcCall) -> Result<Bytes, GrpcError> {
-    let token = call.token.as_deref().map(|token| ("token", token));
+    // A v2 login has HTTP's form, and no v3 token has a blank.
+    let header = |token: &str| if token.starts_with("Basic ") { "authorization" } else { "token" };
+    let token = call.token.as_deref().map(|token| (header(token), token));
     let (mut sender, mut receiver) = channel.call(call.method, token.as_slice()).await?;
     sender.send(call.message.clone()).await;
     // etcd's gRPC proxy cancels a watch whose client has finished sending.

@@ -200,10 +200,12 @@ impl MembersApi {
 
     fn rpc(&self, endpoint: &Url, method: &'static str, message: &impl Message) -> Call {
         let token = if let Self::V3(token) = self { token.as_ref() } else { None };
+        // Without a token, v3 auth is off. The cluster may then require a v2 login instead.
+        let v2_login = if method == call::AUTHENTICATE { None } else { credentials(endpoint) };
         let call = GrpcCall {
             server: endpoint.join(""),
             method,
-            token: token.map(|token| token.expose().into()),
+            token: token.map(|token| token.expose().into()).or(v2_login),
             message: message.encode_to_vec().into(),
             dial_timeout: DIAL_TIMEOUT,
             timeout: TIMEOUT,
