@@ -114,11 +114,7 @@ fn cluster_forms_in_an_empty_root_with_dns_names_and_tls() {
     ca.write(&root.path().join("ca.pem"));
     ca.issue(&[hosts.as_slice(), &["example.test"]].concat()).write(root.path(), "member");
 
-    let quorate = |args: &str| {
-        let mut command = clean_command("chroot");
-        command.arg(root.path()).arg("/quorate").args(args.split_whitespace());
-        command
-    };
+    let quorate = |args: &str| in_root(root.path(), args);
     let start = |host: &str| {
         let flags = format!(
             "-name {host} -discovery-srv example.test
@@ -135,9 +131,6 @@ fn cluster_forms_in_an_empty_root_with_dns_names_and_tls() {
         let output = quorate(&format!("{args} --endpoints https://{host}:2379 {tls}")).output();
         String::from_utf8(output.unwrap().stdout).unwrap()
     };
-    let default = Process::start(quorate(""), &dir.path().join("default.log"));
-    wait_until("the defaults work", || quorate("put a b").output().unwrap().status.success());
-    drop(default);
     let _members = hosts.map(start);
     wait_until("a member accepts a write", || client(hosts[0], "put greeting hello") == "OK\n");
 
@@ -151,7 +144,28 @@ fn cluster_forms_in_an_empty_root_with_dns_names_and_tls() {
     }
 }
 
-/// Each round runs all members on one architecture, on the directories that the other has written.
+/// The default URLs name `localhost`, for which this root has no hosts file.
+#[test]
+#[ignore = "needs the release files, root"]
+fn defaults_work_in_an_empty_root() {
+    if !sandbox::enter(&["--net"], &["ip", "chroot"]) {
+        return;
+    }
+    sandbox::sh("ip link set lo up");
+    let (dir, root) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
+    fs::rename(unpack(ARCH, dir.path()), root.path().join("quorate")).unwrap();
+    let quorate = |args| in_root(root.path(), args);
+    let _member = Process::start(quorate(""), &dir.path().join("member.log"));
+    wait_until("a put succeeds", || quorate("put a b").output().unwrap().status.success());
+}
+
+fn in_root(root: &Path, args: &str) -> Command {
+    let mut command = clean_command("chroot");
+    command.arg(root).arg("/quorate").args(args.split_whitespace());
+    command
+}
+
+/// After the first round, each member changes its architecture. In the last, all run on arm64.
 #[test]
 #[ignore = "needs the release files"]
 fn data_directories_move_between_the_architectures() {
@@ -159,9 +173,9 @@ fn data_directories_move_between_the_architectures() {
     let [amd64, arm64] = ARCHITECTURES.map(|(cpu, _)| runnable(&unpack(cpu, dir.path()), cpu));
     // The values fill snapshots and segments, and the last ones stay in the log.
     let mut cluster = Cluster::new(3).with_tls().with_flags(&["-snapshot-count=20"]);
-    let value = |key: &str| base64(&key.repeat(2000));
+    let value = |key: &str| base64(&key.repeat(5000));
     let mut keys = Vec::new();
-    let rounds = [[&arm64; 3], [&amd64; 3], [&arm64; 3], [&arm64, &amd64, &amd64]];
+    let rounds = [[&arm64, &amd64, &arm64], [&amd64, &arm64, &amd64], [&arm64; 3]];
     for (round, binaries) in rounds.into_iter().enumerate() {
         for (member, binary) in binaries.into_iter().enumerate() {
             let mut command = cluster.command_for(binary, member);
@@ -189,9 +203,11 @@ fn data_directories_move_between_the_architectures() {
             let hashes = [0, 1, 2].map(|member| hash(member).at("/hash"));
             !hashes[0].is_null() && hashes.iter().all(|other| *other == hashes[0])
         });
+        wait_until("each member has a segment", || {
+            (0..3).all(|member| cluster.member_file(member, "segments").exists())
+        });
         cluster.kill_all();
     }
-    assert!(fs::read_dir(cluster.member_file(0, "segments")).unwrap().count() > 0);
 }
 
 #[test]
@@ -224,7 +240,7 @@ fn images_load_and_the_native_one_serves() {
     let Some(podman) = Podman::enter_empty() else { return };
     let dir = tempfile::tempdir().unwrap();
     for (cpu, arch) in ARCHITECTURES {
-        let archive = release_file(&format!("quorate-{VERSION}-{arch}.image.tar.gz"));
+        let archive = release_file(&format!("quorate-{VERSION}-{arch}.image.tar"));
         stdout_of(podman.command("podman").args(["load", "--input"]).arg(archive));
         let inspected: Value =
             serde_json::from_str(&podman.run(&format!("image inspect {IMAGE}"))).unwrap();
