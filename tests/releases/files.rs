@@ -171,9 +171,9 @@ fn in_root(root: &Path, args: &str) -> Command {
 fn data_directories_move_between_the_architectures() {
     let dir = tempfile::tempdir().unwrap();
     let [amd64, arm64] = ARCHITECTURES.map(|(cpu, _)| runnable(&unpack(cpu, dir.path()), cpu));
-    // The values fill snapshots and segments, and the last ones stay in the log.
+    // One value is enough for a snapshot to have a segment. The last ones stay in the log.
     let mut cluster = Cluster::new(3).with_tls().with_flags(&["-snapshot-count=20"]);
-    let value = |key: &str| base64(&key.repeat(5000));
+    let value = |key: &str| base64(&key.repeat(40_000));
     let mut keys = Vec::new();
     let rounds = [[&arm64, &amd64, &arm64], [&amd64, &arm64, &amd64], [&arm64; 3]];
     for (round, binaries) in rounds.into_iter().enumerate() {
@@ -183,7 +183,7 @@ fn data_directories_move_between_the_architectures() {
             cluster.start_with(member, command);
         }
         cluster.await_ready();
-        for number in 0..50 {
+        for number in 0..25 {
             let key = format!("key-{round}-{number}");
             let put = json!({"key": base64(&key), "value": value(&key)});
             wait_until("the put succeeds", || {
