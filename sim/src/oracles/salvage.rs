@@ -71,8 +71,12 @@ pub(crate) fn verify(
     if awaits_restore(files) && health != DirHealth::Unusable {
         return Err(fail(format!("the member knows of lost data, but counts as {health:?}")));
     }
+    // Only a directory that can serve has damage that is "not needed". So a bad download lacks these
+    // words if an injected fault of another file has made the directory unusable.
+    let has_other_damage = files.corrupt_files().next().is_some();
     let is_true = |line: &&String| {
-        let is_unused_download = line.starts_with("damaged, not needed") && names_download(line);
+        let is_unused = line.starts_with("damaged, not needed") || has_other_damage;
+        let is_unused_download = is_unused && names_download(line);
         files.corrupt_files().any(|path| names(line, path))
             || awaits_restore(files) && line.ends_with("no leader has restored them")
             || is_unused_download && promises.may_have_bad_downloads
