@@ -123,6 +123,7 @@ impl<'a> Operator<'a> {
 
     fn run(&mut self) -> Result<(), Failure> {
         self.await_stalled_links()?;
+        self.await_lost_requests()?;
         if self.world.options.neighbours > 0 {
             self.meet_neighbours()?;
         }
@@ -159,6 +160,14 @@ impl<'a> Operator<'a> {
         let last_arrival = processes.flat_map(|it| &it.peers).map(|link| link.last_at).max();
         let delay = last_arrival.unwrap_or(0).saturating_sub(self.world.time);
         if delay > self.world.options.election_ms * MS { self.sleep(delay) } else { Ok(()) }
+    }
+
+    /// A proposal that a fault has dropped waits until its timeout. With a limit of a few waiting
+    /// requests, it leaves no room for the operator's.
+    fn await_lost_requests(&mut self) -> Result<(), Failure> {
+        let options = &self.world.options;
+        let request_timeout_ms = 5000 + 2 * options.election_ms;
+        if options.waiting_requests > 0 { self.sleep(request_timeout_ms * MS) } else { Ok(()) }
     }
 
     /// Whether a fault of the safety phase has had a late effect.

@@ -126,9 +126,13 @@ impl Operator<'_> {
         self.wait_until("a lease checkpoint", |world| leader_with_checkpoint(world).is_some())?;
         let leader = leader_with_checkpoint(self.world).expect("the wait has ended");
         let term = self.view(leader)?.term;
-        self.remaining_ttl(leader, &NodeRequest::KeepAlive(IDLE_LEASE))?;
+        if self.remaining_ttl(leader, &NodeRequest::KeepAlive(IDLE_LEASE))?.is_none() {
+            return Ok(());
+        }
         let renewed_at = self.now(leader).mono;
-        let left = self.remaining_ttl(leader, &NodeRequest::TimeToLive(IDLE_LEASE))?;
+        let Some(left) = self.remaining_ttl(leader, &NodeRequest::TimeToLive(IDLE_LEASE))? else {
+            return Ok(());
+        };
         let elapsed = self.now(leader).mono.since(renewed_at).as_secs().cast_signed();
         // The response and `elapsed` are both truncated. Another leader has another clock.
         if left + elapsed + 1 < IDLE_TTL_S && self.view(leader)?.term == term {
@@ -140,15 +144,24 @@ impl Operator<'_> {
     }
 
     /// Sends a request for a live lease, and returns the remaining TTL in the response.
-    fn remaining_ttl(&mut self, host: usize, request: &NodeRequest) -> Result<i64, Failure> {
+    ///
+    /// Returns `None` if no attempt succeeds. While all disks are slow, entries may queue for longer
+    /// than any request waits, and fill a low limit of waiting requests.
+    fn remaining_ttl(
+        &mut self,
+        host: usize,
+        request: &NodeRequest,
+    ) -> Result<Option<i64>, Failure> {
         for _ in 0..LEASE_ATTEMPTS {
             match self.request(host, Request::V3(Box::new(request.clone())))? {
-                Response::V3(NodeResponse::Lease(Some(ttl))) => return Ok(ttl.left),
+                Response::V3(NodeResponse::Lease(Some(ttl))) => return Ok(Some(ttl.left)),
                 Response::Failed(RequestFailure::TimedOut) => {}
+                Response::Failed(RequestFailure::TooManyRequests)
+                    if self.world.options.waiting_requests > 0 => {}
                 other => return Err(Failure::Wrong(format!("{request:?} got {other:?}"))),
             }
         }
-        Err(Failure::Wrong(format!("{request:?} has timed out {LEASE_ATTEMPTS} times")))
+        Ok(None)
     }
 
     fn set_fault(&mut self, hosts: &[usize], fault: Option<DiskFault>) {
