@@ -110,7 +110,11 @@ impl WorldState {
             let current = self.hosts[host].view().cloned();
             let current = current.filter(|view| view.member == member);
             let applied = current.as_ref().map_or(u64::MAX, |view| view.applied);
-            if let Some(view) = current.or(before) {
+            // The responder may have both started and ended during the call, and so have left no view.
+            // A list has all that the oracles read, so any other view can carry it.
+            let has_list = json::decode_members(&response.body).is_ok();
+            let own = self.hosts[process.host].view().filter(|_| has_list).cloned();
+            if let Some(view) = current.or(before).or(own) {
                 // The view may be newer than the response, and lack members that the response
                 // lists.
                 let cluster = json::decode_members(&response.body).map_or_else(
