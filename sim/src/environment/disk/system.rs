@@ -531,6 +531,11 @@ impl FileSystem {
 
     /// The same for a real path.
     pub(super) fn sync_real_dir(&mut self, path: &str) {
+        // Files are named by path here. If a rename has freed this directory's name, it must settle
+        // first, or it would later take this directory's durable files with it.
+        self.settle(
+            |change| matches!(change, DirChange::RenameDir(from, _) if is_within(path, from)),
+        );
         self.settle(|change| change.dir() == path);
         self.collect_garbage();
     }
