@@ -160,7 +160,8 @@ fn on_publish(world: &mut impl Hosts, host: usize, view: &View) {
 }
 
 fn on_call(world: &mut impl Hosts, host: usize, call: CallId, request: &Call) {
-    let has_log = world.files(host).has_log();
+    // Damage may have zeroed the only write of a log, which then holds nothing to lose.
+    let has_log = world.files(host).has_log() && !world.files(host).has_no_writes();
     let parts = world.parts();
     let home = home(&parts, host);
     let WorldParts { host_states, oracles, .. } = parts;
