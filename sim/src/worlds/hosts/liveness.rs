@@ -136,10 +136,29 @@ fn published_index(world: &mut impl Liveness, host: usize) -> u64 {
     published.map_or(applied, |published| published.min(applied))
 }
 
+/// Corruption checks that follow each other within a round trip never let the log rest, so distant
+/// members always lack the latest of their entries. Once half of the liveness phase has passed, the
+/// clients have long finished, and such a member counts as current.
+fn ignore_checks_in_flight(world: &mut impl Liveness, quorum: &mut [MemberStatus]) {
+    let WorldParts { options, oracles, .. } = world.parts();
+    let is_late = oracles.time() / 1_000_000 >= options.safety_ms + options.liveness_ms / 2;
+    if !is_late || !(1..=2 * options.round_trip_ms).contains(&options.corrupt_check_ms) {
+        return;
+    }
+    // A check has one entry that begins it, and one with each member's hash.
+    let checks = options.round_trip_ms.div_ceil(options.corrupt_check_ms) + 1;
+    let in_flight = checks * (quorum.len() as u64 + 1);
+    let last = oracles.committed_log().last_index();
+    for status in quorum.iter_mut().filter(|status| status.applied + in_flight >= last) {
+        status.applied = last;
+    }
+}
+
 /// Describes the first liveness condition that the quorum does not meet yet.
 pub(crate) fn unmet_condition(world: &mut impl Liveness, healthy: &[usize]) -> Option<String> {
-    let quorum = statuses(world, healthy);
+    let mut quorum = statuses(world, healthy);
     let (progress, pending) = world.progress();
+    ignore_checks_in_flight(world, &mut quorum);
     let WorldParts { host_states, oracles, .. } = world.parts();
     let last = oracles.committed_log().last_index();
     let learners = host_states.learners(healthy, oracles.committed_log().configurations());
