@@ -35,6 +35,9 @@ const HEADER_LEN: usize = 32;
 const RECORD_HEADER_LEN: usize = 12;
 /// The smallest unit that a disk writes atomically.
 const SECTOR_LEN: usize = 512;
+
+/// The position of the durable offset in a batch's header: after the salt, the length and the count.
+const DURABLE_OFFSET_AT: usize = 16;
 const ENTRY_KIND: u8 = 1;
 const HARD_STATE_KIND: u8 = 2;
 const SAVED_KIND: u8 = 3;
@@ -308,7 +311,14 @@ pub(super) fn is_torn(file: &[u8], at: u64, salt: u64) -> bool {
                 file[range].iter().all(|byte| *byte == 0)
             })
     };
-    is_unwritten(0..HEADER_LEN) || first_bad_record(bytes, salt).is_some_and(is_unwritten)
+    if is_unwritten(0..HEADER_LEN) {
+        return true;
+    }
+    // The header was written, and no batch claims that bytes after its own beginning are durable. If
+    // this one does, its lengths are garbage too, and would reach into the zeros after the log.
+    let durable = bytes.get(DURABLE_OFFSET_AT..).and_then(|rest| Cursor::new(rest).u64());
+    durable.is_some_and(|durable| durable <= at as u64)
+        && first_bad_record(bytes, salt).is_some_and(is_unwritten)
 }
 
 /// Returns the extent of the first record of a batch that is not intact. `None` if only the header of
