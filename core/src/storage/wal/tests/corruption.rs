@@ -83,6 +83,22 @@ fn bit_flip_in_any_batch_is_refused() {
 }
 
 #[test]
+fn garbage_from_inside_the_last_header_is_refused() {
+    let mut files = sample(5, 3);
+    let last = files.len() - 1;
+    let (file, end) = (files[last].1.clone(), protected_len(&files, last));
+    let salt = SegmentHeader::decode(&file).unwrap().salt.to_le_bytes();
+    let batch = file[..end].windows(salt.len()).rposition(|bytes| bytes == salt).unwrap();
+    // The lengths of the batch and of its first record then reach into the zeros after the log.
+    let mut bytes = file.to_vec();
+    bytes[batch + salt.len()..end].fill(0x11);
+    bytes[batch + salt.len() + 3] = 0x7f;
+    files[last].1 = bytes.into();
+    let refusal = replay(&files).unwrap_err();
+    assert!(refusal.message.contains(&files[last].0), "{refusal:?}");
+}
+
+#[test]
 fn mismatched_segments_are_refused() {
     let files = sample(7, 40);
     assert!(files.len() > 2, "{}", files.len());
