@@ -96,7 +96,10 @@ impl Raft {
         if !self.conf.is_voter(self.settings.id)
             && self.leader_silent_at().is_some_and(|at| now >= at)
         {
+            // Its promotion may be committed already. It must then campaign as soon as it applies that.
+            let election_at = self.election_at;
             self.become_follower(now, self.term, None);
+            self.election_at = election_at;
         }
     }
 

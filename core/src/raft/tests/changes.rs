@@ -99,3 +99,18 @@ fn timeout_now_waits_until_conf_change_is_applied() {
     net.raft(2).tick(now);
     assert!(net.raft(2).campaigns());
 }
+
+#[test]
+fn learner_that_has_forgotten_its_leader_campaigns_once_it_is_promoted() {
+    let mut net = Network::new(3);
+    net.elect(1);
+    let now = net.now + ELECTION * 2;
+    let raft = net.raft(2);
+    raft.change_conf(MemberChange::Remove(id(2)));
+    raft.change_conf(MemberChange::AddLearner(id(2)));
+    raft.forget_silent_leader(now);
+    assert_eq!(raft.leader(), None);
+    raft.change_conf(MemberChange::AddVoter(id(2)));
+    raft.tick(now);
+    assert!(raft.campaigns());
+}
