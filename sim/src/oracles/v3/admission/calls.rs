@@ -129,7 +129,9 @@ impl Admission {
             return None;
         };
         let (revision, compacted) = (request.revision, response.compact_revision);
-        let images = || self.entries.iter().map(|entry| entry.after.keys.as_image());
+        // The compaction may be the first entry.
+        let states = || self.entries.iter().flat_map(|entry| [&entry.before, &entry.after]);
+        let images = || states().map(|state| state.keys.as_image());
         images().find(|keys| keys.compacted() == revision && revision > compacted.max(0))?;
         // If a member saw two compactions at once, no state of the model has its checksum.
         let before = images().rfind(|keys| keys.compacted() == compacted)?;
