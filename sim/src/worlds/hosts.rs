@@ -164,7 +164,8 @@ pub(crate) struct HostStates {
     /// The operator's work, while the cluster has no quorum after the faults.
     recovery: Option<operator::Recovery>,
     rollback: Option<rollback::Rollback>,
-    was_forced: bool,
+    /// The host of the member that the operator has forced.
+    forced_host: Option<usize>,
 }
 
 impl Index<usize> for HostStates {
@@ -311,7 +312,7 @@ impl HostStates {
             shown_changes: 0,
             recovery: None,
             rollback: None,
-            was_forced: false,
+            forced_host: None,
         }
     }
 

@@ -219,7 +219,7 @@ fn schedule_promotion(world: &mut impl Hosts, change: Change, id: MemberId) {
 }
 
 /// Checks that a member added as a learner became a voter only after a promotion request that was
-/// not refused.
+/// not refused, or by its forced start.
 pub(super) fn check_learners(world: &mut impl Hosts) {
     let WorldParts { host_states, oracles, .. } = world.parts();
     if !host_states.manual_learners {
@@ -231,7 +231,8 @@ pub(super) fn check_learners(world: &mut impl Hosts) {
             host_states.operations.iter().filter(|sent| sent.attempts > sent.refused);
         maybe_applied.any(|sent| sent.request == MembersRequest::Promote { id })
     };
-    let added = host_states.all.iter().filter(|host_state| host_state.join.is_some());
+    let hosts = (0..host_states.count()).filter(|host| host_states.forced_host != Some(*host));
+    let added = hosts.map(|host| &host_states[host]).filter(|state| state.join.is_some());
     let mut added = added.filter_map(|host_state| host_state.assigned);
     if let Some(id) = added.find(|id| configs.is_voter(*id) && !was_requested(*id)) {
         let detail =

@@ -102,7 +102,7 @@ pub(crate) fn end_faults(world: &mut impl Liveness) {
 /// quorum any more: a removal that was still pending has taken effect. Returns whether the run continues.
 pub(crate) fn time_out(world: &mut impl Liveness, healthy: &[usize], why: &str) -> bool {
     let WorldParts { host_states, oracles, stats, network, .. } = world.parts();
-    if host_states.was_forced
+    if host_states.was_forced()
         || stats.recoveries >= MAX_RECOVERIES
         || host_states.is_current_quorum(healthy, oracles)
     {
@@ -283,7 +283,7 @@ impl HostStates {
 
     /// Whether the operator has reduced the cluster to one member.
     pub(crate) const fn was_forced(&self) -> bool {
-        self.was_forced
+        self.forced_host.is_some()
     }
 }
 
@@ -362,7 +362,7 @@ fn last_committed_in_log(world: &mut impl Liveness, host: usize) -> u64 {
 fn finish_forced_start(world: &mut impl Liveness, ForcedStart { host, last_copy }: ForcedStart) {
     let WorldParts { host_states, oracles, stats, .. } = world.parts();
     host_states.recovery = None;
-    host_states.was_forced = true;
+    host_states.forced_host = Some(host);
     host_states[host].has_force_flag = false;
     stats.forced_recoveries += 1;
     stats.forks += u64::from(oracles.has_forked());

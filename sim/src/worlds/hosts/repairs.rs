@@ -19,6 +19,7 @@ use quorate_core::tools::salvage::DirHealth;
 use super::interface::{Hosts, WorldParts};
 use super::{DataLoss, damage, data};
 use crate::environment::disk::FileKind;
+use crate::environment::disk::NO_SPACE;
 use crate::environment::disk::damage::Damage;
 use crate::oracles::salvage::{self, Promises};
 use crate::report::{Subject, Violation};
@@ -254,6 +255,10 @@ fn on_event(world: &mut impl Hosts, host: usize, event: &RepairEvent) -> Result<
     let watch = &mut world.parts().host_states[host].repair;
     // Before its start has decided, a member logs the other events only if it needs its peers.
     if matches!(event, RepairEvent::Damaged { .. } | RepairEvent::Repaired { .. }) {
+        return Ok(());
+    }
+    // A start that rewrites a file waits for space. The verdict still holds once there is some.
+    if matches!(event, RepairEvent::Waiting { cause } if cause.ends_with(NO_SPACE)) {
         return Ok(());
     }
     if let Some(health @ (DirHealth::Intact | DirHealth::Degraded)) = watch.verdict.take() {
