@@ -6,6 +6,7 @@ use std::process::{Command, Output};
 use serde_json::json;
 
 use crate::security::v3_users::enable_auth;
+use crate::support::backup::{backup_command, restore_command};
 use crate::support::binary;
 use crate::support::certificates::TestCa;
 use crate::support::client::Client;
@@ -178,6 +179,44 @@ fn empty_majority_waits_and_names_the_remedy() {
     cluster.kill(0);
     cluster.start_with(0, command(&cluster, 0, &["-force-new-cluster"]));
     (0..3).for_each(|member| await_voter(&mut cluster, member));
+}
+
+/// Adds a fourth member, forces it after the founders have lost their data, and starts them as usual.
+fn assert_founders_find_a_forced_later_member(mut cluster: Cluster) {
+    cluster.start(3);
+    await_voter(&mut cluster, 3);
+    (0..3).for_each(|member| wipe(&mut cluster, member));
+    cluster.kill(3);
+    cluster.start_with(3, command(&cluster, 3, &["-force-new-cluster"]));
+    cluster.await_member(3);
+    // The flag is removed before the founders return.
+    cluster.terminate(3);
+    cluster.start(3);
+    cluster.await_member(3);
+    (0..3).for_each(|member| cluster.start(member));
+    (0..3).for_each(|member| await_voter(&mut cluster, member));
+    cluster.await_log(3, "no founder in -initial-cluster is a member");
+}
+
+#[test]
+fn empty_founders_join_a_forced_member_that_is_no_founder() {
+    assert_founders_find_a_forced_later_member(form(Cluster::new(4)));
+}
+
+#[test]
+fn empty_founders_join_it_after_a_restore_has_changed_the_cluster_id() {
+    let mut cluster = form(Cluster::new(4).with_flags(&["-initial-cluster-token=own"]));
+    let backup = cluster.dir().join("backup");
+    let saved = backup_command(&binary(), &cluster.url(0, ""), &backup).output().unwrap();
+    assert!(saved.status.success(), "{saved:?}");
+    for member in 0..3 {
+        wipe(&mut cluster, member);
+        let restored = restore_command(&cluster, member, &backup).output().unwrap();
+        assert!(restored.status.success(), "{restored:?}");
+    }
+    (0..3).for_each(|member| cluster.start(member));
+    cluster.await_ready();
+    assert_founders_find_a_forced_later_member(cluster);
 }
 
 #[test]

@@ -10,6 +10,7 @@ pub(crate) enum Owner {
     // Who is in the cluster?
     Peers,
     Origin,
+    Founders,
     Versions,
     LearnerLinks,
     // What is on the disk?

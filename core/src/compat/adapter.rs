@@ -216,6 +216,9 @@ impl From<Notice> for Note {
             Notice::ForceDeclined { data_dir, .. } => {
                 Self::FlagIgnored { flag: "force-new-cluster", data_dir }
             }
+            Notice::FoundersAbsent { founders, members } => {
+                Self::ListDiffers { listed: founders, known: members, quorum: false }
+            }
             Notice::AuthLeftOff => Self::RootUnchanged { cause: "root exists, and auth is disabled".into() },
             Notice::MemoryFull { bytes, limit } => Self::StoreFull { bytes, limit },
             Notice::MemoryFilling { bytes, limit, largest } => {
@@ -352,7 +355,7 @@ impl From<internal::Timer> for Timer {
             New::Peers => Self::Remember,
             New::Stop => Self::Stop,
             New::Publish => Self::Publish,
-            New::Version => Self::Version,
+            New::Version | New::Founders => Self::Version,
             New::KeyExpiry | New::Leases | New::Sessions | New::Compaction => Self::Expire,
         }
     }

@@ -26,6 +26,13 @@ pub enum Notice {
         /// The data directory.
         data_dir: String,
     },
+    /// No founder in the list of a member with `-auto-join` is a member, so it keeps dialling them.
+    FoundersAbsent {
+        /// The founders, as `NAME=URL`.
+        founders: Vec<String>,
+        /// The members of the cluster, in the form of `-initial-cluster`.
+        members: String,
+    },
     /// `-root-password-file` has no effect, because root is set up already and auth is disabled.
     AuthLeftOff,
     /// The store has reached the memory limit, so writes that would grow it are refused.
@@ -56,6 +63,7 @@ impl Notice {
             }
             Self::NewestLogWins { .. }
             | Self::ForceDeclined { .. }
+            | Self::FoundersAbsent { .. }
             | Self::AuthLeftOff
             | Self::MemoryFull { .. }
             | Self::MemoryFilling { .. } => None,

@@ -21,6 +21,8 @@ pub enum Timer {
     Peers,
     /// The member writes the origin of its cluster.
     Origin,
+    /// The member dials the founders, because none of them is a member.
+    Founders,
     /// The leader asks the other members for their versions.
     Version,
 

@@ -60,6 +60,7 @@ use crate::interface::View;
 use crate::interface::progress::Progress;
 use crate::internal::{Effects, Exit, Output, Timer};
 use crate::node::boot::{BootOutcome, RestoredSnapshot};
+use crate::peer::headers::LocalMember;
 use crate::raft::{Body, InitialState, Message, Raft, RaftSettings};
 use crate::state::cluster::boots::AckPosition;
 use crate::state::cluster::identity::Introduction;
@@ -71,6 +72,7 @@ use disk::durable_log::DurableLog;
 use disk::repair::Repair;
 use disk::snapshots::Snapshots;
 use disk::start_files::StartFiles;
+use membership::founders::FounderDialer;
 use membership::learner_links::LearnerLinks;
 use membership::origin::OriginCheck;
 use membership::peers::KnownPeers;
@@ -108,6 +110,7 @@ pub(crate) struct Replica {
     snapshots: Snapshots,
     peers: KnownPeers,
     origin: OriginCheck,
+    founders: FounderDialer,
     learner_links: LearnerLinks,
     data_loss: DataLossDetector,
     log_comparison: LogComparison,
@@ -185,6 +188,7 @@ impl Replica {
             peers,
             repair: Repair::default(),
             origin: OriginCheck::default(),
+            founders: FounderDialer::new(config),
             learner_links: LearnerLinks::new(&cx),
             log_comparison: LogComparison::new(start),
             data_loss: DataLossDetector::new(
@@ -328,6 +332,32 @@ impl Replica {
         // Before the proposals, so that they wait for the next leader if this one has no room.
         self.enforce_fitness();
         self.space.check(&mut self.cx, self.snapshots.unsaved_bytes(), fx);
+        self.dial_founders(fx);
+    }
+
+    fn dial_founders(&mut self, fx: &mut Effects<'_>) {
+        let cx = &self.cx;
+        let local = LocalMember {
+            member: cx.owner.member,
+            cluster_id: cx.owner.cluster,
+            personality: self.versions.profile(cx),
+            cluster: cx.members(),
+            said: self.introduction(),
+            peers: self.peers.known(),
+        };
+        self.founders.advance(cx, &local, fx);
+    }
+
+    /// What this member says about itself in each request to a peer.
+    fn introduction(&self) -> Introduction {
+        Introduction {
+            incarnation: Some(self.data_loss.incarnation()),
+            nonce: self.cx.state.cluster.nonce,
+            server: None,
+            knows_v3: true,
+            boots: self.data_loss.durable_boots(),
+            evidence: None,
+        }
     }
 
     /// Proposes the writes and the membership change that clients are waiting for.
@@ -493,14 +523,7 @@ impl Replica {
             member: Some(cx.owner.member),
             cluster_id: Some(cx.owner.cluster),
             personality: self.versions.profile(cx),
-            said: Introduction {
-                incarnation: Some(self.data_loss.incarnation()),
-                nonce: cx.state.cluster.nonce,
-                server: None,
-                knows_v3: true,
-                boots: self.data_loss.durable_boots(),
-                evidence: None,
-            },
+            said: self.introduction(),
             peers: self.peers.known().clone(),
             formed: true,
             unlisted: BTreeSet::new(),
@@ -563,6 +586,7 @@ impl Replica {
             (only_if(!planted!(NoIdentityTimer), self.directory.deadline()), Timer::DirectoryCheck),
             (self.peers.deadline(), Timer::Peers),
             (self.origin.deadline(), Timer::Origin),
+            (self.founders.deadline(), Timer::Founders),
             (
                 only_if(!planted!(NoIdentityTimer), self.log_comparison.deadline()),
                 Timer::LogComparison,

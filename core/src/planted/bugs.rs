@@ -465,6 +465,8 @@ bugs! {
     IgnorePriorities,
     /// Members do not verify the checksums of their requests and streams.
     TrustPeerBytes,
+    /// A cluster that has removed all its founders no longer dials them.
+    ForgetFounders,
 
     @regressions
     /// After each quorum check, a leader regards all followers as silent until they respond again.

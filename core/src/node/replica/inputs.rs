@@ -314,6 +314,7 @@ impl Replica {
                     self.peers.refuse(cx, from, cause, fx);
                 }
             }
+            Some(Owner::Founders) => self.founders.handle_response(cx.now, call),
             Some(Owner::Versions) => {
                 let response = result.ok().filter(|response| response.status == 200);
                 if let Some(peer) = self.versions.handle_response(cx, call, response.as_ref()) {

@@ -2,10 +2,12 @@
 //!
 //! - [`peers`] records the data directory of each peer, and admits or refuses its messages.
 //! - [`origin`] stops a founder whose cluster duplicates an earlier one.
+//! - [`founders`] lets empty founders find a cluster that has none of them.
 //! - [`promote`] makes voters of the learners that have caught up.
 //! - [`versions`] tracks what the members run, and raises the cluster version.
 //! - [`migration`] finishes a migration from etcd, and keeps it safe until then.
 
+pub(super) mod founders;
 pub(super) mod learner_links;
 pub(super) mod migration;
 pub(super) mod origin;

@@ -29,8 +29,8 @@ use crate::storage::wal::location::LOCATION_FILE;
 
 const TIMEOUT: Duration = Duration::from_secs(3);
 
-/// The consequence of a dial, and the remedies. A forced member no longer dials, so the founders must
-/// be told where it is.
+/// The consequence of a dial, and the remedies. A forced member dials the founders only with
+/// `-auto-join`, so they are told where it is.
 const HAS_DATA: &str = ", and may have newer data than the backup. First stop this command and all \
     founders. To keep that data, start that member with -force-new-cluster, and start the founders \
     with 'quorate join', without -seed. To discard it, stop that member, and start over";

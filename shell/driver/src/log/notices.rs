@@ -12,6 +12,13 @@ pub(crate) fn log_notice(notice: &Notice) {
         Notice::FormingBlocked { missing } => {
             info!(event = "bootstrap_waiting", "{}", describe_forming(missing));
         }
+        Notice::FoundersAbsent { founders, members } => warn!(
+            event = "founders_absent",
+            "no founder in -initial-cluster is a member, so this member keeps dialling {}. A process \
+             that starts empty there joins this cluster. If the founders will not return, list the \
+             current members in -initial-cluster, and restart this member. They are {members}",
+            founders.join(", ")
+        ),
         Notice::AuthLeftOff => warn!(
             event = "flag_ignored",
             flag = "root-password-file",

@@ -9,7 +9,8 @@ use quorate_core::base::id::{CallId, ClientId};
 use quorate_core::base::time::{Duration, WallTime};
 use quorate_core::base::url::Url;
 use quorate_core::interface::{Request, Response};
-use quorate_core::internal::{Input, StreamDirection};
+use quorate_core::internal::{Input, StreamDirection, refusal_inputs};
+use quorate_core::peer::headers::STREAM_PREFIX;
 use quorate_core::peer::join::JOIN_PATH;
 use quorate_core::proto::call::GrpcCall;
 
@@ -228,6 +229,13 @@ impl World {
             return Ok(None);
         }
         let view = self.hosts[to].view().ok_or("connection reset")?;
+        // Only a dial of absent founders is a call for a stream, and every process refuses that.
+        if direct.head.path.starts_with(STREAM_PREFIX) {
+            for input in refusal_inputs(view, &direct.head) {
+                self.deliver_input(process, input);
+            }
+            return Ok(Some(to_response(not_found())));
+        }
         if let Some(leases) = renewal_batch(request) {
             self.stats.renewal_batches += u64::from(leases.len() > 1);
             for (request, renewal) in BatchedRenewal::split(leases) {

@@ -11,15 +11,17 @@ use crate::worlds::lockstep::World;
 const KEY: &str = "/1/ops/before";
 
 impl Operator<'_> {
-    /// A pod that the others can find, and that can start with `-force-new-cluster`.
+    /// A pod that can start with `-force-new-cluster`. One that is no founder is harder to find, so it
+    /// comes first.
     pub(super) fn pick_survivor(&mut self) -> Option<usize> {
         if !self.world.options.auto_joins() || self.voters().len() < 2 {
             return None;
         }
-        let host = self.any_voter();
+        let unlisted = self.voters().into_iter().find(|it| !self.world.host_states.is_listed(*it));
+        let host = unlisted.unwrap_or_else(|| self.any_voter());
         let files = self.world.files(host);
         let can_force = !files.may_refuse_start() && !splits::is_flag_left(files);
-        (can_force && self.world.host_states.is_listed(host)).then_some(host)
+        can_force.then_some(host)
     }
 
     /// The empty pods must wait, and name the remedy. After it, all must be voters with all writes.
