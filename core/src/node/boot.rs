@@ -290,12 +290,13 @@ impl Boot {
 
     /// Records that a member has dialled this process, which has another cluster ID or none.
     pub(crate) fn record_foreign_call(&mut self, now: Instant, from: MemberId, urls: &[Url]) {
-        match &mut self.stage {
-            BootStage::Forming(_, forming) => forming.record_foreign_call(now, from, urls),
-            BootStage::AwaitingPlace => {}
-            _ => return,
+        if let (BootStage::AwaitingPlace, Some(search)) = (&self.stage, &mut self.search) {
+            search.add_caller(now, urls);
         }
-        if let Some(search) = &mut self.search {
+        if let BootStage::Forming(_, forming) = &mut self.stage
+            && forming.record_foreign_call(now, from, urls)
+            && let Some(search) = &mut self.search
+        {
             search.add_caller(now, urls);
         }
     }

@@ -23,6 +23,8 @@ pub(super) struct Leader {
     pub(super) progress: BTreeMap<MemberId, Progress>,
     pub(super) heartbeat_at: Instant,
     pub(super) check_quorum_at: Instant,
+    /// The last index of the log at the latest quorum check, or at the election.
+    pub(super) checked_index: u64,
     /// The index of the last configuration change. No other is appended until it is applied.
     pub(super) pending_change: u64,
     /// Configuration changes that were proposed meanwhile, in order.
@@ -82,6 +84,7 @@ impl Raft {
             progress: peers.map(|id| (*id, fresh.clone())).collect(),
             heartbeat_at: now,
             check_quorum_at: now + self.settings.election_timeout,
+            checked_index: last.index,
             // The uncommitted tail may hold a configuration change.
             pending_change: last.index,
             queued_changes: VecDeque::new(),
@@ -250,6 +253,7 @@ impl Raft {
             return;
         }
         leader.check_quorum_at = now + self.settings.election_timeout;
+        leader.checked_index = self.log.last().index;
         let is_active = |id: &&MemberId| {
             **id == self_id || leader.progress.get(*id).is_some_and(|p| p.active && p.in_quorum)
         };

@@ -52,6 +52,13 @@ impl Raft {
         leader.pending_change > self.applied || !leader.queued_changes.is_empty()
     }
 
+    /// How many entries this leader has appended since its latest quorum check. All of them are younger
+    /// than an election timeout, so a follower that lacks only these keeps up (Raft thesis, §4.2.1).
+    pub(crate) fn recent_entries(&self) -> u64 {
+        let RaftRole::Leader(leader) = &self.role else { return 0 };
+        self.log.last().index - leader.checked_index
+    }
+
     /// Returns the progress of a follower, if this member leads.
     pub fn follower_status(&self, follower: MemberId) -> Option<FollowerStatus> {
         let RaftRole::Leader(leader) = &self.role else { return None };

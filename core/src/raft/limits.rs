@@ -15,7 +15,8 @@ pub struct RaftLimits {
     pub uncommitted_bytes: usize,
     /// The number of quorum checks after which an unacknowledged snapshot counts as lost.
     pub snapshot_checks: u32,
-    /// How many entries a learner may lag and still count as caught up. Under load it always lags.
+    /// How many entries a learner may lag and still count as caught up. It may lag more if it lacks only
+    /// entries that are younger than an election timeout.
     pub learner_lag: u64,
 }
 

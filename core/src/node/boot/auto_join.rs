@@ -78,11 +78,8 @@ pub(super) struct PlaceSearch {
 #[derive(Debug)]
 struct PolledPeer {
     /// Whether its last response came from a member with data. At an own URL: whether another
-    /// process has responded to the last call, or none has ended yet. For a caller, which may be in
-    /// any cluster: whether that response came from the cluster that the flags mean.
+    /// process has responded to the last call, or none has ended yet.
     is_running: bool,
-    /// Whether a call to it has ended.
-    was_asked: bool,
     cause: Option<String>,
     /// What its last response says about this member, if that had a member list.
     listing: Option<Listing>,
@@ -148,7 +145,7 @@ impl PlaceSearch {
         self.founders = founders;
     }
 
-    /// Asks a member that has dialled this process too, because all founders may be down or empty.
+    /// Asks a member that has dialled this process too, because all founders may be down.
     pub(super) fn add_caller(&mut self, now: Instant, urls: &[Url]) {
         for url in urls {
             if self.callers.len() < MAX_CALLERS && !self.poll.peers().contains_key(url) {
@@ -166,21 +163,16 @@ impl PlaceSearch {
         for url in urls {
             let is_own = self.request.has_url(url);
             if !is_own || self.token.is_some() {
-                let peer =
-                    PolledPeer { is_running: is_own, was_asked: false, cause: None, listing: None };
+                let peer = PolledPeer { is_running: is_own, cause: None, listing: None };
                 self.poll.add_due(url.clone(), peer, now);
             }
         }
     }
 
-    /// Whether another member is known to have data, so that no new cluster may form. A caller
-    /// counts until it has been asked.
+    /// Whether another member is known to have data, so that no new cluster may form.
     pub(super) fn has_found_cluster(&self) -> bool {
-        let may_have_data = |url, peer: &PolledPeer| {
-            peer.is_running || !peer.was_asked && self.callers.contains(url)
-        };
         let mut peers = self.poll.peers().iter();
-        peers.any(|(url, peer)| may_have_data(url, peer) && !self.request.has_url(url))
+        peers.any(|(url, peer)| peer.is_running && !self.request.has_url(url))
             || self.has_data_at.values().any(|has_data| *has_data)
     }
 
@@ -241,7 +233,6 @@ impl PlaceSearch {
             self.poll.retry(url.clone(), now);
         }
         let peer = self.poll.peer_mut(&url)?;
-        peer.was_asked = true;
         if self.request.has_url(&url) {
             // A proxy in front of a closed port responds with 502 or 504.
             let is_other = |it: &CallResponse| ![STATUS_OWN_REQUEST, 502, 504].contains(&it.status);
@@ -266,9 +257,6 @@ impl PlaceSearch {
         let listing = info.as_ref().ok().map(|info| self.listing(info));
         let peer = self.poll.peer_mut(&url)?;
         peer.listing = listing;
-        if self.callers.contains(&url) && result.is_ok() {
-            peer.is_running = info.is_ok();
-        }
         match info {
             Ok(info) => {
                 peer.cause = match &info.confirmed_by {

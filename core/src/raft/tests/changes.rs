@@ -114,3 +114,16 @@ fn learner_that_has_forgotten_its_leader_campaigns_once_it_is_promoted() {
     raft.tick(now);
     assert!(raft.campaigns());
 }
+
+#[test]
+fn entries_are_recent_until_the_next_quorum_check() {
+    let mut net = Network::new(3);
+    net.elect(1);
+    net.advance(ELECTION);
+    for _ in 0..5 {
+        net.propose(1, "x");
+    }
+    assert_eq!([1, 2].map(|n| net.raft(n).recent_entries()), [5, 0]);
+    net.advance(ELECTION);
+    assert_eq!(net.raft(1).recent_entries(), 0);
+}

@@ -1,7 +1,7 @@
 //! The `replication` oracle: what a leader appends, sends and commits.
 //!
 //! - A leader begins with an empty entry, only appends, and respects the limit of uncommitted bytes.
-//!   It promotes a learner only if that has caught up.
+//!   It promotes a learner only if that lacks few entries, or none older than an election timeout.
 //! - It knows of a follower exactly what the follower has acknowledged in this term.
 //! - Its commit index is the last entry of its own term that a majority holds durably. Followers
 //!   that have the whole log learn of a commit at once.
@@ -31,6 +31,8 @@ pub(super) struct Replication {
     uncommitted: usize,
     /// The commit index after the previous wake.
     announced: u64,
+    /// The index and the time of each entry that was appended within the last election timeout.
+    recent: VecDeque<(u64, Instant)>,
 }
 
 #[derive(Debug)]
@@ -69,6 +71,7 @@ impl Replication {
             let first = step.log().get(before.last.index + 1);
             let is_no_op = first.is_some_and(|it| it.term == after.term && it.data.is_empty());
             ensure!(step, is_no_op || step.is_opaque, "begins its term with {first:?}");
+            self.recent.push_back((before.last.index + 1, step.now));
         } else {
             self.check_appended(step)?;
         }
@@ -125,7 +128,13 @@ impl Replication {
         let (before, after, limits) = (&step.before, &step.after, &step.settings.bounds.raft);
         ensure!(step, after.last.index >= before.last.index, "truncates its log as the leader");
         let is_exact = !step.is_opaque && before.commit == after.commit;
+        let is_old = |at: Instant| step.now.since(at) > step.settings.election_timeout;
+        // A client's request may be handled before a timer that is overdue.
+        while step.is_wake() && self.recent.front().is_some_and(|(_, at)| is_old(*at)) {
+            self.recent.pop_front();
+        }
         for entry in step.entries(before.last.index, after.last.index) {
+            self.recent.push_back((entry.index, step.now));
             ensure!(step, entry.term == after.term, "appends {entry:?} in term {}", after.term);
             // A configuration change may have been accepted earlier, and queued.
             let is_request = entry.kind == EntryKind::Normal && !entry.data.is_empty();
@@ -141,7 +150,9 @@ impl Replication {
                 let is_ready = |it: FollowerStatus| {
                     let lag = before.last.index - it.matched;
                     let is_streaming = it.counts && it.feed == ReplicationMode::Log;
-                    it.heard && is_streaming && it.matched > 0 && lag <= limits.learner_lag
+                    let keeps_up = lag <= limits.learner_lag
+                        || self.recent.front().is_some_and(|(first, _)| it.matched + 1 >= *first);
+                    it.heard && is_streaming && it.matched > 0 && keeps_up
                 };
                 ensure!(step, status.is_some_and(is_ready), "promotes {learner} with {status:?}");
             }
