@@ -293,23 +293,31 @@ impl BootState {
         cluster: ClusterId,
         others: &[MemberId],
     ) -> Result<(), String> {
+        // With `-auto-join`, a refused member keeps asking, and the peer may lose its data meanwhile.
+        let is_outdated = |at: usize| {
+            let is_empty = |it: &MemberReport| it.from == reports[at].from && !it.formed;
+            reports[at].formed && reports[at..].iter().any(is_empty)
+        };
+        let current = (0..reports.len()).filter(|at| !is_outdated(*at));
+        let reports: Vec<&MemberReport> = current.map(|at| &reports[at]).collect();
+        let reports = || reports.iter().copied();
         let refused = |report: &&MemberReport| {
             report.formed
                 && (report.cluster != Some(cluster) || report.has_started(own_id) != Some(false))
         };
-        if let Some(report) = reports.iter().find(refused) {
+        if let Some(report) = reports().find(refused) {
             let peer = report.from;
             let started = report.has_started(own_id);
             return Err(format!("{peer:?} refuses it (listed as started: {started:?})"));
         }
         let replied = |id: MemberId| {
-            reports.iter().any(|report| report.from == Some(id) && report.cluster == Some(cluster))
+            reports().any(|report| report.from == Some(id) && report.cluster == Some(cluster))
         };
         let all_confirm = |report: &MemberReport| {
             let mut voters = report.members.iter().filter(|member| !member.learner);
             voters.all(|member| member.id == own_id || replied(member.id))
         };
-        let mut formed = reports.iter().filter(|report| report.formed).peekable();
+        let mut formed = reports().filter(|report| report.formed).peekable();
         if formed.peek().is_some() {
             let error = "the members that accept it list others, which did not respond";
             return if formed.any(all_confirm) { Ok(()) } else { Err(error.to_owned()) };
