@@ -1,6 +1,7 @@
 //! Tests `-auto-join`, and the return of a member that was removed and added again.
 
 use std::fs;
+use std::path::PathBuf;
 use std::process::{Command, Output};
 
 use serde_json::json;
@@ -43,6 +44,13 @@ fn await_voter(cluster: &mut Cluster, member: usize) {
         cluster.metric(member, "etcd_server_is_learner") == Some(0.0)
     });
     assert_eq!(cluster.get_quorum(member, "/key").at("/node/value"), "kept");
+}
+
+fn back_up(cluster: &Cluster) -> PathBuf {
+    let backup = cluster.dir().join("backup");
+    let mut command = backup_command(&binary(), &cluster.url(0, ""), &backup);
+    assert!(command.output().expect("the command runs").status.success());
+    backup
 }
 
 fn await_removal(cluster: &mut Cluster, member: usize) {
@@ -181,8 +189,9 @@ fn empty_majority_waits_and_names_the_remedy() {
     (0..3).for_each(|member| await_voter(&mut cluster, member));
 }
 
-/// Adds a fourth member, forces it after the founders have lost their data, and starts them as usual.
-fn assert_founders_find_a_forced_later_member(mut cluster: Cluster) {
+#[test]
+fn empty_founders_join_a_forced_member_that_is_no_founder() {
+    let mut cluster = form(Cluster::new(4));
     cluster.start(3);
     await_voter(&mut cluster, 3);
     (0..3).for_each(|member| wipe(&mut cluster, member));
@@ -192,31 +201,27 @@ fn assert_founders_find_a_forced_later_member(mut cluster: Cluster) {
     // The flag is removed before the founders return.
     cluster.terminate(3);
     cluster.start(3);
-    cluster.await_member(3);
+    cluster.await_log(3, "no founder in -initial-cluster is a member");
     (0..3).for_each(|member| cluster.start(member));
     (0..3).for_each(|member| await_voter(&mut cluster, member));
-    cluster.await_log(3, "no founder in -initial-cluster is a member");
 }
 
 #[test]
-fn empty_founders_join_a_forced_member_that_is_no_founder() {
-    assert_founders_find_a_forced_later_member(form(Cluster::new(4)));
-}
-
-#[test]
-fn empty_founders_join_it_after_a_restore_has_changed_the_cluster_id() {
-    let mut cluster = form(Cluster::new(4).with_flags(&["-initial-cluster-token=own"]));
-    let backup = cluster.dir().join("backup");
-    let saved = backup_command(&binary(), &cluster.url(0, ""), &backup).output().unwrap();
-    assert!(saved.status.success(), "{saved:?}");
-    for member in 0..3 {
-        wipe(&mut cluster, member);
-        let restored = restore_command(&cluster, member, &backup).output().unwrap();
-        assert!(restored.status.success(), "{restored:?}");
-    }
-    (0..3).for_each(|member| cluster.start(member));
+fn seed_restores_nothing_beside_a_cluster_that_has_removed_its_founder() {
+    let mut cluster = Cluster::new(2).with_initial(&[0]).with_flags(&["-auto-join"]);
+    cluster.start(0);
     cluster.await_ready();
-    assert_founders_find_a_forced_later_member(cluster);
+    let backup = back_up(&cluster);
+    cluster.put(0, "/key", "kept");
+    cluster.start(1);
+    await_voter(&mut cluster, 1);
+    remove(&cluster, 1, &id_of(&cluster, 1, 0));
+    await_removal(&mut cluster, 0);
+    fs::remove_dir_all(cluster.data_dir(0)).expect("the directory is removed");
+    let seed = restore_command(&cluster, 0, &backup).arg("-seed").output().unwrap();
+    assert!(String::from_utf8_lossy(&seed.stdout).contains("awaits its founders"), "{seed:?}");
+    cluster.start(0);
+    await_voter(&mut cluster, 0);
 }
 
 #[test]

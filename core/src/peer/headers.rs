@@ -39,6 +39,10 @@ pub const KNOWN_INCARNATION: &str = "X-Quorate-Known-Incarnation";
 /// The member list, by name and URL; exchanged to explain a cluster ID mismatch.
 pub const MEMBERS: &str = "X-Quorate-Members";
 
+/// The receiver in a dial that only makes its sender known. No member has this ID, so every process
+/// refuses the stream.
+pub(crate) const NO_RECEIVER: MemberId = MemberId(0);
+
 /// The path of the pipeline.
 pub const PIPELINE_PATH: &str = "/raft";
 /// The path of snapshots.

@@ -75,7 +75,7 @@ pub(super) struct PlaceSearch {
     reported: Vec<(String, String)>,
 }
 
-#[derive(Debug)]
+#[derive(Debug, Default)]
 struct PolledPeer {
     /// Whether its last response came from a member with data. At an own URL: whether another
     /// process has responded to the last call, or none has ended yet.
@@ -83,6 +83,10 @@ struct PolledPeer {
     cause: Option<String>,
     /// What its last response says about this member, if that had a member list.
     listing: Option<Listing>,
+    /// Whether a call to it has ended.
+    was_asked: bool,
+    /// The sender of its last response, if that came from a cluster that the flags may mean.
+    member: Option<MemberId>,
 }
 
 /// How the member list of a peer shows a member that believes that it was removed.
@@ -163,7 +167,7 @@ impl PlaceSearch {
         for url in urls {
             let is_own = self.request.has_url(url);
             if !is_own || self.token.is_some() {
-                let peer = PolledPeer { is_running: is_own, cause: None, listing: None };
+                let peer = PolledPeer { is_running: is_own, ..PolledPeer::default() };
                 self.poll.add_due(url.clone(), peer, now);
             }
         }
@@ -254,6 +258,9 @@ impl PlaceSearch {
             Ok(MembersResponse::Empty { .. }) => Err("it has no data".into()),
             Err(cause) => Err(cause),
         };
+        let peer = self.poll.peer_mut(&url)?;
+        (peer.was_asked, peer.member) = (true, info.as_ref().ok().and_then(|it| it.responder));
+        let info = info.and_then(|info| self.check_founders(&info).map(|()| info));
         let listing = info.as_ref().ok().map(|info| self.listing(info));
         let peer = self.poll.peer_mut(&url)?;
         peer.listing = listing;
@@ -286,8 +293,7 @@ impl PlaceSearch {
         if self.token.as_deref() != Some(DEFAULT_CLUSTER_TOKEN) || planted!(JoinAnyCluster) {
             return Ok(());
         }
-        let ids = self.founders.iter().map(|urls| MemberId::derive(urls, DEFAULT_CLUSTER_TOKEN));
-        let own = ClusterId::derive(ids);
+        let own = self.default_cluster_id();
         let known: Vec<String> =
             info.members.iter().flat_map(|it| &it.peer_urls).map(Url::canonical).collect();
         let is_member = |urls: &[Url]| urls.iter().any(|url| known.contains(&url.canonical()));
@@ -308,13 +314,21 @@ impl PlaceSearch {
         ))
     }
 
+    /// The ID of a cluster that was founded from the list, with the default token.
+    fn default_cluster_id(&self) -> ClusterId {
+        ClusterId::derive(
+            self.founders.iter().map(|it| MemberId::derive(it, DEFAULT_CLUSTER_TOKEN)),
+        )
+    }
+
     /// Any cluster may dial an address that it once had. So with the default token, the cluster of a
-    /// caller must still have a member of the list.
+    /// caller must have been founded from the list, or still have a member of it.
     fn check_caller(&self, url: &Url, info: &ClusterInfo) -> Result<(), String> {
         let mut listed = self.founders.iter().flatten().filter(|it| !self.request.has_url(it));
         let known = || info.members.iter().flat_map(|member| &member.peer_urls);
         let is_related = listed.any(|url| known().any(|it| it.canonical() == url.canonical()));
         if is_related
+            || info.cluster == self.default_cluster_id()
             || !self.callers.contains(url)
             || self.token.as_deref() != Some(DEFAULT_CLUSTER_TOKEN)
         {
@@ -322,6 +336,27 @@ impl PlaceSearch {
         }
         Err("it dials this address, but its cluster has no other listed member, and the token is the \
              default. If that cluster is the right one, add one of its members to the list".into())
+    }
+
+    /// The founders with data decide which cluster the list means. A copy of that cluster has the same
+    /// token, and may dial this address too. So a cluster without a founder is the last resort.
+    fn check_founders(&self, info: &ClusterInfo) -> Result<(), String> {
+        let urls = self.founders.iter().flatten().filter(|url| !self.request.has_url(url));
+        let founders =
+            Vec::from_iter(urls.filter_map(|url| Some((url, self.poll.peers().get(url)?))));
+        let is_member = |id| info.members.iter().any(|member| member.id == id);
+        let has_founder = founders.iter().any(|(_, peer)| peer.member.is_some_and(is_member));
+        // Without `-auto-join`, the search follows no caller, and asks each peer only once.
+        if has_founder || self.token.is_none() {
+            return Ok(());
+        }
+        match founders.iter().find(|(_, peer)| peer.member.is_some() || !peer.was_asked) {
+            None => Ok(()),
+            Some((url, peer)) if peer.was_asked => Err(format!(
+                "its cluster lacks the founder at {url}, which has data. Stop one of the two"
+            )),
+            Some((url, _)) => Err(format!("the founder at {url} is asked first")),
+        }
     }
 
     fn listing(&self, info: &ClusterInfo) -> Listing {
@@ -497,6 +532,24 @@ mod tests {
         search.add_caller(now, &caller);
         assert!(search.check_caller(&caller[0], &founded("c=http://c:1,x=http://x:1")).is_err());
         assert!(search.check_caller(&caller[0], &founded("a=http://a:1,x=http://x:1")).is_ok());
+    }
+
+    #[test]
+    fn cluster_without_a_founder_counts_only_if_no_founder_has_data() {
+        let id = list(LIST).member_id("a", DEFAULT_CLUSTER_TOKEN);
+        let (copy, original) = (cluster(LIST, "x=http://x:1"), cluster(LIST, LIST));
+        // The state of `a`, whether `b` was asked, and whether each cluster is accepted.
+        for (member, was_asked, expected) in
+            [(None, false, [false, false]), (None, true, [true, true]), (id, false, [false, true])]
+        {
+            let mut search = search("own", None);
+            let mut peers = search.poll.peers_mut().map(|(_, peer)| peer);
+            *peers.next().unwrap() = PolledPeer { was_asked: true, member, ..Default::default() };
+            peers.next().unwrap().was_asked = was_asked;
+            drop(peers);
+            let accepted = [&copy, &original].map(|info| search.check_founders(info).is_ok());
+            assert_eq!(accepted, expected, "{member:?} {was_asked}");
+        }
     }
 
     #[test]

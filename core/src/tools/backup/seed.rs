@@ -14,14 +14,14 @@ use crate::base::disk::{DirEntry, DiskError};
 use crate::base::error::Refusal;
 use crate::base::http::head::RawHead;
 use crate::base::http::{Call, CallResponse};
-use crate::base::id::MemberId;
+use crate::base::id::{ClusterId, MemberId};
 use crate::base::time::Duration;
 use crate::base::tls::TlsRole;
 use crate::base::url::{Scheme, Url};
 use crate::config::security::CertSource;
 use crate::config::{Config, MemberSource, grammar};
 use crate::node::boot::members_response::{ConfirmedBy, MembersResponse};
-use crate::peer::headers::{PEER_URLS, STREAM_PREFIX};
+use crate::peer::headers::{CLUSTER_ID, NO_RECEIVER, PEER_URLS, RAFT_TO, STREAM_PREFIX};
 use crate::peer::members::{CONFIRM_QUERY, UNLISTED_HEADER};
 use crate::state::cluster::list::InitialCluster;
 use crate::storage::disk_state::{DiskState, ROOT, classify_dir, find_file};
@@ -35,11 +35,19 @@ const HAS_DATA: &str = ", and may have newer data than the backup. First stop th
     founders. To keep that data, start that member with -force-new-cluster, and start the founders \
     with 'quorate join', without -seed. To discard it, stop that member, and start over";
 
+/// The same for a caller that does not list this member, and whose cluster has another ID.
+const HAS_REMOVED_FOUNDER: &str = ", although its cluster has removed this founder. To join that \
+    cluster, use 'quorate join', without -seed. Otherwise, correct the -initial-cluster of that \
+    member, restart it, and start over";
+
 /// A member with data that has dialled this member.
 #[derive(Clone, Debug)]
 pub struct SeedCaller {
     id: MemberId,
     peer_urls: Vec<Url>,
+    cluster: Option<ClusterId>,
+    /// Whether it dials only because its cluster has no founder left.
+    seeks_founders: bool,
 }
 
 impl SeedCaller {
@@ -49,9 +57,19 @@ impl SeedCaller {
         let head = RawHead::parse(head).ok()?;
         let (_kind, id) =
             str::from_utf8(head.target).ok()?.strip_prefix(STREAM_PREFIX)?.split_once('/')?;
-        let urls = head.fields.iter().find(|(name, _)| name.eq_ignore_ascii_case(PEER_URLS));
-        let urls = urls.and_then(|(_, urls)| Url::parse_list(str::from_utf8(urls).ok()?).ok());
-        Some(Self { id: MemberId::parse_hex(id)?, peer_urls: urls.unwrap_or_default() })
+        let header = |wanted: &str| {
+            let (_, value) =
+                head.fields.iter().find(|(name, _)| name.eq_ignore_ascii_case(wanted))?;
+            str::from_utf8(value).ok()
+        };
+        Some(Self {
+            id: MemberId::parse_hex(id)?,
+            peer_urls: header(PEER_URLS)
+                .and_then(|it| Url::parse_list(it).ok())
+                .unwrap_or_default(),
+            cluster: header(CLUSTER_ID).and_then(ClusterId::parse_hex),
+            seeks_founders: header(RAFT_TO).and_then(MemberId::parse_hex) == Some(NO_RECEIVER),
+        })
     }
 }
 
@@ -60,6 +78,8 @@ impl SeedCaller {
 pub struct Seed {
     name: String,
     list: InitialCluster,
+    /// The ID of the cluster that the founders form.
+    cluster: ClusterId,
     listen_urls: Vec<Url>,
     /// It is never forgotten: a caller that falls silent still has its data.
     caller: Option<SeedCaller>,
@@ -100,7 +120,8 @@ impl Seed {
     /// # Errors
     /// A list is invalid, or the first founder lacks the certificate with which it must listen.
     pub fn new(config: &Config, listen_urls: Option<&str>) -> Result<Self, Refusal> {
-        let MemberSource::New(list) = config.bootstrap()?.members else {
+        let bootstrap = config.bootstrap()?;
+        let MemberSource::New(list) = bootstrap.members else {
             return Err(refusals::no_initial_cluster());
         };
         let list = InitialCluster::parse(&list)?;
@@ -117,7 +138,8 @@ impl Seed {
             return Err(Refusal::new("-seed listens for peers with TLS, but has no certificate")
                 .hint("set -peer-cert-file, -peer-key-file and -peer-trusted-ca-file, as for the member"));
         }
-        Ok(Self { name: config.name.clone(), list, listen_urls, caller: None })
+        let cluster = list.cluster_id(&bootstrap.token);
+        Ok(Self { name: config.name.clone(), list, cluster, listen_urls, caller: None })
     }
 
     /// Asks the other founders through `call`, and decides. `listen` listens at some URLs for
@@ -144,6 +166,13 @@ impl Seed {
         match &self.caller {
             // The others have listened meanwhile too.
             None => self.ask_founders(&mut call),
+            // No founder forms beside a member with its cluster ID.
+            Some(caller) if caller.seeks_founders && caller.cluster == Some(self.cluster) => {
+                SeedStep::Skip(format!("the cluster of member {} awaits its founders", caller.id))
+            }
+            Some(SeedCaller { id, seeks_founders: true, .. }) => {
+                SeedStep::Wait(format!("member {id} dials this member{HAS_REMOVED_FOUNDER}"))
+            }
             Some(caller) if self.will_be_admitted(caller, &mut call) => {
                 SeedStep::Skip(format!("the cluster of member {} has a quorum", caller.id))
             }
@@ -154,7 +183,7 @@ impl Seed {
     }
 
     /// Whether an empty start will join the caller's cluster, and not form a new one. Only a sole
-    /// founder waits for any caller, and a cluster dials it only as long as it lists it.
+    /// founder waits for any caller, and such a caller dials it only as long as it lists it.
     fn will_be_admitted(
         &self,
         caller: &SeedCaller,

@@ -14,8 +14,8 @@ pub(crate) fn log_notice(notice: &Notice) {
         }
         Notice::FoundersAbsent { founders, members } => warn!(
             event = "founders_absent",
-            "no founder in -initial-cluster is a member, so this member keeps dialling {}. A process \
-             that starts empty there joins this cluster. If the founders will not return, list the \
+            "no founder in -initial-cluster is a member, so this member keeps dialling {}. Started \
+             empty with -auto-join, they join this cluster. If they will not return, list the \
              current members in -initial-cluster, and restart this member. They are {members}",
             founders.join(", ")
         ),

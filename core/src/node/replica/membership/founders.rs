@@ -5,13 +5,13 @@
 //! later member, would be invisible to the founders, and they would form it again.
 
 use alloc::format;
-use alloc::string::String;
 use alloc::vec::Vec;
+use core::slice;
 
 use serde::{Deserialize, Serialize};
 
 use crate::base::http::Call;
-use crate::base::id::{CallId, MemberId};
+use crate::base::id::CallId;
 use crate::base::member::Member;
 use crate::base::owner::Owner;
 use crate::base::time::{Duration, Instant};
@@ -21,31 +21,27 @@ use crate::config::Config;
 use crate::internal::{Effects, Notice, Output};
 use crate::node::boot::peer_poll::PeerPoll;
 use crate::node::replica::context::Context;
-use crate::peer::headers::{LocalMember, StreamKind};
+use crate::peer::headers::{LocalMember, NO_RECEIVER, StreamKind};
+use crate::state::cluster::Cluster;
 use crate::state::cluster::list::{InitialCluster, describe_members};
 
 /// As often as members dial each other, because a founder listens only briefly before it forms.
 const DIAL_INTERVAL: Duration = Duration::from_millis(100);
 
-/// No member has this ID, so every process refuses the stream. The refusal tells it about the sender.
-const NO_RECEIVER: MemberId = MemberId(0);
-
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub(crate) struct FounderDialer {
-    /// The name of the founder at each listed URL. Empty without `-auto-join`.
-    founders: Vec<(String, Url)>,
+    /// The members of the list, with the IDs that they had if they were founders. Empty without
+    /// `-auto-join`.
+    listed: Vec<Member>,
     poll: PeerPoll<Url, ()>,
 }
 
 impl FounderDialer {
     pub(crate) fn new(config: &Config) -> Self {
         // A member with data ignores a malformed list.
-        let list = config.given_initial_cluster().filter(|_| config.auto_join_token().is_some());
-        let list = list.and_then(|it| InitialCluster::parse(it).ok()).unwrap_or_default();
-        let founders = list
-            .iter()
-            .flat_map(|(name, urls)| urls.iter().map(move |url| (name.into(), url.clone())));
-        Self { founders: founders.collect(), poll: PeerPoll::new(DIAL_INTERVAL, []) }
+        let list = config.given_initial_cluster().and_then(|it| InitialCluster::parse(it).ok());
+        let listed = list.zip(config.auto_join_token()).map(|(list, token)| list.members(&token));
+        Self { listed: listed.unwrap_or_default(), poll: PeerPoll::new(DIAL_INTERVAL, []) }
     }
 
     pub(crate) fn deadline(&self) -> Option<Instant> {
@@ -54,15 +50,18 @@ impl FounderDialer {
 
     /// Starts the dials that are due. `local` is this member, as its requests describe it.
     pub(crate) fn advance(&mut self, cx: &Context, local: &LocalMember<'_>, fx: &mut Effects<'_>) {
-        if !self.are_all_absent(local) || planted!(ForgetFounders) {
+        let absent = absent_founders(&self.listed, local.cluster);
+        let is_member = local.cluster.members.contains_key(&local.member);
+        if absent.is_empty() || !is_member || planted!(ForgetFounders) {
             return self.poll.retain(|_, ()| false);
         }
         if self.poll.peers().is_empty() {
-            self.founders.iter().for_each(|(_, url)| self.poll.add_due(url.clone(), (), cx.now));
-            let founders =
-                self.founders.iter().map(|(name, url)| format!("{name}={url}")).collect();
+            let founders = absent.iter().map(|it| describe_members(slice::from_ref(it))).collect();
             let members = describe_members(&Vec::from_iter(local.cluster.iter().cloned()));
             fx.out.push(Output::Notice(Notice::FoundersAbsent { founders, members }));
+        }
+        for url in absent.iter().flat_map(|founder| &founder.peer_urls) {
+            self.poll.add_due(url.clone(), (), cx.now);
         }
         self.poll.ask_due(cx.now, |url, ()| {
             let target = format!("{url}{}", StreamKind::Message.path(local.member));
@@ -81,17 +80,46 @@ impl FounderDialer {
             self.poll.retry(url, now);
         }
     }
+}
 
-    /// Whether there are founders, and the cluster of `local` has none of them. A list may name a
-    /// member by another address, so an equal name counts too.
-    fn are_all_absent(&self, local: &LocalMember<'_>) -> bool {
-        let is_founder = |member: &Member| {
-            self.founders
-                .iter()
-                .any(|(name, url)| member.name == *name || member.peer_urls.contains(url))
-        };
-        !self.founders.is_empty()
-            && local.cluster.members.contains_key(&local.member)
-            && !local.cluster.iter().any(is_founder)
+/// The founders that `cluster` has removed, unless a member has the URL of any of its founders.
+///
+/// An ID proves that a listed member was a founder of this very cluster. So a backup that is restored
+/// elsewhere, which forgets all IDs, does not dial the founders of the original.
+fn absent_founders<'a>(listed: &'a [Member], cluster: &Cluster) -> Vec<&'a Member> {
+    let is_removed = |it: &&Member| cluster.removed.contains(&it.id);
+    let is_founder = |it: &&Member| is_removed(it) || cluster.members.contains_key(&it.id);
+    let is_used = |url| cluster.iter().any(|member| member.peer_urls.contains(url));
+    if listed.iter().filter(is_founder).flat_map(|founder| &founder.peer_urls).any(is_used) {
+        return Vec::new();
+    }
+    listed.iter().filter(is_removed).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn members(list: &str, token: &str) -> Vec<Member> {
+        InitialCluster::parse(list).unwrap().members(token)
+    }
+
+    #[test]
+    fn founders_are_absent_only_if_they_were_removed_and_none_has_returned() {
+        const FOUNDERS: &str = "a=http://a:1,b=http://b:1";
+        for (list, current, has_removed, expected) in [
+            (FOUNDERS, "x=http://x:1", true, 2),
+            ("a=http://a:1,b=http://b:1,x=http://x:1", "x=http://x:1", true, 2),
+            (FOUNDERS, "a=http://y:1,x=http://x:1", true, 2),
+            (FOUNDERS, "b=http://b:1,x=http://x:1", true, 0),
+            (FOUNDERS, "x=http://x:1", false, 0),
+        ] {
+            let mut cluster: Cluster = members(current, "later").into_iter().collect();
+            if has_removed {
+                cluster.removed.extend(members(FOUNDERS, "t").iter().map(|founder| founder.id));
+            }
+            let absent = absent_founders(&members(list, "t"), &cluster).len();
+            assert_eq!(absent, expected, "{list} {current} {has_removed}");
+        }
     }
 }

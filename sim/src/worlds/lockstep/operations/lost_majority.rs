@@ -12,7 +12,7 @@ const KEY: &str = "/1/ops/before";
 
 impl Operator<'_> {
     /// A pod that can start with `-force-new-cluster`. One that is no founder is harder to find, so it
-    /// comes first.
+    /// comes first. With SRV records, every pod is listed.
     pub(super) fn pick_survivor(&mut self) -> Option<usize> {
         if !self.world.options.auto_joins() || self.voters().len() < 2 {
             return None;
@@ -34,22 +34,20 @@ impl Operator<'_> {
         for host in (0..self.world.hosts.len()).filter(|host| !pods.contains(host)) {
             self.world.kill_process(host, Crash::Power);
         }
-        for victim in &victims {
-            let down_us = self.rng.below(1_000_000);
-            orchestrator::replace_volume(self.world, *victim, down_us);
+        if self.world.host_states.is_listed(survivor) {
+            self.empty_volumes(&victims);
+            self.await_remedy(&victims)?;
+            self.force(survivor);
+        } else {
+            // The founders return only after the survivor has removed them.
+            victims.iter().for_each(|victim| self.world.kill_process(*victim, Crash::Power));
+            self.force(survivor);
+            let is_alone = |view: &View| view.ready && view.cluster.members.len() == 1;
+            self.wait_until("the survivor to serve alone", |world| {
+                world.hosts[survivor].view().is_some_and(is_alone)
+            })?;
+            self.empty_volumes(&victims);
         }
-        let is_member =
-            |world: &World, pod: usize| world.hosts[pod].view().is_some_and(|it| it.formed);
-        self.wait_until("the empty pods to name the remedy", |world| {
-            victims.iter().any(|pod| is_member(world, *pod))
-                || victims.iter().all(|pod| world.host_states[*pod].waits_for_force())
-        })?;
-        let member = victims.iter().find(|pod| is_member(self.world, **pod));
-        expect("the empty pod that runs", &member, &None)?;
-        self.world.hosts[survivor].forces_new_cluster = true;
-        self.world.host_states[survivor].has_force_flag = false;
-        self.world.kill_process(survivor, Crash::Power);
-        self.world.schedule_start(survivor, 0);
         let is_complete = |view: &View| {
             view.ready
                 && view.cluster.members.len() == pods.len()
@@ -69,5 +67,30 @@ impl Operator<'_> {
         }
         self.world.stats.majorities_rebuilt += 1;
         Ok(())
+    }
+
+    fn empty_volumes(&mut self, victims: &[usize]) {
+        for victim in victims {
+            let down_us = self.rng.below(1_000_000);
+            orchestrator::replace_volume(self.world, *victim, down_us);
+        }
+    }
+
+    fn await_remedy(&mut self, victims: &[usize]) -> Result<(), Failure> {
+        let is_member =
+            |world: &World, pod: usize| world.hosts[pod].view().is_some_and(|it| it.formed);
+        self.wait_until("the empty pods to name the remedy", |world| {
+            victims.iter().any(|pod| is_member(world, *pod))
+                || victims.iter().all(|pod| world.host_states[*pod].waits_for_force())
+        })?;
+        let member = victims.iter().find(|pod| is_member(self.world, **pod));
+        expect("the empty pod that runs", &member, &None)
+    }
+
+    fn force(&mut self, survivor: usize) {
+        self.world.hosts[survivor].forces_new_cluster = true;
+        self.world.host_states[survivor].has_force_flag = false;
+        self.world.kill_process(survivor, Crash::Power);
+        self.world.schedule_start(survivor, 0);
     }
 }
