@@ -119,6 +119,11 @@ impl Bootstrap {
 
     pub(super) fn on_replace(&mut self, node: usize) {
         self.members[node].has_data = false;
+        // A process that has started beside that data may find the member empty from now on.
+        let BootState { identity, impostor, .. } = self.members[node];
+        if let Some((lost, _)) = identity.filter(|_| !impostor) {
+            self.members.iter_mut().for_each(|boot| _ = boot.had_data.remove(&lost));
+        }
     }
 
     /// Records a request for a member list. `committed` is the last committed index.

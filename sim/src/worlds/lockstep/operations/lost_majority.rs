@@ -47,6 +47,7 @@ impl Operator<'_> {
                 world.hosts[survivor].view().is_some_and(is_alone)
             })?;
             self.empty_volumes(&victims);
+            victims.iter().for_each(|victim| self.world.schedule_start(*victim, 0));
         }
         let is_complete = |view: &View| {
             view.ready
