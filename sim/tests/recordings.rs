@@ -140,11 +140,10 @@ impl NodeWrapper for RecordingWrapper {
 
 fn assert_same_runs<W: NodeWrapper + Default + 'static>(seeds: Range<u64>) {
     for seed in seeds {
-        let mut scenario = Scenario::draw(seed);
-        // A copy has its values on the heap, where damage to their files does not reach them.
-        if TypeId::of::<W>() == TypeId::of::<CopyingWrapper>() {
-            scenario = Scenario::with(seed, Options { damaged_files: 0, ..scenario.options });
-        }
+        // Both wrappers read all values inside the member's step, so a damaged one would end the
+        // member. The daemon does that on another thread, and only its recording ends.
+        let options = Options { damaged_files: 0, ..Scenario::draw(seed).options };
+        let scenario = Scenario::with(seed, options);
         MAY_REDACT.set(scenario.options.v3_wide + scenario.options.v3_tenants == 0);
         let expected = WorldKind::Lockstep.run(&scenario, false);
         let mut wrapped = run_wrapped::<W>(&scenario, false);

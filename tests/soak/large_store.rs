@@ -17,6 +17,7 @@ use crate::support::corruption::overwrite;
 use crate::support::dataset::{self, Dataset, PacedWriter};
 use crate::support::layout::member_dir;
 use crate::support::link::ThrottledLink;
+use crate::support::process::Signal;
 use crate::support::refusal::refusal_lines;
 use crate::support::rng::{SplitMix64, env_number};
 use crate::support::wait::{WAIT_TIMEOUT, wait_until, wait_within};
@@ -292,8 +293,8 @@ fn start_is_refused_with_the_file_name_if_a_segment_is_damaged() {
     assert!(message.contains(&name), "{name} is not in: {message}");
 }
 
-/// Damages a store segment of a running member, and reads all values.
-fn read_after_corruption(damage: impl FnOnce(&Path)) -> Cluster {
+/// Damages a store segment of a running member.
+fn corrupt(damage: impl FnOnce(&Path)) -> Cluster {
     let mut cluster = Cluster::started(1);
     Dataset::new("data", 40 * MB).write_all(&cluster.url(0, ""));
     // A checkpoint is the snapshot of the v3 store, and is logged as a snapshot.
@@ -303,7 +304,12 @@ fn read_after_corruption(damage: impl FnOnce(&Path)) -> Cluster {
     cluster.start(0);
     cluster.await_ready();
     damage(&oldest_segment(&cluster));
+    cluster
+}
 
+/// Like [`corrupt`], and then reads all values.
+fn read_after_corruption(damage: impl FnOnce(&Path)) -> Cluster {
+    let cluster = corrupt(damage);
     let range = r#"{"key":"AA==","range_end":"AA=="}"#;
     let response = cluster.client.post_json(&cluster.url(0, "/v3/kv/range"), range);
     assert!(!response.is_ok_and(|it| it.status == 200), "damaged values were served");
@@ -320,10 +326,24 @@ fn member_logs_the_file_name_when_it_reads_a_damaged_value() {
 
 #[test]
 #[ignore = "slow"]
-fn member_restarts_from_its_log_when_a_mapped_page_cannot_be_read() {
+fn single_member_survives_an_unreadable_page_and_its_next_start_repairs_it() {
     let mut cluster =
         read_after_corruption(|segment| fs::write(segment, "").expect("the segment is truncated"));
-    cluster.await_log(0, "restarting for a repair: cannot read a mapped file");
+    // No peer can confirm that a start would succeed, so the member does not restart by itself.
+    cluster.await_log(0, "no reachable member has an intact value");
+    cluster.put(0, "/other", "key");
+    assert_eq!(cluster.terminate(0).code(), Some(0));
+    cluster.start(0);
     cluster.await_log(0, "repaired member/segments");
+    cluster.await_ready();
     dataset::hash(&cluster.url(0, ""), 0);
+}
+
+#[test]
+#[ignore = "slow"]
+fn recording_ends_with_a_warning_at_a_damaged_value() {
+    let mut cluster = corrupt(|segment| _ = flip_middle_byte(segment));
+    cluster.process(0).signal(Signal::USR1);
+    cluster.await_log(0, "has ended: a stored value has a wrong checksum");
+    cluster.put(0, "/other", "key");
 }

@@ -10,9 +10,12 @@ use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::sync::mpsc::{self, Receiver, Sender};
 use std::thread::{self, JoinHandle};
 
+use quorate_core::internal::DamagedValue;
 use quorate_core::tools::recording::Redactor;
 use quorate_core::tools::recording::internal::Chunk;
 use tracing::warn;
+
+use crate::panics;
 
 /// The suffix of a recording file's name, after its sequence number.
 pub(crate) const SUFFIX: &str = ".recording";
@@ -102,7 +105,12 @@ fn write_all(
             let len = chunk.len();
             let is_start = matches!(chunk, Chunk::Start(_));
             content.clear();
-            chunk.write(redactor, &mut content);
+            // The initial state has all values. The panic of a damaged one starts its repair.
+            panics::catch(|| chunk.write(redactor, &mut content)).map_err(|panic| {
+                let value =
+                    DamagedValue::in_panic(&*panic).unwrap_or_else(|| panics::exit_for_bug());
+                io::Error::other(value.to_string())
+            })?;
             if is_start {
                 ring.next_file(content.len() as u64)?;
             }
