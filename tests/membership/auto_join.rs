@@ -202,7 +202,10 @@ fn empty_founders_join_a_forced_member_that_is_no_founder() {
     cluster.terminate(3);
     cluster.start(3);
     cluster.await_log(3, "no founder in -initial-cluster is a member");
-    (0..3).for_each(|member| cluster.start(member));
+    // The other founders may still have the real data.
+    cluster.start(0);
+    cluster.await_log(0, "joins it only if they all say that they are empty");
+    (1..3).for_each(|member| cluster.start(member));
     (0..3).for_each(|member| await_voter(&mut cluster, member));
 }
 

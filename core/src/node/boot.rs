@@ -308,7 +308,7 @@ impl Boot {
             forming.record_contact_at(now, from, urls.to_vec());
             let is_new_contact = forming.unlisted().len() > known;
             if is_new_contact && let Some(search) = &mut self.search {
-                search.add_peers(now, urls);
+                search.add_contact(now, urls);
             }
         }
     }
@@ -695,6 +695,8 @@ impl Boot {
         // Only a takeover depends on the kind of an error. The other stages print its message.
         let result = outcome.clone().map_err(|error| error.message);
         if let Some(search) = &mut self.search {
+            search.are_founders_empty =
+                matches!(&self.stage, BootStage::Forming(_, it) if it.are_listed_peers_empty());
             if !self.stage.allows_search() {
                 search.discard_response(now, call);
             } else if let Some(found) = search.handle_response(now, call, &result, fx) {

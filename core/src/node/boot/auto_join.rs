@@ -61,6 +61,10 @@ pub(super) struct PlaceSearch {
     founders: Vec<Vec<Url>>,
     /// The URLs that are known only because a member has dialled this process.
     callers: Vec<Url>,
+    /// The same for members with the cluster ID of the list.
+    contacts: Vec<Url>,
+    /// Whether this member is a founder, and all others have just said that they are empty.
+    pub(super) are_founders_empty: bool,
     started: Instant,
     /// See [`Config::peer_slack`].
     slack: Duration,
@@ -75,7 +79,7 @@ pub(super) struct PlaceSearch {
     reported: Vec<(String, String)>,
 }
 
-#[derive(Debug, Default)]
+#[derive(Debug)]
 struct PolledPeer {
     /// Whether its last response came from a member with data. At an own URL: whether another
     /// process has responded to the last call, or none has ended yet.
@@ -83,10 +87,6 @@ struct PolledPeer {
     cause: Option<String>,
     /// What its last response says about this member, if that had a member list.
     listing: Option<Listing>,
-    /// Whether a call to it has ended.
-    was_asked: bool,
-    /// The sender of its last response, if that came from a cluster that the flags may mean.
-    member: Option<MemberId>,
 }
 
 /// How the member list of a peer shows a member that believes that it was removed.
@@ -119,6 +119,8 @@ impl PlaceSearch {
             old_id: None,
             founders: Vec::new(),
             callers: Vec::new(),
+            contacts: Vec::new(),
+            are_founders_empty: false,
             started: now,
             slack: config.peer_slack(),
             poll: PeerPoll::new(POLL_INTERVAL, []),
@@ -159,7 +161,14 @@ impl PlaceSearch {
         }
     }
 
-    pub(super) fn add_peers<'a>(&mut self, now: Instant, urls: impl IntoIterator<Item = &'a Url>) {
+    /// Like [`Self::add_caller`], for a member with the cluster ID of the list.
+    pub(super) fn add_contact(&mut self, now: Instant, urls: &[Url]) {
+        let unknown = urls.iter().filter(|url| !self.poll.peers().contains_key(url));
+        self.contacts.extend(unknown.cloned());
+        self.add_peers(now, urls);
+    }
+
+    fn add_peers<'a>(&mut self, now: Instant, urls: impl IntoIterator<Item = &'a Url>) {
         // Each request names this member's URLs, so no peer can be asked before they are known.
         if self.request.urls.is_empty() {
             return;
@@ -167,7 +176,7 @@ impl PlaceSearch {
         for url in urls {
             let is_own = self.request.has_url(url);
             if !is_own || self.token.is_some() {
-                let peer = PolledPeer { is_running: is_own, ..PolledPeer::default() };
+                let peer = PolledPeer { is_running: is_own, cause: None, listing: None };
                 self.poll.add_due(url.clone(), peer, now);
             }
         }
@@ -253,14 +262,12 @@ impl PlaceSearch {
         let info = match result.as_ref().map_err(String::clone).and_then(MembersResponse::parse) {
             Ok(MembersResponse::Running(info)) => self
                 .check_caller(&url, &info)
+                .and_then(|()| self.check_founders(&url, &info))
                 .and_then(|()| self.check_cluster(&info))
                 .map(|()| info),
             Ok(MembersResponse::Empty { .. }) => Err("it has no data".into()),
             Err(cause) => Err(cause),
         };
-        let peer = self.poll.peer_mut(&url)?;
-        (peer.was_asked, peer.member) = (true, info.as_ref().ok().and_then(|it| it.responder));
-        let info = info.and_then(|info| self.check_founders(&info).map(|()| info));
         let listing = info.as_ref().ok().map(|info| self.listing(info));
         let peer = self.poll.peer_mut(&url)?;
         peer.listing = listing;
@@ -293,7 +300,8 @@ impl PlaceSearch {
         if self.token.as_deref() != Some(DEFAULT_CLUSTER_TOKEN) || planted!(JoinAnyCluster) {
             return Ok(());
         }
-        let own = self.default_cluster_id();
+        let ids = self.founders.iter().map(|urls| MemberId::derive(urls, DEFAULT_CLUSTER_TOKEN));
+        let own = ClusterId::derive(ids);
         let known: Vec<String> =
             info.members.iter().flat_map(|it| &it.peer_urls).map(Url::canonical).collect();
         let is_member = |urls: &[Url]| urls.iter().any(|url| known.contains(&url.canonical()));
@@ -314,21 +322,13 @@ impl PlaceSearch {
         ))
     }
 
-    /// The ID of a cluster that was founded from the list, with the default token.
-    fn default_cluster_id(&self) -> ClusterId {
-        ClusterId::derive(
-            self.founders.iter().map(|it| MemberId::derive(it, DEFAULT_CLUSTER_TOKEN)),
-        )
-    }
-
     /// Any cluster may dial an address that it once had. So with the default token, the cluster of a
-    /// caller must have been founded from the list, or still have a member of it.
+    /// caller must still have a member of the list.
     fn check_caller(&self, url: &Url, info: &ClusterInfo) -> Result<(), String> {
         let mut listed = self.founders.iter().flatten().filter(|it| !self.request.has_url(it));
         let known = || info.members.iter().flat_map(|member| &member.peer_urls);
         let is_related = listed.any(|url| known().any(|it| it.canonical() == url.canonical()));
         if is_related
-            || info.cluster == self.default_cluster_id()
             || !self.callers.contains(url)
             || self.token.as_deref() != Some(DEFAULT_CLUSTER_TOKEN)
         {
@@ -338,25 +338,21 @@ impl PlaceSearch {
              default. If that cluster is the right one, add one of its members to the list".into())
     }
 
-    /// The founders with data decide which cluster the list means. A copy of that cluster has the same
-    /// token, and may dial this address too. So a cluster without a founder is the last resort.
-    fn check_founders(&self, info: &ClusterInfo) -> Result<(), String> {
-        let urls = self.founders.iter().flatten().filter(|url| !self.request.has_url(url));
-        let founders =
-            Vec::from_iter(urls.filter_map(|url| Some((url, self.poll.peers().get(url)?))));
-        let is_member = |id| info.members.iter().any(|member| member.id == id);
-        let has_founder = founders.iter().any(|(_, peer)| peer.member.is_some_and(is_member));
-        // Without `-auto-join`, the search follows no caller, and asks each peer only once.
-        if has_founder || self.token.is_none() {
+    /// A caller whose cluster has neither this member nor a founder may be a forced copy, beside founders
+    /// that are only unreachable. So joining it takes the same evidence as forming.
+    fn check_founders(&self, url: &Url, info: &ClusterInfo) -> Result<(), String> {
+        let is_caller = self.callers.contains(url) || self.contacts.contains(url);
+        let known = || info.members.iter().flat_map(|member| &member.peer_urls);
+        let mut listed = self.founders.iter().flatten().chain(&self.request.urls);
+        if !is_caller
+            || self.are_founders_empty
+            || listed.any(|url| known().any(|it| it.canonical() == url.canonical()))
+        {
             return Ok(());
         }
-        match founders.iter().find(|(_, peer)| peer.member.is_some() || !peer.was_asked) {
-            None => Ok(()),
-            Some((url, peer)) if peer.was_asked => Err(format!(
-                "its cluster lacks the founder at {url}, which has data. Stop one of the two"
-            )),
-            Some((url, _)) => Err(format!("the founder at {url} is asked first")),
-        }
+        Err("its cluster has removed all founders, so this member joins it only if they all say that \
+             they are empty. Start the other founders. If their data is lost for good, add this \
+             member with 'quorate join'".into())
     }
 
     fn listing(&self, info: &ClusterInfo) -> Listing {
@@ -535,20 +531,20 @@ mod tests {
     }
 
     #[test]
-    fn cluster_without_a_founder_counts_only_if_no_founder_has_data() {
-        let id = list(LIST).member_id("a", DEFAULT_CLUSTER_TOKEN);
-        let (copy, original) = (cluster(LIST, "x=http://x:1"), cluster(LIST, LIST));
-        // The state of `a`, whether `b` was asked, and whether each cluster is accepted.
-        for (member, was_asked, expected) in
-            [(None, false, [false, false]), (None, true, [true, true]), (id, false, [false, true])]
-        {
-            let mut search = search("own", None);
-            let mut peers = search.poll.peers_mut().map(|(_, peer)| peer);
-            *peers.next().unwrap() = PolledPeer { was_asked: true, member, ..Default::default() };
-            peers.next().unwrap().was_asked = was_asked;
-            drop(peers);
-            let accepted = [&copy, &original].map(|info| search.check_founders(info).is_ok());
-            assert_eq!(accepted, expected, "{member:?} {was_asked}");
+    fn caller_without_a_founder_counts_only_if_all_founders_are_empty() {
+        let caller = Url::parse_list("http://x:1").unwrap();
+        for (members, are_founders_empty, is_accepted) in [
+            ("x=http://x:1", false, false),
+            ("x=http://x:1", true, true),
+            ("a=http://a:1,x=http://x:1", false, true),
+            ("c=http://c:1,x=http://x:1", false, true),
+        ] {
+            for add in [PlaceSearch::add_caller, PlaceSearch::add_contact] {
+                let mut search = PlaceSearch { are_founders_empty, ..search("own", None) };
+                add(&mut search, Instant::default(), &caller);
+                let checked = search.check_founders(&caller[0], &cluster(LIST, members));
+                assert_eq!(checked.is_ok(), is_accepted, "{members} {are_founders_empty}");
+            }
         }
     }
 

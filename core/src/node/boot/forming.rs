@@ -299,6 +299,11 @@ impl ClusterFormation {
         (self.reported.as_ref() != Some(&note)).then(|| self.reported.insert(note).clone())
     }
 
+    /// Whether the last response of every other founder says that it is empty, with the same list.
+    pub(super) fn are_listed_peers_empty(&self) -> bool {
+        self.poll.peers().values().all(|peer| peer.added || peer.state == PeerState::Ready)
+    }
+
     /// Whether peers have already formed the cluster.
     fn is_late(&self) -> bool {
         self.poll.peers().values().any(|peer| peer.state == PeerState::Formed)

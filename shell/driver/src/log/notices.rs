@@ -14,8 +14,8 @@ pub(crate) fn log_notice(notice: &Notice) {
         }
         Notice::FoundersAbsent { founders, members } => warn!(
             event = "founders_absent",
-            "no founder in -initial-cluster is a member, so this member keeps dialling {}. Started \
-             empty with -auto-join, they join this cluster. If they will not return, list the \
+            "no founder in -initial-cluster is a member, so this member keeps dialling {}. That \
+             keeps them from forming this cluster again. If they will not return, list the \
              current members in -initial-cluster, and restart this member. They are {members}",
             founders.join(", ")
         ),

@@ -17,11 +17,15 @@ impl Operator<'_> {
         if !self.world.options.auto_joins() || self.voters().len() < 2 {
             return None;
         }
-        let unlisted = self.voters().into_iter().find(|it| !self.world.host_states.is_listed(*it));
+        let is_listed = |host: &usize| self.world.host_states.is_listed(*host);
+        // The founders join an unlisted pod only where they could form.
+        let may_form = self.world.options.state_existing == 0
+            && (0..self.world.hosts.len()).filter(is_listed).all(|it| self.hosts.contains(&it));
+        let unlisted = self.voters().into_iter().find(|host| may_form && !is_listed(host));
         let host = unlisted.unwrap_or_else(|| self.any_voter());
         let files = self.world.files(host);
         let can_force = !files.may_refuse_start() && !splits::is_flag_left(files);
-        can_force.then_some(host)
+        (can_force && (may_form || self.world.host_states.is_listed(host))).then_some(host)
     }
 
     /// The empty pods must wait, and name the remedy. After it, all must be voters with all writes.
