@@ -179,7 +179,9 @@ impl ReadIndex {
             }
         }
         if step.is_wake() && std::mem::take(&mut self.is_round_due) {
-            ensure!(step, step.changes_conf, "sends no heartbeats for a read index request");
+            // A member sends nothing until its start is on record, and only then publishes a view.
+            let may_be_silent = step.changes_conf || step.view.is_none();
+            ensure!(step, may_be_silent, "sends no heartbeats for a read index request");
         }
         Ok(())
     }
