@@ -70,8 +70,13 @@ fn swarm_finds_no_violation_and_covers_all_counters() {
         0 => report.stats.written_v3,
         _ => report.stats.acknowledged,
     };
-    let written = reports.iter().filter(|report| writes(report) >= 100).count() as u64;
-    println!("100 writes in {written} runs");
+    // Each client waits for its response, so distance limits the writes of runs with sites.
+    let few_writes = [(false, 83), (true, 50)].into_iter().find(|&(has_sites, share)| {
+        let runs = || reports.iter().filter(|it| (it.scenario.options.sites > 0) == has_sites);
+        let written = runs().filter(|report| writes(report) >= 100).count();
+        println!("100 writes in {written} of {} runs; sites: {has_sites}", runs().count());
+        written < runs().count() * share / 100
+    });
     let (mut too_rare, mut too_frequent) = (Vec::new(), Vec::new());
     for (at, (name, _)) in Stats::default().values().enumerate() {
         if MIGRATION_COUNTERS.contains(&name) || WORLD_COUNTERS.contains(&name) {
@@ -88,7 +93,11 @@ fn swarm_finds_no_violation_and_covers_all_counters() {
         // These need not happen. A torn record counts only if it is read again. Members that form a
         // cluster know each other before they send messages, so hardly any message is held.
         // A start rarely meets both a small memory and damage to each of its snapshots.
-        let optional = matches!(name, "torn_tails" | "unknown_dropped" | "rebuilds_too_large");
+        // The event loop leaves mapped values to tasks, so its own restart is only a last resort.
+        let optional = matches!(
+            name,
+            "torn_tails" | "unknown_dropped" | "rebuilds_too_large" | "loop_restarts"
+        );
         // Few clusters begin with one member, or shrink to one. Few leaders stay long enough to
         // give up on a lost snapshot. Few runs have values in segments, where they can be damaged.
         // Few runs fill their store, and each process of those has another limit.
@@ -105,7 +114,6 @@ fn swarm_finds_no_violation_and_covers_all_counters() {
                 | "values_damaged"
                 | "shared_log_damage"
                 | "task_retries"
-                | "loop_restarts"
                 | "damaged_reads"
                 | "restarts_for_peers"
                 | "fragments"
@@ -129,7 +137,7 @@ fn swarm_finds_no_violation_and_covers_all_counters() {
         };
         too_rare.extend((seen < min).then_some((name, seen)));
     }
-    assert!(written >= percent(83), "100 writes were acknowledged in {written} runs only");
+    assert_eq!(few_writes, None, "too few runs acknowledged 100 writes");
     assert!(too_rare.is_empty(), "these happened in too few runs: {too_rare:?}");
     assert!(too_frequent.is_empty(), "too many runs needed these excuses: {too_frequent:?}");
     let required = Branch::ALL.iter().filter(|branch| branch.exemption().is_none());
@@ -145,7 +153,13 @@ fn swarm_finds_no_violation_and_covers_all_counters() {
         .filter(|(_, seen)| *seen < percent(MIN_PERCENT))
         .collect();
     assert!(untaken.is_empty(), "too few runs took the paths of these thresholds: {untaken:?}");
-    assert!(runs_with(&|s| s.untold > 0) > 0, "no run ended with an undetectable data loss");
+    // About one run in 500 needs this excuse, so the search continues with the next seeds.
+    let later = (RUNS..3 * RUNS).map(scenario).filter(|it| it.options.old_copy_mean_ms > 0);
+    let mut later = later.map(|scenario| WorldKind::Lockstep.run(&scenario, false));
+    assert!(
+        runs_with(&|s| s.untold > 0) > 0 || later.any(|report| report.stats.untold > 0),
+        "no run ended with an undetectable data loss"
+    );
     let unnamed = runs_with(&|s| s.branches.get(Branch::RefuseOther) > 0);
     assert_eq!(unnamed, 0, "these runs had a refusal that needs a branch of its own");
 }

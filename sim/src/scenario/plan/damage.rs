@@ -35,6 +35,13 @@ impl Plan {
         if options.damaged_files > 0 && rng.below(3) == 0 {
             self.faults.extend(zero_end_after_stop(options, rng));
         }
+        // Before the other episodes, the peers can usually confirm that the member may restart itself.
+        if options.damaged_files > 0 && rng.below(10) == 0 {
+            let host = rng.index(options.members as usize);
+            let damage = Damage::Loss(FileLoss { file: FileKind::Log, age: None, kept_ppm: None });
+            let at_us = rng.between(safety_us / 10, safety_us / 5);
+            self.faults.push(TimedFault { at_us, fault: Fault::Damage { host, damage } });
+        }
         self.faults.sort_by_key(|timed| timed.at_us);
     }
 }
