@@ -41,6 +41,9 @@ const PREEMPTED: &[(&str, Bug)] = &[
 /// files that `takeover_guard` checks.
 const PROVEN_ELSEWHERE: [&str; 4] = ["fairness", "isolation", "repetition", "takeover_guard"];
 
+/// Ordinary runs find this bug about once in a thousand, so `regressions.rs` sets its options.
+const FOUND_WITH_OPTIONS: Bug = Bug::ForgetFounders;
+
 /// The oracles without a file of their own.
 const BUILT_IN_ORACLES: [&str; 7] = [
     "explained_exit",
@@ -69,8 +72,8 @@ fn swarm_finds_every_planted_bug_and_nothing_else() {
         new_hints.push_str(&format!("{name} {}\n", seeds.join(" ")));
         search
     };
-    let mut searches: Vec<BugSearch> =
-        Bug::SEARCHED.iter().map(|bug| search_for(*bug, None, bases)).collect();
+    let bugs = Bug::SEARCHED.iter().filter(|bug| **bug != FOUND_WITH_OPTIONS);
+    let mut searches: Vec<BugSearch> = bugs.map(|bug| search_for(*bug, None, bases)).collect();
     searches.extend(PREEMPTED.iter().map(|(name, bug)| search_for(*bug, Some(name), &bases[..1])));
     if env::var_os("QUORATE_REWRITE").is_some() {
         fs::write(&hints_path, new_hints).expect("the hints are written");

@@ -83,3 +83,24 @@ fn cluster_that_cannot_commit_violates_only_liveness() {
     assert!(violations.iter().any(|(_, it)| it.oracle == "liveness"));
     assert!(violations.iter().all(|(_, it)| it.kind == Kind::Liveness), "{violations:#?}");
 }
+
+/// The operator forces a pod that was added later, and then starts the founders on empty volumes.
+#[test]
+fn founders_that_are_not_dialled_form_a_second_cluster() {
+    let violation = |seed| {
+        let options = Options {
+            auto_join: 1,
+            operations: 80,
+            srv: 0,
+            discovery: 0,
+            lists_all_pods: 0,
+            state_existing: 0,
+            ..Options::draw(seed)
+        };
+        let report = WorldKind::Lockstep.run(&Scenario::with(seed, options), false);
+        report.violation.map(|(_, violation)| violation.oracle)
+    };
+    let is_detected = |seed: &u64| violation(*seed) == Some("operations");
+    let seed = with_bug(Some(Bug::ForgetFounders), || (0..100).find(is_detected));
+    assert_eq!(with_bug(None, || seed.map(violation)), Some(None));
+}
