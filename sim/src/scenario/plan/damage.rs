@@ -36,7 +36,9 @@ impl Plan {
             self.faults.extend(zero_end_after_stop(options, rng));
         }
         // Before the other episodes, the peers can usually confirm that the member may restart itself.
-        if options.damaged_files > 0 && rng.below(10) == 0 {
+        // The late mounts of the neighbours' last phase need members that have lost nothing.
+        let has_late_mounts = options.neighbours > 0 && !options.has_operations();
+        if options.damaged_files > 0 && !has_late_mounts && rng.below(10) == 0 {
             let host = rng.index(options.members as usize);
             let damage = Damage::Loss(FileLoss { file: FileKind::Log, age: None, kept_ppm: None });
             let at_us = rng.between(safety_us / 10, safety_us / 5);

@@ -149,8 +149,7 @@ impl<'a> Operator<'a> {
             self.observe_election()?;
             self.use_tokens()?;
         }
-        self.duplicate_cluster()?;
-        self.force_new_cluster()
+        if self.duplicate_cluster()? { self.force_new_cluster() } else { Ok(()) }
     }
 
     /// A slow message of the safety phase holds up all later ones on its link. The cluster can

@@ -18,8 +18,10 @@ impl Operator<'_> {
             return None;
         }
         let is_listed = |host: &usize| self.world.host_states.is_listed(*host);
-        // The founders join an unlisted pod only where they could form.
+        // The founders join an unlisted pod only where they could form. A sole founder is left for
+        // `duplicate_cluster`, which no other run can reach.
         let may_form = self.world.options.state_existing == 0
+            && self.world.options.members > 1
             && (0..self.world.hosts.len()).filter(is_listed).all(|it| self.hosts.contains(&it));
         let unlisted = self.voters().into_iter().find(|host| may_form && !is_listed(host));
         let host = unlisted.unwrap_or_else(|| self.any_voter());

@@ -41,16 +41,17 @@ impl Operator<'_> {
     }
 
     /// Lets the wiped founder of a grown cluster form a second one behind a partition. It must exit
-    /// once the partition heals, and again at its next start, which no peer reaches.
-    pub(super) fn duplicate_cluster(&mut self) -> Result<(), Failure> {
+    /// once the partition heals, and again at its next start, which no peer reaches. Returns whether
+    /// the cluster still has a quorum.
+    pub(super) fn duplicate_cluster(&mut self) -> Result<bool, Failure> {
         let founder = initial_id(&self.world.options, 0);
         let peers: Vec<usize> = self.hosts.iter().copied().filter(|host| *host != 0).collect();
         let cluster = self.view(self.hosts[0])?.cluster.clone();
         let voters = cluster.iter().filter(|member| !member.learner).count();
-        let has_quorum = peers.iter().filter(|host| !self.is_learner(**host)).count() > voters / 2;
+        let peer_voters = peers.iter().filter(|host| !self.is_learner(**host)).count();
         let is_static = self.world.options.members == 1 && self.world.options.discovery == 0;
-        if !is_static || !has_quorum || !cluster.members.contains_key(&founder) {
-            return Ok(());
+        if !is_static || peer_voters == 0 || !cluster.members.contains_key(&founder) {
+            return Ok(true);
         }
         (self.hosts, self.epochs) = Default::default();
         self.world.kill_process(0, Crash::Kill);
@@ -66,11 +67,14 @@ impl Operator<'_> {
         self.wait_until("the second cluster to stop", |world| refusals(world) == 1)?;
         self.start_isolated(0);
         self.wait_until("its restart to be refused", |world| refusals(world) == 2)?;
+        if peer_voters <= voters / 2 {
+            return Ok(false);
+        }
         // The recovery that follows starts from a leader among the peers.
         self.wait_until("a leader", |world| peers.iter().any(|host| world.is_leader(*host)))?;
         self.epochs = self.world.epochs(&peers);
         self.hosts = peers;
-        Ok(())
+        Ok(true)
     }
 
     fn start_isolated(&mut self, host: usize) {
