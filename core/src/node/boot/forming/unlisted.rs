@@ -44,7 +44,8 @@ const LOCAL_CONTACT_CAUSE: &str = "it contacted this member for the same cluster
 const FOREIGN_CALL_CAUSE: &str = "dials this address for a cluster with another ID, as after a \
     restore. If this member was in that cluster and has lost its data, start it with 'quorate join \
     -replace'. If that cluster has an outdated address, remove that member from it, or from the \
-    caller's -initial-cluster. If it has no quorum, first start the caller with -force-new-cluster, or stop it to discard its data";
+    caller's -initial-cluster. If it has no quorum, first start the caller with \
+    -force-new-cluster, or stop it to discard its data";
 
 impl ClusterFormation {
     /// Records that a member with the same cluster ID has contacted this member.
