@@ -494,8 +494,12 @@ pub(crate) fn copy_dir(from: &Path, to: &Path) {
         let target = to.join(path.file_name().expect("a name"));
         if path.is_dir() {
             copy_dir(&path, &target);
-        } else {
-            fs::copy(&path, &target).expect("a file is copied");
+        } else if let Err(error) = fs::copy(&path, &target) {
+            // A running member has renamed the file, so the listing is outdated.
+            assert_eq!(error.kind(), std::io::ErrorKind::NotFound, "{} is copied", path.display());
+            assert!(!path.is_symlink(), "{} has a target", path.display());
+            fs::remove_dir_all(to).expect("the partial copy is removed");
+            return copy_dir(from, to);
         }
     }
 }
