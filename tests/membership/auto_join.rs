@@ -201,12 +201,59 @@ fn empty_founders_join_a_forced_member_that_is_no_founder() {
     // The flag is removed before the founders return.
     cluster.terminate(3);
     cluster.start(3);
-    cluster.await_log(3, "no founder in -initial-cluster is a member");
+    cluster.await_log(3, "no listed founder is a member");
     // The other founders may still have the real data.
     cluster.start(0);
-    cluster.await_log(0, "joins it only if they all say that they are empty");
+    cluster.await_log(0, "its cluster has no founder, and may be a copy");
     (1..3).for_each(|member| cluster.start(member));
     (0..3).for_each(|member| await_voter(&mut cluster, member));
+}
+
+#[test]
+fn empty_founders_join_a_restored_member_that_is_no_founder() {
+    let mut cluster = form(Cluster::new(4).with_flags(&["-initial-cluster-token=own"]));
+    let backup = back_up(&cluster);
+    (0..3).for_each(|member| wipe(&mut cluster, member));
+    let mut restore = restore_command(&cluster, 3, &backup);
+    restore.args(["-initial-cluster", &cluster.peer_list(&[3])]);
+    assert!(restore.output().unwrap().status.success());
+    cluster.start(3);
+    cluster.await_member(3);
+    (0..3).for_each(|member| cluster.start(member));
+    (0..3).for_each(|member| await_voter(&mut cluster, member));
+}
+
+#[test]
+fn empty_founders_join_a_forced_member_without_a_srv_record() {
+    let (dns, mut cluster) = (MockDnsServer::start(), Cluster::new(3));
+    let port = |member| cluster.peer_url(member).rsplit(':').next().unwrap().parse().unwrap();
+    let records = [0, 1].map(|member| ("infra.example.test", port(member)));
+    dns.set_srv("_etcd-server._tcp.example.test", &records);
+    dns.set_host("infra.example.test", &[cluster.host()]);
+    let flags =
+        ["-auto-join", "-discovery-srv=example.test", "-discovery-srv-resolver", &dns.address()];
+    (0..3).for_each(|member| cluster.start_with_args(member, &flags));
+    cluster.await_member(0);
+    cluster.put(0, "/key", "kept");
+    await_voter(&mut cluster, 2);
+    (0..2).for_each(|member| wipe(&mut cluster, member));
+    cluster.kill(2);
+    cluster.start_with_args(2, &[&flags[..], &["-force-new-cluster"]].concat());
+    cluster.await_member(2);
+    (0..2).for_each(|member| cluster.start_with_args(member, &flags));
+    (0..2).for_each(|member| await_voter(&mut cluster, member));
+}
+
+#[test]
+fn founders_form_although_a_cluster_with_another_token_dials_one() {
+    let mut cluster = form(Cluster::new(4));
+    wipe(&mut cluster, 0);
+    let list = cluster.peer_list(&[0, 3]);
+    for member in [0, 3] {
+        cluster.start_with_args(member, &["-initial-cluster", &list, "-initial-cluster-token=new"]);
+    }
+    cluster.await_member(0);
+    assert_eq!(list_members(&cluster, 0).len(), 2);
 }
 
 #[test]

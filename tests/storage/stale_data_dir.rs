@@ -220,7 +220,9 @@ fn member_with_a_corrupt_wal_waits_for_a_peer_and_is_repaired() {
     fill(&cluster, 2, 20);
     cluster.kill_all();
     let log = last_segment(&cluster.data_dir(2));
-    overwrite(&log, (256 + written_len(&log)) / 2, b"damaged bytes");
+    // The member needs no peer for a batch without entries, so the damage must hit an entry.
+    let entry = fs::read(&log).unwrap().windows(6).position(|bytes| bytes == b"/key10");
+    overwrite(&log, entry.expect("the log has the entry"), b"broken");
     let before = dir_contents(&cluster.data_dir(2));
     cluster.start(2);
     cluster.await_log(2, "waiting for the other members to repair this one");

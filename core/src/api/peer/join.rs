@@ -17,7 +17,9 @@ use crate::config::{Config, PeerLinkConfig};
 use crate::interface::progress::Progress;
 use crate::interface::{MembersRequest, Request, Response, View};
 use crate::internal::PeerAccess;
-use crate::peer::join::{JoinRequest, STANDBY_HEADER, STATUS_OWN_REQUEST, process_id};
+use crate::peer::join::{
+    JoinRequest, OTHER_TOKEN_HEADER, STANDBY_HEADER, STATUS_OWN_REQUEST, process_id,
+};
 use crate::peer::members::CONFIRMED_BY_QUORUM;
 use crate::state::cluster::learner::needs_manual_promotion;
 use crate::state::cluster::list::InitialCluster;
@@ -103,6 +105,11 @@ impl JoinPolicy {
         view: &View,
     ) -> Result<JoinStep, Reply> {
         let error = |status, message: &str| reply::text_error(status, format!("{message}\n"));
+        let other_token = |message| {
+            let mut reply = error(403, message);
+            reply.headers.push((OTHER_TOKEN_HEADER, "true".into()));
+            reply
+        };
         if !matches!(head.method, Method::Get | Method::Post) {
             return Err(reply::method_not_allowed(&[Method::Get, Method::Post]));
         }
@@ -113,9 +120,9 @@ impl JoinPolicy {
             }
             _ if !view.formed => return Err(error(503, "it is starting, or has no data")),
             None => {
-                return Err(error(403, "it runs without -auto-join: restart it with that flag"));
+                return Err(other_token("it runs without -auto-join: restart it with that flag"));
             }
-            Some(None) => return Err(error(403, "it has a different -initial-cluster-token")),
+            Some(None) => return Err(other_token("it has a different -initial-cluster-token")),
             Some(Some(request)) => request,
         };
         // Only its host then tells a member from a client, so no flag turns that check off.

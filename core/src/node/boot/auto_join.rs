@@ -24,7 +24,9 @@ use crate::base::url::Url;
 use crate::config::flags::DEFAULT_CLUSTER_TOKEN;
 use crate::config::{Config, RejoinCause};
 use crate::internal::Effects;
-use crate::peer::join::{JOIN_PATH, JoinRequest, STANDBY_HEADER, STATUS_OWN_REQUEST, process_id};
+use crate::peer::join::{
+    JOIN_PATH, JoinRequest, OTHER_TOKEN_HEADER, STANDBY_HEADER, STATUS_OWN_REQUEST, process_id,
+};
 use crate::peer::members::CONFIRM_QUERY;
 
 const POLL_INTERVAL: Duration = Duration::from_millis(250);
@@ -61,9 +63,8 @@ pub(super) struct PlaceSearch {
     founders: Vec<Vec<Url>>,
     /// The URLs that are known only because a member has dialled this process.
     callers: Vec<Url>,
-    /// The same for members with the cluster ID of the list.
-    contacts: Vec<Url>,
-    /// Whether this member is a founder, and all others have just said that they are empty.
+    /// Whether this member is a founder that has listened for dials, and all others have just said
+    /// that they are empty.
     pub(super) are_founders_empty: bool,
     started: Instant,
     /// See [`Config::peer_slack`].
@@ -79,11 +80,15 @@ pub(super) struct PlaceSearch {
     reported: Vec<(String, String)>,
 }
 
-#[derive(Debug)]
+#[derive(Debug, Default)]
 struct PolledPeer {
     /// Whether its last response came from a member with data. At an own URL: whether another
     /// process has responded to the last call, or none has ended yet.
     is_running: bool,
+    /// Whether its last call has had a response.
+    is_reachable: bool,
+    /// Whether it is a caller, and has said that it does not share this member's token.
+    is_stranger: bool,
     cause: Option<String>,
     /// What its last response says about this member, if that had a member list.
     listing: Option<Listing>,
@@ -119,7 +124,6 @@ impl PlaceSearch {
             old_id: None,
             founders: Vec::new(),
             callers: Vec::new(),
-            contacts: Vec::new(),
             are_founders_empty: false,
             started: now,
             slack: config.peer_slack(),
@@ -161,11 +165,9 @@ impl PlaceSearch {
         }
     }
 
-    /// Like [`Self::add_caller`], for a member with the cluster ID of the list.
-    pub(super) fn add_contact(&mut self, now: Instant, urls: &[Url]) {
-        let unknown = urls.iter().filter(|url| !self.poll.peers().contains_key(url));
-        self.contacts.extend(unknown.cloned());
-        self.add_peers(now, urls);
+    /// Whether the caller at `urls` has said that it does not share this member's token.
+    pub(super) fn is_stranger(&self, urls: &[Url]) -> bool {
+        urls.iter().filter_map(|url| self.poll.peers().get(url)).any(|peer| peer.is_stranger)
     }
 
     fn add_peers<'a>(&mut self, now: Instant, urls: impl IntoIterator<Item = &'a Url>) {
@@ -176,7 +178,7 @@ impl PlaceSearch {
         for url in urls {
             let is_own = self.request.has_url(url);
             if !is_own || self.token.is_some() {
-                let peer = PolledPeer { is_running: is_own, cause: None, listing: None };
+                let peer = PolledPeer { is_running: is_own, ..PolledPeer::default() };
                 self.poll.add_due(url.clone(), peer, now);
             }
         }
@@ -255,16 +257,17 @@ impl PlaceSearch {
             *known = result.as_ref().map_or(*known, has_data) && !planted!(FormBesideOriginal);
             return None;
         }
+        peer.is_reachable = result.is_ok();
         if let Ok(response) = result {
-            peer.is_running = has_data(response);
+            peer.is_stranger = self.callers.contains(&url) && lacks_token(response);
+            peer.is_running = has_data(response) && !peer.is_stranger;
             self.request.is_standby |= response.header(STANDBY_HEADER).is_some();
         }
         let info = match result.as_ref().map_err(String::clone).and_then(MembersResponse::parse) {
-            Ok(MembersResponse::Running(info)) => self
-                .check_caller(&url, &info)
-                .and_then(|()| self.check_founders(&url, &info))
-                .and_then(|()| self.check_cluster(&info))
-                .map(|()| info),
+            Ok(MembersResponse::Running(info)) if self.callers.contains(&url) => {
+                self.check_caller(&url, &info).map(|()| info)
+            }
+            Ok(MembersResponse::Running(info)) => self.check_cluster(&info).map(|()| info),
             Ok(MembersResponse::Empty { .. }) => Err("it has no data".into()),
             Err(cause) => Err(cause),
         };
@@ -291,27 +294,33 @@ impl PlaceSearch {
         self.give_up(now).or_else(|| has_asked_all.then_some(SearchResult::StayOut))
     }
 
+    fn has_default_token(&self) -> bool {
+        self.token.as_deref() == Some(DEFAULT_CLUSTER_TOKEN)
+    }
+
+    /// The ID of the cluster that the founders form with the default token.
+    fn default_cluster_id(&self) -> ClusterId {
+        let ids = self.founders.iter().map(|urls| MemberId::derive(urls, DEFAULT_CLUSTER_TOKEN));
+        ClusterId::derive(ids)
+    }
+
     /// Checks that the flags mean this cluster.
     ///
     /// A token of its own identifies a cluster, and the leader checks it. All other clusters share
     /// the default token, and one address in the list may have passed to any of them. So that
     /// cluster must have been founded from the list, have most of it, or list this member already.
     fn check_cluster(&self, info: &ClusterInfo) -> Result<(), String> {
-        if self.token.as_deref() != Some(DEFAULT_CLUSTER_TOKEN) || planted!(JoinAnyCluster) {
+        if !self.has_default_token() || planted!(JoinAnyCluster) {
             return Ok(());
         }
-        let ids = self.founders.iter().map(|urls| MemberId::derive(urls, DEFAULT_CLUSTER_TOKEN));
-        let own = ClusterId::derive(ids);
-        let known: Vec<String> =
-            info.members.iter().flat_map(|it| &it.peer_urls).map(Url::canonical).collect();
-        let is_member = |urls: &[Url]| urls.iter().any(|url| known.contains(&url.canonical()));
-        let shared = self.founders.iter().filter(|urls| is_member(urls)).count();
+        let own = self.default_cluster_id();
+        let shared = self.founders.iter().filter(|urls| has_member_at(info, *urls)).count();
         let listed = self.founders.len();
         // A list may have grown by this member. The cluster then has no member outside it.
         let has_only_listed = shared == info.members.len();
         let others = self.founders.iter().filter(|urls| !self.request.has_exactly(urls)).count();
         let has_most = shared * 2 > if has_only_listed { others } else { listed };
-        if info.cluster == own || has_most || is_member(&self.request.urls) {
+        if info.cluster == own || has_most || has_member_at(info, &self.request.urls) {
             return Ok(());
         }
         Err(format!(
@@ -322,37 +331,52 @@ impl PlaceSearch {
         ))
     }
 
-    /// Any cluster may dial an address that it once had. So with the default token, the cluster of a
-    /// caller must still have a member of the list.
-    fn check_caller(&self, url: &Url, info: &ClusterInfo) -> Result<(), String> {
-        let mut listed = self.founders.iter().flatten().filter(|it| !self.request.has_url(it));
-        let known = || info.members.iter().flat_map(|member| &member.peer_urls);
-        let is_related = listed.any(|url| known().any(|it| it.canonical() == url.canonical()));
-        if is_related
-            || !self.callers.contains(url)
-            || self.token.as_deref() != Some(DEFAULT_CLUSTER_TOKEN)
-        {
-            return Ok(());
+    /// Like [`Self::check_cluster`], for a member that no list names. Any cluster may dial an address
+    /// that it once had. So with the default token, it must have another member of the list, or
+    /// have been founded from the list.
+    fn check_caller(&mut self, url: &Url, info: &ClusterInfo) -> Result<(), String> {
+        let others = self.founders.iter().flatten().filter(|it| !self.request.has_url(it));
+        let has_founder = has_member_at(info, others);
+        let has_this_member = has_member_at(info, &self.request.urls);
+        if self.has_default_token() && !has_founder && info.cluster != self.default_cluster_id() {
+            // Only its dials block this member then, so the wait ends with them.
+            if let Some(peer) = self.poll.peer_mut(url) {
+                peer.is_running = has_this_member;
+            }
+            return Err(
+                "it dials this address, but its cluster has no other listed member, and the \
+                        token is the default. If that cluster is the right one, add this member \
+                        with 'quorate join'"
+                    .into(),
+            );
         }
-        Err("it dials this address, but its cluster has no other listed member, and the token is the \
-             default. If that cluster is the right one, add one of its members to the list".into())
+        if !has_founder && !has_this_member {
+            self.check_sole_cluster(info)?;
+        }
+        self.check_cluster(info)
     }
 
-    /// A caller whose cluster has neither this member nor a founder may be a forced copy, beside founders
-    /// that are only unreachable. So joining it takes the same evidence as forming.
-    fn check_founders(&self, url: &Url, info: &ClusterInfo) -> Result<(), String> {
-        let is_caller = self.callers.contains(url) || self.contacts.contains(url);
-        let known = || info.members.iter().flat_map(|member| &member.peer_urls);
-        let mut listed = self.founders.iter().flatten().chain(&self.request.urls);
-        if !is_caller
-            || self.are_founders_empty
-            || listed.any(|url| known().any(|it| it.canonical() == url.canonical()))
-        {
-            return Ok(());
+    /// A cluster without this member and without a founder may be a forced or restored copy, beside
+    /// members that are only unreachable. So joining it takes the same evidence as forming: all
+    /// founders are empty, and no other member with data responds.
+    fn check_sole_cluster(&self, info: &ClusterInfo) -> Result<(), String> {
+        let mut responders =
+            self.poll.peers().iter().filter(|(_, peer)| peer.is_running && peer.is_reachable);
+        if !self.are_founders_empty {
+            return Err(
+                "its cluster has no founder, and may be a copy. Only founders join it, when \
+                        all of them run empty, without -initial-cluster-state existing. If that \
+                        cluster is the right one, you can also add this member with 'quorate join'"
+                    .into(),
+            );
         }
-        Err("its cluster has removed all founders, so this member joins it only if they all say that \
-             they are empty. Start the other founders. If their data is lost for good, add this \
-             member with 'quorate join'".into())
+        match responders.find(|(url, _)| !has_member_at(info, [*url])) {
+            Some((url, _)) => Err(format!(
+                "its cluster has no founder, and {url} has the data of another one. Stop the \
+                 members of the cluster that you do not want to keep"
+            )),
+            None => Ok(()),
+        }
     }
 
     fn listing(&self, info: &ClusterInfo) -> Listing {
@@ -445,6 +469,18 @@ fn has_data(response: &CallResponse) -> bool {
     [200, 403].contains(&response.status)
 }
 
+/// Whether the response to an [`inquiry`] says that its sender has another token, or admits no process.
+/// etcd does not know the route.
+fn lacks_token(response: &CallResponse) -> bool {
+    response.header(OTHER_TOKEN_HEADER).is_some() || response.status == 404
+}
+
+/// Whether a member of the cluster has one of these peer URLs.
+fn has_member_at<'a>(info: &ClusterInfo, urls: impl IntoIterator<Item = &'a Url>) -> bool {
+    let known = || info.members.iter().flat_map(|member| &member.peer_urls);
+    urls.into_iter().any(|url| known().any(|it| it.canonical() == url.canonical()))
+}
+
 /// The exit of a member that has stopped as a removed one, although its peers list it.
 pub(super) fn still_member(id: MemberId) -> Refusal {
     Refusal::new(format!("member {id} was told that it is removed, but its peers still list it"))
@@ -527,24 +563,26 @@ mod tests {
         let caller = Url::parse_list("http://x:1").unwrap();
         search.add_caller(now, &caller);
         assert!(search.check_caller(&caller[0], &founded("c=http://c:1,x=http://x:1")).is_err());
-        assert!(search.check_caller(&caller[0], &founded("a=http://a:1,x=http://x:1")).is_ok());
+        assert!(search.check_caller(&caller[0], &founded("a=http://a:1,c=http://c:1")).is_ok());
     }
 
     #[test]
-    fn caller_without_a_founder_counts_only_if_all_founders_are_empty() {
-        let caller = Url::parse_list("http://x:1").unwrap();
-        for (members, are_founders_empty, is_accepted) in [
-            ("x=http://x:1", false, false),
-            ("x=http://x:1", true, true),
-            ("a=http://a:1,x=http://x:1", false, true),
-            ("c=http://c:1,x=http://x:1", false, true),
+    fn caller_without_a_founder_counts_only_with_the_evidence_of_forming() {
+        let callers = Url::parse_list("http://x:1,http://y:1").unwrap();
+        for (members, are_founders_empty, does_y_respond, is_accepted) in [
+            ("x=http://x:1", false, false, false),
+            ("x=http://x:1", true, false, true),
+            ("x=http://x:1", true, true, false),
+            ("x=http://x:1,y=http://y:1", true, true, true),
+            ("a=http://a:1,x=http://x:1", false, true, true),
+            ("c=http://c:1,x=http://x:1", false, true, true),
         ] {
-            for add in [PlaceSearch::add_caller, PlaceSearch::add_contact] {
-                let mut search = PlaceSearch { are_founders_empty, ..search("own", None) };
-                add(&mut search, Instant::default(), &caller);
-                let checked = search.check_founders(&caller[0], &cluster(LIST, members));
-                assert_eq!(checked.is_ok(), is_accepted, "{members} {are_founders_empty}");
-            }
+            let mut search = PlaceSearch { are_founders_empty, ..search("own", None) };
+            search.add_caller(Instant::default(), &callers);
+            search.poll.peer_mut(&callers[1]).unwrap().is_running = true;
+            search.poll.peer_mut(&callers[1]).unwrap().is_reachable = does_y_respond;
+            let checked = search.check_caller(&callers[0], &cluster(LIST, members));
+            assert_eq!(checked.is_ok(), is_accepted, "{members} {are_founders_empty} {checked:?}");
         }
     }
 

@@ -68,8 +68,10 @@ pub struct ClusterFormation {
     listen_until: Instant,
     /// Members with this cluster ID that have contacted this member, but are not on the list.
     unlisted: BTreeSet<MemberId>,
-    /// The members of other clusters that have dialled this sole founder, and their URLs.
+    /// The members of other clusters whose dials block formation, and their URLs.
     callers: BTreeMap<MemberId, String>,
+    /// When they are forgotten, unless one of them dials again.
+    callers_until: Instant,
     /// Whether a running cluster is a reason to wait for a place in it, and not to refuse.
     auto_joins: bool,
     report_due: Instant,
@@ -192,6 +194,7 @@ impl ClusterFormation {
             listen_until: now + MIN_LISTEN_TIME,
             unlisted: BTreeSet::new(),
             callers: BTreeMap::new(),
+            callers_until: now,
             report_due: now + RETRY_INTERVAL * 5,
             auto_joins: false,
             reported: None,
@@ -211,10 +214,13 @@ impl ClusterFormation {
         self
     }
 
+    /// With `-auto-join`, no operator decides that a cluster is new, so each dial must have time to arrive.
     pub(super) fn with_auto_join(mut self, auto_joins: bool) -> Self {
         self.auto_joins = auto_joins;
-        if auto_joins && self.poll.peers().is_empty() {
-            self.listen_until = self.listen_until + REDIAL_TIME;
+        if auto_joins {
+            let is_sole = self.poll.peers().is_empty();
+            self.listen_until =
+                self.listen_until + if is_sole { REDIAL_TIME } else { MAX_DIAL_TIME };
         }
         self
     }
@@ -246,6 +252,9 @@ impl ClusterFormation {
         now: Instant,
         mut next_call: impl FnMut() -> CallId,
     ) -> Vec<(CallId, Call)> {
+        if now >= self.callers_until {
+            self.callers.clear();
+        }
         let mut calls = Vec::new();
         self.poll.ask_due(now, |_, peer| {
             let url = &peer.urls[peer.url_index % peer.urls.len()];
@@ -262,7 +271,7 @@ impl ClusterFormation {
         if self.poll.peers().is_empty() {
             return Some(match (self.unlisted.is_empty(), self.callers.is_empty()) {
                 (true, true) => self.listen_until,
-                (true, false) => self.listen_until.min(self.report_due),
+                (true, false) => self.callers_until.min(self.report_due),
                 (false, _) => self.report_due,
             });
         }
@@ -299,9 +308,11 @@ impl ClusterFormation {
         (self.reported.as_ref() != Some(&note)).then(|| self.reported.insert(note).clone())
     }
 
-    /// Whether the last response of every other founder says that it is empty, with the same list.
-    pub(super) fn are_listed_peers_empty(&self) -> bool {
-        self.poll.peers().values().all(|peer| peer.added || peer.state == PeerState::Ready)
+    /// Whether the listen time is over, and the last response of every other founder says that it is
+    /// empty, with the same list.
+    pub(super) fn are_founders_empty(&self, now: Instant) -> bool {
+        now >= self.listen_until
+            && self.poll.peers().values().all(|peer| peer.added || peer.state == PeerState::Ready)
     }
 
     /// Whether peers have already formed the cluster.

@@ -281,8 +281,10 @@ impl Recovery {
                 Ok(Some(LoadResult::Member(mut loaded))) => {
                     loaded.repairs.resets = self.resets + u64::from(self.has_rewritten);
                     // A removed member is not restored.
-                    if let Some(roster) = &self.roster
-                        && roster.members().iter().any(|it| it.id == roster.owner.member)
+                    let has_member = |roster: &&Roster| {
+                        roster.members().iter().any(|it| it.id == roster.owner.member)
+                    };
+                    if let Some(roster) = self.roster.as_ref().filter(has_member)
                         && roster.is_reset
                         && (self.resets > 0 || !planted!(ForgetResetAtRestart))
                         && self.identity.behind
@@ -292,6 +294,12 @@ impl Recovery {
                         loaded.repairs.roster_index = roster.members_index;
                         loaded.repairs.unsaved_roster =
                             self.has_lost_identity.then(|| roster.clone());
+                    } else if let Some(roster) = self.roster.as_ref().filter(has_member)
+                        && loaded.log.last().index == 0
+                        && loaded.join_members.is_empty()
+                    {
+                        // A log that began empty has lost all later writes, and looks torn.
+                        loaded.join_members = roster.members();
                     }
                     return Ok(Some(LoadResult::Member(loaded)));
                 }

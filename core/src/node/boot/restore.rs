@@ -93,7 +93,7 @@ struct RecoveryState {
     /// The newest intact snapshot, and its verified segments.
     readable: Option<Snapshot>,
     segments: BTreeMap<SegmentId, Bytes>,
-    /// The corrupt segments that made a newer snapshot unusable.
+    /// The corrupt segments that made a newer snapshot unusable, and those that the older one lacks.
     damaged: BTreeSet<SegmentId>,
     /// The intact snapshot files that list such a segment.
     incomplete: Vec<LogId>,
@@ -254,11 +254,25 @@ impl MemberLoader {
                     .add(listed.filter(|id| self.rebuilt.get(snapshot.last, *id).is_none()), io);
                 self.verify(verifier, snapshot, found, io.disk_ops())
             }
-            (Some(LoadStep::Fallback(ticket, found)), OpOutput::Bytes(bytes))
+            (Some(LoadStep::Fallback(ticket, mut found)), OpOutput::Bytes(bytes))
                 if ticket == done.ticket =>
             {
-                let older = snap::decode(&bytes).ok();
-                let fallback = older.map(|(_, older)| checkpoint::listed_segments(&older.data));
+                let older = snap::decode(&bytes).ok().map(|(_, older)| older);
+                let fallback = older.as_ref().map(|it| checkpoint::listed_segments(&it.data));
+                // The scrubber later verifies the segments that exist, but knows no others. Only the
+                // second newest snapshot keeps its segments, and only if the log continues it.
+                let is_kept = |older: &Snapshot| {
+                    found.recovered.marks.iter().rev().nth(1) == Some(&older.last)
+                        && older.last.index >= found.recovered.base.index
+                };
+                if older.as_ref().is_some_and(is_kept) {
+                    let files = self.listings[2].1.iter().flatten();
+                    let present =
+                        BTreeSet::from_iter(files.filter_map(|it| SegmentId::parse(&it.name)));
+                    found
+                        .damaged
+                        .extend(fallback.iter().flatten().filter(|id| !present.contains(id)));
+                }
                 self.finish(RecoveryState { fallback, ..found }, ops).map(Some)
             }
             (step, _) => {
@@ -405,6 +419,7 @@ impl MemberLoader {
         // An adopted state replaces all snapshots, and must be saved itself.
         let unreadable = if adopted.is_some() { &usable } else { &choice.skipped };
         let unreadable = unreadable.iter().filter(|id| !incomplete.contains(id));
+        let damaged_segments = damaged.clone();
         let damaged: Vec<_> = (damaged.into_iter().chain(rebuilt).map(StoredFile::Segment))
             .chain(unreadable.copied().map(StoredFile::Snapshot))
             .chain(logs)
@@ -439,7 +454,7 @@ impl MemberLoader {
         let mut segments = SegmentFiles::new(segment_files, catalog, ops);
         segments.set_previous(fallback);
         if !choice.skipped.is_empty() || is_rebuilt {
-            segments.keep_all();
+            segments.keep_all(damaged_segments);
         }
         let log = Log::new(base, entries);
         let join_members = match &self.join_file.1 {

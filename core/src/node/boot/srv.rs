@@ -10,6 +10,7 @@
 //! with a table of the records found.
 
 mod earlier;
+mod founders;
 mod own_record;
 mod refresh;
 mod round;
@@ -31,6 +32,7 @@ use crate::config::{ClusterState, SrvDiscovery};
 use crate::internal::Effects;
 use crate::state::cluster::list::InitialCluster;
 pub(super) use earlier::earlier_list;
+pub(crate) use founders::FounderLookup;
 use own_record::RecordMatch;
 pub(super) use refresh::SrvRefresh;
 use round::{ResolvedRecords, SrvRecords, SrvRound};
@@ -76,7 +78,7 @@ impl SrvSearch {
         now: Instant,
         fx: &mut Effects<'_>,
     ) -> Self {
-        let round = SrvRound::begin(&config, &urls, fx);
+        let round = SrvRound::begin(&config.domain, &config.service, &urls, fx);
         Self {
             give_up_at: now + config.patience, // -discovery-srv-timeout
             config,
@@ -140,7 +142,8 @@ impl SrvSearch {
     /// Starts the next round, if it is due.
     pub(crate) fn wake(&mut self, now: Instant, fx: &mut Effects<'_>) {
         if self.retry.take_due(now) {
-            self.round = Some(SrvRound::begin(&self.config, &self.urls, fx));
+            let SrvDiscovery { domain, service, .. } = &self.config;
+            self.round = Some(SrvRound::begin(domain, service, &self.urls, fx));
         }
     }
 

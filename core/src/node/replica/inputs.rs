@@ -81,8 +81,9 @@ impl Replica {
             }
             Input::DamagedValue(value) => cx.damage.report_value(value),
             Input::Stop => self.lifecycle.stop.request(cx),
-            // A running member has no DNS query or listener pending, and proxies nothing.
-            Input::Dns { .. } | Input::Listening { .. } | Input::EndpointFailed { .. } => {}
+            Input::Dns { call, answer } => self.founders.handle_dns(cx.now, call, answer, fx),
+            // A running member has no listener pending, and proxies nothing.
+            Input::Listening { .. } | Input::EndpointFailed { .. } => {}
             // The sender may have been added a moment ago, and will retry.
             Input::Unlisted { .. } => {}
             // The call has arrived before the first view.

@@ -55,9 +55,11 @@ impl SegmentFiles {
         self.previous = ids.map_or_else(|| self.all(), BTreeSet::from_iter);
     }
 
-    /// Retains all segments, because a checkpoint newer than the loaded one may list them.
-    pub(crate) fn keep_all(&mut self) {
-        self.set_newest(self.all());
+    /// Retains all segments, because a checkpoint newer than the loaded one may list them. The
+    /// `damaged` ones count as listed even if their files are gone, so that their repair continues
+    /// until that checkpoint is replaced.
+    pub(crate) fn keep_all(&mut self, damaged: BTreeSet<SegmentId>) {
+        self.set_newest(self.all().into_iter().chain(damaged).collect());
     }
 
     /// Whether the file of a segment exists. It may not be intact.

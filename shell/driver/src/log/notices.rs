@@ -14,9 +14,10 @@ pub(crate) fn log_notice(notice: &Notice) {
         }
         Notice::FoundersAbsent { founders, members } => warn!(
             event = "founders_absent",
-            "no founder in -initial-cluster is a member, so this member keeps dialling {}. That \
-             keeps them from forming this cluster again. If they will not return, list the \
-             current members in -initial-cluster, and restart this member. They are {members}",
+            "no listed founder is a member, so this member keeps dialling {}. That keeps them from \
+             forming this cluster again. If they will not return, or this cluster is a copy, list \
+             its members in the SRV records or in -initial-cluster, which needs a restart. They \
+             are {members}",
             founders.join(", ")
         ),
         Notice::AuthLeftOff => warn!(

@@ -4,8 +4,9 @@
 //! The cluster ID is derived from the list. So an unlisted member with this cluster ID was added
 //! after the cluster had formed. It may be the last member that has the data.
 //!
-//! A restore changes the cluster ID, and a sole founder has no peer that could object. So it also
-//! waits while a member of any other cluster dials it.
+//! A restore changes the cluster ID, and so does a change to the list. So a founder with `-auto-join`
+//! also waits while a member of another cluster dials it, unless that caller has another token. A sole
+//! founder has no peer that could object, so it waits for any caller.
 
 use alloc::collections::BTreeSet;
 use alloc::format;
@@ -23,7 +24,7 @@ use crate::peer::members::UNLISTED_HEADER;
 /// The maximum number of unlisted members to remember. One is enough to block formation.
 const MAX_UNLISTED: usize = 16;
 
-/// How long a sole founder waits after a call from another cluster. Members dial ten times a second.
+/// How long a founder waits after a call from another cluster. Members dial ten times a second.
 const CALLER_TIMEOUT: Duration = Duration::from_secs(3);
 
 /// Why this response blocks formation, if it does. It never blocks a member that starts after its
@@ -66,19 +67,31 @@ impl ClusterFormation {
         }
     }
 
-    /// Records a call from a member of another cluster. Returns whether that member is a new obstacle.
-    pub(crate) fn record_foreign_call(
+    /// Records a call from a member of another cluster. `may_share_token` is false without
+    /// `-auto-join`, which alone can ask the caller.
+    pub(in crate::node::boot) fn record_foreign_call(
         &mut self,
         now: Instant,
         from: MemberId,
         urls: &[Url],
-    ) -> bool {
-        if self.poll.peers().values().any(|peer| !peer.added) || planted!(IgnoreForeignCall) {
-            return false;
+        may_share_token: bool,
+    ) {
+        if !(may_share_token || self.is_sole_founder()) || planted!(IgnoreForeignCall) {
+            return;
         }
-        self.listen_until = self.listen_until.max(now + CALLER_TIMEOUT);
-        let urls = Vec::from_iter(urls.iter().map(Url::to_string)).join(",");
-        self.callers.len() < MAX_UNLISTED && self.callers.insert(from, urls).is_none()
+        self.callers_until = now + CALLER_TIMEOUT;
+        if self.callers.len() < MAX_UNLISTED {
+            self.callers.insert(from, Vec::from_iter(urls.iter().map(Url::to_string)).join(","));
+        }
+    }
+
+    fn is_sole_founder(&self) -> bool {
+        self.poll.peers().values().all(|peer| peer.added)
+    }
+
+    /// The members whose contacts or calls block formation. The other founders must wait for them too.
+    pub(in crate::node::boot) fn obstacles(&self) -> BTreeSet<MemberId> {
+        self.unlisted.iter().chain(self.callers.keys()).copied().collect()
     }
 
     /// The members that have contacted this member, but are not on the list.
@@ -92,7 +105,7 @@ impl ClusterFormation {
         if planted!(FormAloneAtOnce) && self.poll.peers().is_empty() {
             return true;
         }
-        self.unlisted.is_empty() && !reported() && now >= self.listen_until
+        self.unlisted.is_empty() && !reported() && now >= self.listen_until.max(self.callers_until)
     }
 
     /// Whether the report names a contact from an unlisted member, which shows that a cluster exists.
@@ -100,8 +113,9 @@ impl ClusterFormation {
         !self.blockers().is_empty()
     }
 
-    pub(in crate::node::boot) fn has_foreign_callers(&self) -> bool {
-        !self.callers.is_empty()
+    /// Whether a caller blocks this member whatever its token, which a search cannot explain.
+    pub(in crate::node::boot) fn is_blocked_by_any_caller(&self) -> bool {
+        self.is_sole_founder() && !self.callers.is_empty()
     }
 
     /// The unlisted contacts that block formation, for a report. Empty for a late member.

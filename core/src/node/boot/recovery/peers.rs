@@ -248,15 +248,19 @@ impl PeerRepair {
         result: &Result<CallResponse, String>,
         fx: &mut Effects<'_>,
     ) -> Option<ClusterInfo> {
+        let has_attempts_left = self.failures < 2 * self.peer_count();
         if let (Some(fetch), Some(rebuilder)) = (&mut self.fetch, &mut self.rebuilder)
             && let Some(page) = fetch.handle_response(call, result, fx)
         {
             decode_page(&page).into_iter().for_each(|copy| rebuilder.add(copy, self.peer));
+            // On a slow link, one segment may take longer than the member waits for progress.
+            if has_attempts_left {
+                self.progress_at = now;
+            }
         }
         if let (Some(peer), Some(page)) = (self.entry_calls.remove(&call), self.body_of(result)) {
             self.add_entries(now, peer, page, fx);
         }
-        let has_attempts_left = self.failures < 2 * self.peer_count();
         let poll = self.poll.as_mut()?;
         let responders = poll.responders();
         let info = poll.handle_response(call, result);

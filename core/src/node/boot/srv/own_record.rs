@@ -70,14 +70,24 @@ impl ResolvedRecords {
     /// that does not resolve may hide this member's record.
     pub(super) fn partial_list(&self, urls: &[Url]) -> Option<(Vec<Url>, Vec<Url>)> {
         let rows = || self.targets.iter().map(|(host, port)| self.row(host, *port, urls));
-        let url =
-            |row: RecordRow<'_>| Url::parse(&format!("{}://{row}", self.scheme.as_str())).ok();
+        let url = |row: RecordRow<'_>| self.url(&row);
         let own = match rows().find(|row| !row.local_urls.is_empty()) {
             Some(row) => Vec::from([url(row)?]),
             None if self.hosts.values().all(Result::is_ok) => urls.to_vec(),
             None => return None,
         };
         Some((own, rows().filter_map(url).collect()))
+    }
+
+    /// The URLs of all records, or none if the member that advertises `urls` has a record.
+    pub(super) fn urls_unless_listed(&self, urls: &[Url]) -> Vec<Url> {
+        let rows = || self.targets.iter().map(|(host, port)| self.row(host, *port, urls));
+        let is_listed = rows().any(|row| !row.local_urls.is_empty());
+        rows().filter(|_| !is_listed).filter_map(|row| self.url(&row)).collect()
+    }
+
+    fn url(&self, row: &RecordRow<'_>) -> Option<Url> {
+        Url::parse(&format!("{}://{row}", self.scheme.as_str())).ok()
     }
 
     fn complete(&self, rows: &[RecordRow<'_>], local_name: String) -> RecordMatch {

@@ -7,14 +7,15 @@ use alloc::sync::Arc;
 use alloc::vec::Vec;
 use core::net::IpAddr;
 
+use serde::{Deserialize, Serialize};
+
 use crate::base::dns::{DnsError, DnsQuery, DnsRecords, DnsResult, SrvRecord};
 use crate::base::id::CallId;
 use crate::base::url::{Scheme, Url};
-use crate::config::SrvDiscovery;
 use crate::internal::Effects;
 
 /// A round in progress.
-#[derive(Debug)]
+#[derive(Clone, Debug, Serialize, Deserialize)]
 pub(super) struct SrvRound {
     domain: String,
     /// `-discovery-srv-name`: selects one of several clusters in the domain. Usually empty.
@@ -24,7 +25,7 @@ pub(super) struct SrvRound {
     step: LookupStep,
 }
 
-#[derive(Debug)]
+#[derive(Clone, Debug, Serialize, Deserialize)]
 enum LookupStep {
     /// Queries the SRV records for this scheme.
     Services(CallId, Scheme),
@@ -41,7 +42,7 @@ pub(super) enum SrvRecords {
 }
 
 /// The SRV records, with the addresses of their targets.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, Serialize, Deserialize)]
 pub(super) struct ResolvedRecords {
     /// The scheme of all members.
     pub(super) scheme: Scheme,
@@ -53,15 +54,14 @@ pub(super) struct ResolvedRecords {
 
 impl SrvRound {
     /// Starts with the TLS records, which take precedence.
-    pub(super) fn begin(config: &SrvDiscovery, urls: &[Url], fx: &mut Effects<'_>) -> Self {
-        let SrvDiscovery { domain, service: cluster, .. } = config;
+    pub(super) fn begin(domain: &str, cluster: &str, urls: &[Url], fx: &mut Effects<'_>) -> Self {
         let named = urls.iter().filter(|url| url.ip().is_none() && !url.host().is_empty());
         let named = named.filter(|url| url.socket_path().is_none());
         let local_hosts = named.map(Url::canonical_host).collect();
         let call = fx.dns(DnsQuery::Services(service(Scheme::Https, cluster, domain)));
         Self {
             domain: domain.into(),
-            cluster: cluster.clone(),
+            cluster: cluster.into(),
             local_hosts,
             step: LookupStep::Services(call, Scheme::Https),
         }

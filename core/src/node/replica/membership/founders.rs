@@ -3,6 +3,8 @@
 //! An empty founder looks for its cluster only among the other founders, and among the members that
 //! dial it. Members dial only each other. So a cluster without a founder, as after a forced start of a
 //! later member, would be invisible to the founders, and they would form it again.
+//!
+//! A dial claims nothing. The founders ask the caller, and decide whether its cluster is theirs.
 
 use alloc::format;
 use alloc::vec::Vec;
@@ -10,6 +12,7 @@ use core::slice;
 
 use serde::{Deserialize, Serialize};
 
+use crate::base::dns::DnsResult;
 use crate::base::http::Call;
 use crate::base::id::CallId;
 use crate::base::member::Member;
@@ -20,10 +23,12 @@ use crate::base::url::Url;
 use crate::config::Config;
 use crate::internal::{Effects, Notice, Output};
 use crate::node::boot::peer_poll::PeerPoll;
+use crate::node::boot::srv::FounderLookup;
 use crate::node::replica::context::Context;
 use crate::peer::headers::{LocalMember, NO_RECEIVER, StreamKind};
 use crate::state::cluster::Cluster;
 use crate::state::cluster::list::{InitialCluster, describe_members};
+use crate::storage::origin::OriginKind;
 
 /// As often as members dial each other, because a founder listens only briefly before it forms.
 const DIAL_INTERVAL: Duration = Duration::from_millis(100);
@@ -33,6 +38,8 @@ pub(crate) struct FounderDialer {
     /// The members of the list, with the IDs that they had if they were founders. Empty without
     /// `-auto-join`.
     listed: Vec<Member>,
+    /// Set with `-auto-join`, if the list comes from SRV records.
+    lookup: Option<FounderLookup>,
     poll: PeerPoll<Url, ()>,
 }
 
@@ -40,20 +47,38 @@ impl FounderDialer {
     pub(crate) fn new(config: &Config) -> Self {
         // A member with data ignores a malformed list.
         let list = config.given_initial_cluster().and_then(|it| InitialCluster::parse(it).ok());
-        let listed = list.zip(config.auto_join_token()).map(|(list, token)| list.members(&token));
-        Self { listed: listed.unwrap_or_default(), poll: PeerPoll::new(DIAL_INTERVAL, []) }
+        let token = config.auto_join_token();
+        Self {
+            lookup: FounderLookup::new(config).filter(|_| token.is_some()),
+            listed: list.zip(token).map(|(list, token)| list.members(&token)).unwrap_or_default(),
+            poll: PeerPoll::new(DIAL_INTERVAL, []),
+        }
     }
 
     pub(crate) fn deadline(&self) -> Option<Instant> {
-        self.poll.deadline()
+        let lookup = self.lookup.as_ref().and_then(FounderLookup::deadline);
+        self.poll.deadline().into_iter().chain(lookup).min()
     }
 
     /// Starts the dials that are due. `local` is this member, as its requests describe it.
     pub(crate) fn advance(&mut self, cx: &Context, local: &LocalMember<'_>, fx: &mut Effects<'_>) {
-        let absent = absent_founders(&self.listed, local.cluster);
-        let is_member = local.cluster.members.contains_key(&local.member);
-        if absent.is_empty() || !is_member || planted!(ForgetFounders) {
-            return self.poll.retain(|_, ()| false);
+        let member = local.cluster.members.get(&local.member);
+        if let Some(lookup) = &mut self.lookup {
+            match member.filter(|_| may_be_unlisted(&cx.origin.kind, local.cluster)) {
+                Some(member) => lookup.advance(cx.now, &member.peer_urls, fx),
+                None => {
+                    lookup.pause();
+                    self.listed.clear();
+                }
+            }
+        }
+        let mut absent = absent_founders(&self.listed, local.cluster);
+        if member.is_none() || planted!(ForgetFounders) {
+            absent.clear();
+        }
+        self.poll.retain(|url, ()| absent.iter().any(|founder| founder.peer_urls.contains(url)));
+        if absent.is_empty() {
+            return;
         }
         if self.poll.peers().is_empty() {
             let founders = absent.iter().map(|it| describe_members(slice::from_ref(it))).collect();
@@ -74,6 +99,26 @@ impl FounderDialer {
         });
     }
 
+    pub(crate) fn handle_dns(
+        &mut self,
+        now: Instant,
+        call: CallId,
+        answer: DnsResult,
+        fx: &mut Effects<'_>,
+    ) {
+        if let Some(urls) = self.lookup.as_mut().and_then(|it| it.handle_dns(now, call, answer, fx))
+        {
+            let founder = |url: Url| Member {
+                id: NO_RECEIVER,
+                name: url.host().into(),
+                peer_urls: Vec::from([url]),
+                client_urls: Vec::new(),
+                learner: false,
+            };
+            self.listed = urls.into_iter().map(founder).collect();
+        }
+    }
+
     /// Ends a dial. Its response says nothing that this member may act on.
     pub(crate) fn handle_response(&mut self, now: Instant, call: CallId) {
         if let Some((url, ())) = self.poll.finish(call) {
@@ -82,18 +127,33 @@ impl FounderDialer {
     }
 }
 
-/// The founders that `cluster` has removed, unless a member has the URL of any of its founders.
+/// Whether the SRV records may name no member. A restart must not query DNS otherwise. Members join
+/// through the records, so only a forced start or a restore takes a cluster out of them unnoticed.
+fn may_be_unlisted(origin: &OriginKind, cluster: &Cluster) -> bool {
+    match origin {
+        OriginKind::Forced { .. } => true,
+        OriginKind::Other => cluster.members.len() == 1,
+        OriginKind::Formed { .. } | OriginKind::Duplicate(_) => false,
+    }
+}
+
+/// The listed members whose URLs no member has, unless a member has the URL of a founder.
 ///
-/// An ID proves that a listed member was a founder of this very cluster. So a backup that is restored
-/// elsewhere, which forgets all IDs, does not dial the founders of the original.
+/// The list of a later member may also name later members, which the founders do not ask. The IDs tell
+/// them apart. A restored cluster knows none of those IDs, so all listed members count as its founders.
 fn absent_founders<'a>(listed: &'a [Member], cluster: &Cluster) -> Vec<&'a Member> {
-    let is_removed = |it: &&Member| cluster.removed.contains(&it.id);
-    let is_founder = |it: &&Member| is_removed(it) || cluster.members.contains_key(&it.id);
-    let is_used = |url| cluster.iter().any(|member| member.peer_urls.contains(url));
-    if listed.iter().filter(is_founder).flat_map(|founder| &founder.peer_urls).any(is_used) {
+    let is_known =
+        |it: &Member| cluster.removed.contains(&it.id) || cluster.members.contains_key(&it.id);
+    let is_used = |url: &Url| {
+        let used = || cluster.iter().flat_map(|member| &member.peer_urls);
+        used().any(|it| it == url) || used().any(|it| it.canonical() == url.canonical())
+    };
+    let is_present = |it: &Member| it.peer_urls.iter().any(is_used);
+    let knows_ids = listed.iter().any(is_known);
+    if listed.iter().filter(|it| is_known(it) || !knows_ids).any(is_present) {
         return Vec::new();
     }
-    listed.iter().filter(is_removed).collect()
+    listed.iter().filter(|it| !is_present(it)).collect()
 }
 
 #[cfg(test)]
@@ -105,14 +165,17 @@ mod tests {
     }
 
     #[test]
-    fn founders_are_absent_only_if_they_were_removed_and_none_has_returned() {
+    fn founders_are_absent_only_if_no_member_has_the_url_of_one() {
         const FOUNDERS: &str = "a=http://a:1,b=http://b:1";
         for (list, current, has_removed, expected) in [
             (FOUNDERS, "x=http://x:1", true, 2),
             ("a=http://a:1,b=http://b:1,x=http://x:1", "x=http://x:1", true, 2),
             (FOUNDERS, "a=http://y:1,x=http://x:1", true, 2),
             (FOUNDERS, "b=http://b:1,x=http://x:1", true, 0),
-            (FOUNDERS, "x=http://x:1", false, 0),
+            (FOUNDERS, "b=http://B:1", true, 0),
+            ("a=http://a:1,b=http://b:1,c=http://c:1", "x=http://x:1", true, 3),
+            (FOUNDERS, "x=http://x:1", false, 2),
+            (FOUNDERS, "a=http://a:1", false, 0),
         ] {
             let mut cluster: Cluster = members(current, "later").into_iter().collect();
             if has_removed {

@@ -37,7 +37,7 @@ fn fetch_again(stored: &Bytes, served: &Bytes) -> (Bytes, Option<String>) {
     let (mut disk, mut ops) = (MockDisk::default(), DiskOps::default());
     disk.add_durable(&id.path(), stored);
     let mut files = SegmentFiles::new(&disk.list(SEGMENT_DIR), None, &mut ops);
-    files.keep_all();
+    files.keep_all([].into());
     files.mark_suspect(id, &mut ops);
 
     let (mut last_call, mut out) = (0, Vec::new());
