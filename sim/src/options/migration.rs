@@ -1,6 +1,7 @@
 //! The options of the `migration` world.
 
-use super::{Options, zero_or_one_of};
+use super::Options;
+use super::draw::zero_or_one_of;
 use crate::rng::{RngStream, SimRng};
 
 impl Options {

@@ -1,6 +1,7 @@
 //! Themes: sets of options that steer a run into a corner case that independent draws rarely reach.
 
-use super::{Options, zero_or_one_of};
+use super::Options;
+use super::draw::zero_or_one_of;
 use crate::rng::{RngStream, SimRng};
 
 /// The options that a theme replaces, each with the values to choose from.

@@ -82,6 +82,12 @@ impl Oracles {
         self.durability.on_blank_log(node);
     }
 
+    /// Records that a member has lost its log before any other file showed that it had one. It may start
+    /// as a new member, but its votes and acknowledgements still bind it, so it must have sent none.
+    pub(crate) fn on_traceless_loss(&mut self, node: usize) {
+        self.bootstrap.on_replace(node);
+    }
+
     /// Records that a member votes again despite its data loss, and so gives up its earlier promises.
     /// Raft's oracles still demand that no committed entry is lost by that.
     pub(crate) fn on_newest_log_wins(&mut self, node: usize) {

@@ -254,6 +254,11 @@ impl HostState {
         self.recovered = false;
     }
 
+    /// Whether an operator has asked to remove the member, and the committed log has done so.
+    pub(crate) fn was_removed_on_request(&self, configs: &ConfigHistory) -> bool {
+        self.removal_requested && self.was_removed(configs)
+    }
+
     /// Whether the committed log has removed the assigned member.
     fn was_removed(&self, configs: &ConfigHistory) -> bool {
         self.assigned.is_some_and(|member| configs.was_removed(member))

@@ -197,6 +197,11 @@ impl FileSystem {
         markers.filter_map(|entry| numbers_in(&entry.name)).max()
     }
 
+    /// Whether the log has never had a marker, which precedes its first vote or acknowledgement.
+    pub(crate) fn has_no_end_marker(&self) -> bool {
+        self.end_marker().is_none()
+    }
+
     /// Whether no start could tell that the newest log file was deleted or truncated.
     pub(crate) fn lacks_end_marker(&self) -> bool {
         self.end_marker() < self.log_end()

@@ -163,6 +163,17 @@ fn may_share_file(
     has_state && lost.iter().all(has_copy) && lost_before.iter().all(has_any_copy)
 }
 
+/// Whether a crash has interrupted a reset during the repair of shared damage, and no quorum of the others
+/// is left to continue it. A member without any log takes no part in the comparison of the logs.
+pub(super) fn reset_lacks_quorum(world: &mut impl Hosts) -> bool {
+    let WorldParts { host_states, .. } = world.parts();
+    let members = host_states.member_hosts();
+    let lost = Vec::from_iter(members.iter().copied().filter(|it| host_states[*it].data_lost));
+    host_states.shares_damage
+        && lost.len() * 2 >= members.len()
+        && lost.into_iter().any(|host| world.files(host).lacks_last_log())
+}
+
 /// Whether each member has applied all that is committed.
 fn are_caught_up(world: &mut impl Hosts) -> bool {
     let WorldParts { host_states, oracles, .. } = world.parts();
@@ -235,7 +246,12 @@ fn record(world: &mut impl Hosts, host: usize, damage: Damage, new: Unrepaired, 
         damage.file() == FileKind::Roster && !world.parts().host_states[host].needs_peers();
     let is_final = !is_only_roster && !has_current_roster(world, host);
     let is_running = world.is_running(host);
+    let is_log_loss = matches!(damage, Damage::Loss(loss) if loss.file == FileKind::Log);
+    let leaves_no_trace = is_log_loss && world.files(host).has_no_end_marker();
     let WorldParts { host_states, oracles, stats, .. } = world.parts();
+    if leaves_no_trace {
+        oracles.on_traceless_loss(host);
+    }
     host_states.shares_damage |= !is_spare;
     stats.shared_damage += u64::from(!is_spare);
     stats.rotten += u64::from(!damage.is_only_mapped());
@@ -248,7 +264,7 @@ fn record(world: &mut impl Hosts, host: usize, damage: Damage, new: Unrepaired, 
     let records = earlier.zip(new.records).map(|(earlier, new)| &earlier | &new);
     state.unrepaired = Some(Unrepaired { records, entries, ..new });
     state.repair.on_damage(damage, is_running);
-    if is_running && matches!(damage, Damage::Loss(loss) if loss.file == FileKind::Log) {
+    if is_running && is_log_loss {
         oracles.lost_directories.on_log_loss(host);
     }
     world.on_corruption(host);

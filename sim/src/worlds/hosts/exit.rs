@@ -235,7 +235,7 @@ impl HostStates {
             // An interrupted reset leaves no log. Only a quorum can continue it, and no forced start.
             Exit::Refused(refusal, _)
                 if host_state.data_lost
-                    && files.may_refuse_start()
+                    && (files.may_refuse_start() || files.lacks_last_log())
                     && refusal.message.starts_with("the log of this member is missing") =>
             {
                 std::mem::take(&mut host_state.has_force_flag)

@@ -71,8 +71,9 @@ pub(crate) fn end_faults(world: &mut impl Liveness) {
     world.handle_fault_event(FaultEvent::SwapBack);
     damage::end_faults(world);
     let unopposed = splits::end_forced_starts(world);
+    let lacks_quorum = damage::reset_lacks_quorum(world);
     let WorldParts { options, host_states, oracles, plan, network, .. } = world.parts();
-    let healthy = host_states.choose_quorum(&plan.liveness, oracles);
+    let healthy = host_states.choose_quorum(&plan.liveness, oracles).filter(|_| !lacks_quorum);
     // An outage could take away the last copy of a record.
     let outage = if host_states.shares_damage { None } else { Outage::of(options) };
     network.end_faults();

@@ -59,7 +59,8 @@ impl HostStates {
             && leaving.iter().all(|host| !self[*host].formed)
             && self.is_quorum(&running, oracles);
         let mut intact = intact;
-        if !all_stay && !voters_stay {
+        // A pending addition may add a voter that stays down, and such a member waits for it too.
+        if !all_stay && !voters_stay || self.pending_voters(configs) > 0 {
             intact.retain(|host| self[*host].formed);
         }
         let formed = intact.iter().all(|host| self[*host].formed);
@@ -119,6 +120,13 @@ impl HostStates {
         })
     }
 
+    /// How many requested additions may yet add a voter. Until the log says that all members run
+    /// Quorate, an added member may be a voter at once.
+    fn pending_voters(&self, configs: &ConfigHistory) -> usize {
+        let pending = self.all.iter().filter(|it| it.join.is_some() && it.assigned.is_none());
+        if configs.all_quorate() { 0 } else { pending.count() }
+    }
+
     /// Whether these hosts are a quorum, and remain one for every outcome of the pending changes.
     fn is_quorum(&self, chosen: &[usize], oracles: &Oracles) -> bool {
         let configs = oracles.committed_log().configurations();
@@ -136,9 +144,7 @@ impl HostStates {
             let may_be_promoted = host_state.formed && learners.contains(&id);
             may_change.extend((may_leave || may_be_promoted).then_some(id));
         }
-        // Until the log says that all members run Quorate, an added member may be a voter at once.
-        let unknown = self.all.iter().filter(|it| it.join.is_some() && it.assigned.is_none());
-        let unknown = if configs.all_quorate() { 0 } else { unknown.count() };
+        let unknown = self.pending_voters(configs);
         (0..1_u32 << may_change.len()).all(|subset| {
             let mut voters = voters.clone();
             for (at, id) in may_change.iter().enumerate().filter(|(at, _)| subset >> at & 1 == 1) {

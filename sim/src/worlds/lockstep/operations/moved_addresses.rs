@@ -28,7 +28,7 @@ impl Operator<'_> {
         if has_list && self.hosts.clone().into_iter().all(|host| self.can_restart(host)) {
             self.mount_late()?;
         }
-        if self.voters().len() > 1 { self.start_sole_founder(host, false) } else { Ok(()) }
+        if self.voters().len() > 1 { self.start_founders(&[host], false) } else { Ok(()) }
     }
 
     /// Whether no earlier fault can keep the next process of a host from voting.
@@ -63,8 +63,12 @@ impl Operator<'_> {
             restored.await_voters(3)?;
             restored.send_key(2, Verb::Get, KEY)?;
             restored.refuse_strangers()?;
-            let auto_joins = restored.rng.coin();
-            restored.start_sole_founder(0, auto_joins)
+            let new = restored.world.hosts.len();
+            match restored.rng.below(3) {
+                0 => restored.start_founders(&[0], false),
+                1 => restored.start_founders(&[0], true),
+                _ => restored.start_founders(&[0, new, new + 1], true),
+            }
         })?;
         self.world.stats.restored_clusters += 1;
         self.world.stats.stale_lists += other.stats.stale_lists;
@@ -83,20 +87,26 @@ impl Operator<'_> {
         })
     }
 
-    /// Gives the address of a member to an empty process that lists only itself. The other members
-    /// dial it, so it must wait. If it `auto_joins` with their own token, it must get a place.
-    fn start_sole_founder(&mut self, host: usize, auto_joins: bool) -> Result<(), Failure> {
+    /// Starts empty founders that list only each other. The first gets the address of a member, and the
+    /// other members dial it, so all must wait. If it `auto_joins` with their own token, it must get a
+    /// place.
+    fn start_founders(&mut self, founders: &[usize], auto_joins: bool) -> Result<(), Failure> {
+        let host = founders[0];
         let gets_place = auto_joins && self.world.options.default_token == 0;
         let expected = self.view(host)?.cluster_id.filter(|_| gets_place);
         self.expects_restarts = true;
         self.world.kill_process(host, Crash::Kill);
         self.world.stats.foreign_founders += 1;
         let mut other = self.neighbour(0);
-        let flags = pod_flags(&other, host, &[host]).flag("auto-join", auto_joins.to_string());
-        other.hosts[host].flags = Some(flags);
+        for &founder in founders {
+            let flags =
+                pod_flags(&other, founder, founders).flag("auto-join", auto_joins.to_string());
+            other.hosts[founder].flags = Some(flags);
+        }
         self.operate(&mut other, |this, other| {
             this.run_beside(other, if gets_place { TIMEOUT } else { FOUNDER_TIME }, has_member)?;
-            let view = other.world.hosts[host].view().filter(|view| view.formed);
+            let mut views = founders.iter().filter_map(|it| other.world.hosts[*it].view());
+            let view = views.find(|view| view.formed);
             match view.and_then(|view| view.cluster_id) {
                 cluster if cluster == expected => Ok(()),
                 Some(_) => {
