@@ -204,13 +204,13 @@ fn empty_founders_join_a_forced_member_that_is_no_founder() {
     cluster.await_log(3, "no listed founder is a member");
     // The other founders may still have the real data.
     cluster.start(0);
-    cluster.await_log(0, "its cluster has no founder, and may be a copy");
+    cluster.await_log(0, "only founders join it by themselves");
     (1..3).for_each(|member| cluster.start(member));
     (0..3).for_each(|member| await_voter(&mut cluster, member));
 }
 
 #[test]
-fn empty_founders_join_a_restored_member_that_is_no_founder() {
+fn empty_founders_wait_for_the_operator_beside_a_restored_member() {
     let mut cluster = form(Cluster::new(4).with_flags(&["-initial-cluster-token=own"]));
     let backup = back_up(&cluster);
     (0..3).for_each(|member| wipe(&mut cluster, member));
@@ -219,7 +219,20 @@ fn empty_founders_join_a_restored_member_that_is_no_founder() {
     assert!(restore.output().unwrap().status.success());
     cluster.start(3);
     cluster.await_member(3);
-    (0..3).for_each(|member| cluster.start(member));
+    (0..2).for_each(|member| cluster.start(member));
+    cluster.await_log(0, "it was restored");
+    cluster.await_log(1, "it was restored");
+    // The last founder is never dialled, so the others must stop it.
+    cluster.kill(3);
+    cluster.await_log(0, "Connection refused");
+    cluster.start(2);
+    cluster.await_log(2, "contacted it without being on the list");
+    cluster.start(3);
+    cluster.await_member(3);
+    cluster.kill(0);
+    let mut join = clean_command(binary());
+    join.args(["join", "-endpoints", &cluster.url(3, "")]).args(cluster.command(0).get_args());
+    cluster.start_with(0, join);
     (0..3).for_each(|member| await_voter(&mut cluster, member));
 }
 

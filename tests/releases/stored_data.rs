@@ -60,6 +60,11 @@ fn data_of_0_6_0_opens() {
     assert_opens("0.6.0");
 }
 
+#[test]
+fn data_of_0_6_1_opens() {
+    assert_opens("0.6.1");
+}
+
 fn assert_opens(release: &str) {
     let mut restarted = Cluster::new(1);
     let files = restarted.dir().to_owned();

@@ -281,7 +281,7 @@ impl Boot {
             let may_share_token = self.search.as_ref().is_some_and(|it| !it.is_stranger(urls));
             forming.record_foreign_call(now, from, urls, may_share_token);
         }
-        self.ask_caller(now, urls);
+        self.ask_caller(now, from, urls);
     }
 
     /// Records that a member with the same cluster ID has contacted this member.
@@ -289,23 +289,26 @@ impl Boot {
         if let BootStage::Forming(_, forming) = &mut self.stage {
             forming.record_contact_at(now, from, urls.to_vec());
             if forming.unlisted().contains(&from) {
-                self.ask_caller(now, urls);
+                self.ask_caller(now, from, urls);
             }
         }
     }
 
-    fn ask_caller(&mut self, now: Instant, urls: &[Url]) {
+    fn ask_caller(&mut self, now: Instant, from: MemberId, urls: &[Url]) {
         if let (BootStage::AwaitingPlace | BootStage::Forming(..), Some(search)) =
             (&self.stage, &mut self.search)
         {
-            search.add_caller(now, urls);
+            search.add_caller(now, from, urls);
         }
     }
 
     /// The members outside the initial cluster whose contacts keep this member from forming.
     pub(crate) fn unlisted_contacts(&self) -> BTreeSet<MemberId> {
         match &self.stage {
-            BootStage::Forming(_, forming) => forming.obstacles(),
+            BootStage::Forming(_, forming) => {
+                let with_data = self.search.iter().flat_map(|search| search.callers_with_data());
+                forming.obstacles().into_iter().chain(with_data).collect()
+            }
             _ => BTreeSet::new(),
         }
     }

@@ -33,6 +33,9 @@ pub const CLUSTER_ID: &str = "X-Etcd-Cluster-ID";
 pub const RAFT_TO: &str = "X-Raft-To";
 /// The peer URLs of the sender; on every request, if they are known.
 pub const PEER_URLS: &str = "X-PeerURLs";
+/// Replaces [`PEER_URLS`] in a dial to [`NO_RECEIVER`]. Releases before 0.6.1 would ask the sender for a
+/// place, although its cluster may be a copy.
+pub(crate) const CALLER_URLS: &str = "X-Quorate-Caller-URLs";
 /// The incarnation (the random ID of a data directory) that the receiver has on record for the
 /// sender; on a 412, if the sender has presented another one.
 pub const KNOWN_INCARNATION: &str = "X-Quorate-Known-Incarnation";
@@ -129,7 +132,7 @@ impl LocalMember<'_> {
             && !member.peer_urls.is_empty()
         {
             let urls: Vec<&str> = member.peer_urls.iter().map(Url::as_str).collect();
-            headers.push((PEER_URLS, urls.join(",")));
+            headers.push((if to == NO_RECEIVER { CALLER_URLS } else { PEER_URLS }, urls.join(",")));
         }
         headers.extend(self.intro_for(to).headers());
         headers.into_iter().map(|(name, value)| (name.into(), value)).collect()
@@ -319,7 +322,8 @@ pub fn sender_versions(head: &RequestHead) -> (Option<Version>, Option<Version>)
 
 /// Returns the peer URLs that the sender announces; empty if the header is missing or malformed.
 pub fn sender_peer_urls(head: &RequestHead) -> Vec<Url> {
-    header(head, PEER_URLS).and_then(|urls| Url::parse_list(urls).ok()).unwrap_or_default()
+    let urls = header(head, PEER_URLS).or_else(|| header(head, CALLER_URLS));
+    urls.and_then(|urls| Url::parse_list(urls).ok()).unwrap_or_default()
 }
 
 /// Parses the Quorate-specific headers of a request.

@@ -10,6 +10,7 @@ use alloc::format;
 use alloc::string::{String, ToString as _};
 use alloc::vec::Vec;
 
+use super::forming::CALLER_TIMEOUT;
 use super::join::JoinInfo;
 use super::members_response::{ClusterInfo, ConfirmedBy, MembersResponse};
 use super::peer_poll::PeerPoll;
@@ -25,7 +26,7 @@ use crate::config::flags::DEFAULT_CLUSTER_TOKEN;
 use crate::config::{Config, RejoinCause};
 use crate::internal::Effects;
 use crate::peer::join::{
-    JOIN_PATH, JoinRequest, OTHER_TOKEN_HEADER, STANDBY_HEADER, STATUS_OWN_REQUEST, process_id,
+    JOIN_PATH, JoinRequest, STANDBY_HEADER, STATUS_OWN_REQUEST, TOKEN_ACCEPTED_HEADER, process_id,
 };
 use crate::peer::members::CONFIRM_QUERY;
 
@@ -48,6 +49,10 @@ const REJOIN_TIMEOUT: Duration = Duration::from_secs(10);
 /// Limits the calls that unknown senders can cause.
 const MAX_CALLERS: usize = 16;
 
+/// Only a restart forgets a caller with data.
+const DISCARD_REMEDY: &str = "It has dialled this address, and has shown data, so no new cluster forms. To \
+    form one nevertheless, stop that member or end its dials, and then restart all founders";
+
 const FIRST_REPORT_DELAY: Duration = Duration::from_secs(1);
 const REPORT_INTERVAL: Duration = Duration::from_secs(5);
 
@@ -62,7 +67,7 @@ pub(super) struct PlaceSearch {
     /// The peer URLs of each member in the list or in the SRV records.
     founders: Vec<Vec<Url>>,
     /// The URLs that are known only because a member has dialled this process.
-    callers: Vec<Url>,
+    callers: BTreeMap<Url, Caller>,
     /// Whether this member is a founder that has listened for dials, and all others have just said
     /// that they are empty.
     pub(super) are_founders_empty: bool,
@@ -80,18 +85,24 @@ pub(super) struct PlaceSearch {
     reported: Vec<(String, String)>,
 }
 
-#[derive(Debug, Default)]
+#[derive(Debug)]
 struct PolledPeer {
     /// Whether its last response came from a member with data. At an own URL: whether another
     /// process has responded to the last call, or none has ended yet.
     is_running: bool,
-    /// Whether its last call has had a response.
-    is_reachable: bool,
-    /// Whether it is a caller, and has said that it does not share this member's token.
-    is_stranger: bool,
     cause: Option<String>,
     /// What its last response says about this member, if that had a member list.
     listing: Option<Listing>,
+}
+
+#[derive(Debug)]
+struct Caller {
+    id: MemberId,
+    last_dial: Instant,
+    /// Whether its last response has refused this member's token.
+    is_stranger: bool,
+    /// Whether any of its responses has listed this member or a founder.
+    was_related: bool,
 }
 
 /// How the member list of a peer shows a member that believes that it was removed.
@@ -123,7 +134,7 @@ impl PlaceSearch {
             rejoin,
             old_id: None,
             founders: Vec::new(),
-            callers: Vec::new(),
+            callers: BTreeMap::new(),
             are_founders_empty: false,
             started: now,
             slack: config.peer_slack(),
@@ -156,18 +167,27 @@ impl PlaceSearch {
     }
 
     /// Asks a member that has dialled this process too, because all founders may be down.
-    pub(super) fn add_caller(&mut self, now: Instant, urls: &[Url]) {
+    pub(super) fn add_caller(&mut self, now: Instant, id: MemberId, urls: &[Url]) {
         for url in urls {
-            if self.callers.len() < MAX_CALLERS && !self.poll.peers().contains_key(url) {
-                self.callers.push(url.clone());
+            if let Some(caller) = self.callers.get_mut(url) {
+                (caller.id, caller.last_dial) = (id, now);
+            } else if self.callers.len() < MAX_CALLERS && !self.poll.peers().contains_key(url) {
+                let caller = Caller { id, last_dial: now, is_stranger: false, was_related: false };
+                self.callers.insert(url.clone(), caller);
                 self.add_peers(now, [url]);
             }
         }
     }
 
-    /// Whether the caller at `urls` has said that it does not share this member's token.
+    /// Whether the caller at `urls` has refused this member's token.
     pub(super) fn is_stranger(&self, urls: &[Url]) -> bool {
-        urls.iter().filter_map(|url| self.poll.peers().get(url)).any(|peer| peer.is_stranger)
+        urls.iter().filter_map(|url| self.callers.get(url)).any(|caller| caller.is_stranger)
+    }
+
+    /// The callers that have shown data. They still have it if they fall silent.
+    pub(super) fn callers_with_data(&self) -> impl Iterator<Item = MemberId> {
+        let has_data = |url| self.poll.peers().get(url).is_some_and(|peer| peer.is_running);
+        self.callers.iter().filter(move |(url, _)| has_data(*url)).map(|(_, caller)| caller.id)
     }
 
     fn add_peers<'a>(&mut self, now: Instant, urls: impl IntoIterator<Item = &'a Url>) {
@@ -178,7 +198,7 @@ impl PlaceSearch {
         for url in urls {
             let is_own = self.request.has_url(url);
             if !is_own || self.token.is_some() {
-                let peer = PolledPeer { is_running: is_own, ..PolledPeer::default() };
+                let peer = PolledPeer { is_running: is_own, cause: None, listing: None };
                 self.poll.add_due(url.clone(), peer, now);
             }
         }
@@ -257,15 +277,18 @@ impl PlaceSearch {
             *known = result.as_ref().map_or(*known, has_data) && !planted!(FormBesideOriginal);
             return None;
         }
-        peer.is_reachable = result.is_ok();
         if let Ok(response) = result {
-            peer.is_stranger = self.callers.contains(&url) && lacks_token(response);
-            peer.is_running = has_data(response) && !peer.is_stranger;
+            let had_data = core::mem::replace(&mut peer.is_running, has_data(response));
+            if let Some(caller) = self.callers.get_mut(&url) {
+                caller.is_stranger = refuses_token(response);
+                // A caller that restarts responds like an empty process.
+                peer.is_running = !caller.is_stranger && (peer.is_running || had_data);
+            }
             self.request.is_standby |= response.header(STANDBY_HEADER).is_some();
         }
         let info = match result.as_ref().map_err(String::clone).and_then(MembersResponse::parse) {
-            Ok(MembersResponse::Running(info)) if self.callers.contains(&url) => {
-                self.check_caller(&url, &info).map(|()| info)
+            Ok(MembersResponse::Running(info)) if self.callers.contains_key(&url) => {
+                self.check_caller(now, &url, &info).map(|()| info)
             }
             Ok(MembersResponse::Running(info)) => self.check_cluster(&info).map(|()| info),
             Ok(MembersResponse::Empty { .. }) => Err("it has no data".into()),
@@ -288,6 +311,9 @@ impl PlaceSearch {
                     return self.handle_consent(now, call, url, info, fx);
                 }
             }
+            Err(cause) if peer.is_running && self.callers.contains_key(&url) => {
+                peer.cause = Some(format!("{cause}. {DISCARD_REMEDY}"));
+            }
             Err(cause) => peer.cause = Some(cause),
         }
         let has_asked_all = !self.poll.is_waiting() && self.deadline().is_none();
@@ -298,10 +324,10 @@ impl PlaceSearch {
         self.token.as_deref() == Some(DEFAULT_CLUSTER_TOKEN)
     }
 
-    /// The ID of the cluster that the founders form with the default token.
-    fn default_cluster_id(&self) -> ClusterId {
-        let ids = self.founders.iter().map(|urls| MemberId::derive(urls, DEFAULT_CLUSTER_TOKEN));
-        ClusterId::derive(ids)
+    /// The ID of the cluster that the founders form.
+    fn listed_cluster_id(&self) -> ClusterId {
+        let token = self.token.as_deref().unwrap_or(DEFAULT_CLUSTER_TOKEN);
+        ClusterId::derive(self.founders.iter().map(|urls| MemberId::derive(urls, token)))
     }
 
     /// Checks that the flags mean this cluster.
@@ -313,7 +339,7 @@ impl PlaceSearch {
         if !self.has_default_token() || planted!(JoinAnyCluster) {
             return Ok(());
         }
-        let own = self.default_cluster_id();
+        let own = self.listed_cluster_id();
         let shared = self.founders.iter().filter(|urls| has_member_at(info, *urls)).count();
         let listed = self.founders.len();
         // A list may have grown by this member. The cluster then has no member outside it.
@@ -334,49 +360,59 @@ impl PlaceSearch {
     /// Like [`Self::check_cluster`], for a member that no list names. Any cluster may dial an address
     /// that it once had. So with the default token, it must have another member of the list, or
     /// have been founded from the list.
-    fn check_caller(&mut self, url: &Url, info: &ClusterInfo) -> Result<(), String> {
+    fn check_caller(&mut self, now: Instant, url: &Url, info: &ClusterInfo) -> Result<(), String> {
         let others = self.founders.iter().flatten().filter(|it| !self.request.has_url(it));
         let has_founder = has_member_at(info, others);
-        let has_this_member = has_member_at(info, &self.request.urls);
-        if self.has_default_token() && !has_founder && info.cluster != self.default_cluster_id() {
-            // Only its dials block this member then, so the wait ends with them.
-            if let Some(peer) = self.poll.peer_mut(url) {
-                peer.is_running = has_this_member;
-            }
+        if self.has_default_token() && !has_founder && info.cluster != self.listed_cluster_id() {
             return Err(
-                "it dials this address, but its cluster has no other listed member, and the \
-                        token is the default. If that cluster is the right one, add this member \
-                        with 'quorate join'"
+                "its cluster has no other listed member, and the token is the default. If \
+                        that cluster is the right one, add this member with 'quorate join'"
                     .into(),
             );
         }
-        if !has_founder && !has_this_member {
-            self.check_sole_cluster(info)?;
+        if !has_founder && !has_member_at(info, &self.request.urls) {
+            self.check_successor(now, url, info).map_err(|cause| {
+                format!(
+                    "its cluster has no founder, and may be a copy: {cause}. If it has the data that \
+                     you want to keep, add one founder to it with 'quorate join'"
+                )
+            })?;
+        } else if let Some(caller) = self.callers.get_mut(url) {
+            caller.was_related = true;
         }
         self.check_cluster(info)
     }
 
-    /// A cluster without this member and without a founder may be a forced or restored copy, beside
-    /// members that are only unreachable. So joining it takes the same evidence as forming: all
-    /// founders are empty, and no other member with data responds.
-    fn check_sole_cluster(&self, info: &ClusterInfo) -> Result<(), String> {
-        let mut responders =
-            self.poll.peers().iter().filter(|(_, peer)| peer.is_running && peer.is_reachable);
+    /// Checks that a cluster without any founder is the successor of the listed one.
+    ///
+    /// It may instead be a restored or forced copy, beside members that are only unreachable. A founder
+    /// that joined it would serve old data for good. So all founders must be empty, as for forming.
+    /// That suffices for a caller that had the founders a moment ago, because an operator has forced it
+    /// while they waited. Any other must have the listed ID, which a restore changes, and must be the
+    /// only cluster that has shown data.
+    fn check_successor(&self, now: Instant, url: &Url, info: &ClusterInfo) -> Result<(), String> {
+        let caller = self.callers.get(url).ok_or("it has not dialled")?;
+        let mut with_data = self.poll.peers().iter().filter(|(_, peer)| peer.is_running);
+        let rival = with_data.find(|(url, _)| !has_member_at(info, [*url]));
+        if !caller.was_related {
+            if info.cluster != self.listed_cluster_id() {
+                return Err("it was restored, or founded from another list".into());
+            }
+            if let Some((url, _)) = rival {
+                return Err(format!("{url} has had the data of another cluster"));
+            }
+            if now >= caller.last_dial + CALLER_TIMEOUT {
+                return Err("it has stopped dialling".into());
+            }
+        }
         if !self.are_founders_empty {
             return Err(
-                "its cluster has no founder, and may be a copy. Only founders join it, when \
-                        all of them run empty, without -initial-cluster-state existing. If that \
-                        cluster is the right one, you can also add this member with 'quorate join'"
+                "only founders join it by themselves, once all of them run empty, without \
+                        -initial-cluster-state existing"
                     .into(),
             );
         }
-        match responders.find(|(url, _)| !has_member_at(info, [*url])) {
-            Some((url, _)) => Err(format!(
-                "its cluster has no founder, and {url} has the data of another one. Stop the \
-                 members of the cluster that you do not want to keep"
-            )),
-            None => Ok(()),
-        }
+        Ok(())
     }
 
     fn listing(&self, info: &ClusterInfo) -> Listing {
@@ -471,8 +507,8 @@ fn has_data(response: &CallResponse) -> bool {
 
 /// Whether the response to an [`inquiry`] says that its sender has another token, or admits no process.
 /// etcd does not know the route.
-fn lacks_token(response: &CallResponse) -> bool {
-    response.header(OTHER_TOKEN_HEADER).is_some() || response.status == 404
+fn refuses_token(response: &CallResponse) -> bool {
+    [403, 404].contains(&response.status) && response.header(TOKEN_ACCEPTED_HEADER).is_none()
 }
 
 /// Whether a member of the cluster has one of these peer URLs.
@@ -561,29 +597,42 @@ mod tests {
         assert!(search.check_cluster(&founded("a=http://a:1,x=http://x:1")).is_err());
 
         let caller = Url::parse_list("http://x:1").unwrap();
-        search.add_caller(now, &caller);
-        assert!(search.check_caller(&caller[0], &founded("c=http://c:1,x=http://x:1")).is_err());
-        assert!(search.check_caller(&caller[0], &founded("a=http://a:1,c=http://c:1")).is_ok());
+        search.add_caller(now, MemberId(7), &caller);
+        assert!(
+            search.check_caller(now, &caller[0], &founded("c=http://c:1,x=http://x:1")).is_err()
+        );
+        assert!(
+            search.check_caller(now, &caller[0], &founded("a=http://a:1,c=http://c:1")).is_ok()
+        );
     }
 
     #[test]
-    fn caller_without_a_founder_counts_only_with_the_evidence_of_forming() {
-        let callers = Url::parse_list("http://x:1,http://y:1").unwrap();
-        for (members, are_founders_empty, does_y_respond, is_accepted) in [
-            ("x=http://x:1", false, false, false),
-            ("x=http://x:1", true, false, true),
-            ("x=http://x:1", true, true, false),
-            ("x=http://x:1,y=http://y:1", true, true, true),
-            ("a=http://a:1,x=http://x:1", false, true, true),
-            ("c=http://c:1,x=http://x:1", false, true, true),
-        ] {
-            let mut search = PlaceSearch { are_founders_empty, ..search("own", None) };
-            search.add_caller(Instant::default(), &callers);
-            search.poll.peer_mut(&callers[1]).unwrap().is_running = true;
-            search.poll.peer_mut(&callers[1]).unwrap().is_reachable = does_y_respond;
-            let checked = search.check_caller(&callers[0], &cluster(LIST, members));
-            assert_eq!(checked.is_ok(), is_accepted, "{members} {are_founders_empty} {checked:?}");
-        }
+    fn caller_without_a_founder_is_joined_only_as_the_successor() {
+        let (urls, now) = (Url::parse_list("http://x:1,http://y:1").unwrap(), Instant::default());
+        let (forced, restored) =
+            (cluster(LIST, "x=http://x:1"), cluster("x=http://x:1", "x=http://x:1"));
+        let dialled = |token| {
+            let mut search = PlaceSearch { are_founders_empty: true, ..search(token, None) };
+            search.add_caller(now, MemberId(7), &urls);
+            search
+        };
+        let joins =
+            |search: &mut PlaceSearch, now, info| search.check_caller(now, &urls[0], info).is_ok();
+
+        let mut search = dialled(DEFAULT_CLUSTER_TOKEN);
+        assert!(joins(&mut search, now, &forced));
+        assert!(!joins(&mut search, now + CALLER_TIMEOUT, &forced), "its list was corrected");
+        search.poll.peer_mut(&urls[1]).unwrap().is_running = true;
+        assert!(!joins(&mut search, now, &forced), "another member has data");
+
+        let mut search = dialled("own");
+        search.poll.peer_mut(&urls[1]).unwrap().is_running = true;
+        assert!(!joins(&mut search, now, &restored));
+        let before = cluster("x=http://x:1", "a=http://a:1,x=http://x:1,y=http://y:1");
+        assert!(joins(&mut search, now, &before));
+        assert!(joins(&mut search, now, &restored), "it was forced while the founders waited");
+        search.are_founders_empty = false;
+        assert!(!joins(&mut search, now, &restored));
     }
 
     #[test]

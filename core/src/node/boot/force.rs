@@ -25,7 +25,7 @@ use crate::config::Config;
 use crate::internal::Effects;
 use crate::raft::{Entry, EntryKind, HardState, Log};
 use crate::state::cluster::Cluster;
-use crate::state::cluster::identity::Identity;
+use crate::state::cluster::identity::{Identity, Nonce};
 use crate::state::cluster::json::ConfChangeContext;
 use crate::state::entry::conf_change::{ConfChange, ConfChangeKind};
 use crate::state::v2::store::{Command, Store, StoreImage, Verb};
@@ -56,6 +56,8 @@ pub(super) struct LogRewrite {
     pub(super) removed: Vec<MemberId>,
     /// The membership before the removals.
     cluster: Cluster,
+    /// The others may have committed another nonce in place of one that is only in the log.
+    committed_nonce: Option<Nonce>,
     /// The term and the index of the next entry.
     next: LogId,
 }
@@ -114,7 +116,7 @@ impl ForceNewCluster {
         let hard = HardState { commit: loaded.log.last().index, ..loaded.hard };
         let latest = rewrite_log(local, image, hard, &loaded.log)
             .map_or_else(|cluster| cluster, |it| it.cluster);
-        let nonce = rewrite.cluster.nonce.or_else(|| roster.map(|it| it.nonce));
+        let nonce = rewrite.committed_nonce.or_else(|| roster.map(|it| it.nonce));
         let mut survey =
             QuorumSurvey::new(loaded.owner, nonce, now).with_peer_slack(config.peer_slack());
         survey.add_peers(rewrite.cluster.iter().chain(latest.iter()).chain(&listed));
@@ -218,6 +220,7 @@ fn rewrite_log(
     let mut store = image.map_or_else(Store::new, |image| Store::from_image(image.clone()));
     let mut cluster = Cluster::from_image(store.as_image());
     let mut tail: Vec<Entry> = Vec::new();
+    let mut committed_nonce = cluster.nonce;
     for index in log.base().index + 1..=log.last().index {
         let Some(entry) = log.get(index) else { continue };
         if index > hard.commit && entry.kind != EntryKind::Normal {
@@ -225,6 +228,9 @@ fn rewrite_log(
             continue;
         }
         apply_membership(entry, &mut cluster, &mut store);
+        if index <= hard.commit {
+            committed_nonce = cluster.nonce;
+        }
         if !tail.is_empty() {
             tail.push(entry.clone());
         }
@@ -234,7 +240,7 @@ fn rewrite_log(
         cluster.members.keys().copied().filter(|id| *id != local).collect();
     let promotion = member.learner.then(|| promotion(member));
     let next = LogId { term: hard.term.max(log.last().term).max(1), index: log.last().index + 1 };
-    let mut rewrite = LogRewrite { tail, removed: Vec::new(), cluster, next };
+    let mut rewrite = LogRewrite { tail, removed: Vec::new(), cluster, committed_nonce, next };
     if let Some(promotion) = promotion {
         rewrite.push(&promotion);
     }
@@ -318,6 +324,15 @@ mod tests {
         let last = Entry { term: 3, ..removal(8, ids[1]) };
         let last = Entry { data: ConfChange { id: 0, ..decoded(&last) }.encode(), ..last };
         assert_eq!(rewrite.tail, vec![noop, write(7), last]);
+    }
+
+    #[test]
+    fn only_a_committed_nonce_names_the_cluster() {
+        let (mut entries, ids) = three_members();
+        entries.push(nonce_entry(4));
+        let log = Log::new(LogId::default(), entries);
+        let nonce = |commit| rewrite_log(ids[0], None, hard(commit), &log).ok()?.committed_nonce;
+        assert!(nonce(3).is_none() && nonce(4).is_some());
     }
 
     fn decoded(entry: &Entry) -> ConfChange {

@@ -38,6 +38,7 @@ use crate::base::tls::TlsRole;
 use crate::base::url::Url;
 use crate::state::cluster::identity::{Incarnation, Introduction};
 use crate::state::cluster::list::InitialCluster;
+pub(super) use unlisted::CALLER_TIMEOUT;
 
 /// The timeout of a request to a peer. It leaves time for one lost SYN.
 const TIMEOUT: Duration = Duration::from_secs(2);

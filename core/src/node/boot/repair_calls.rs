@@ -123,6 +123,13 @@ impl QuorumPoll {
         Self { owner, nonce, poll, responded: BTreeSet::new(), confirmed: BTreeSet::new() }
     }
 
+    /// Polls these members too. Each takes the place of an earlier one at its URL.
+    pub(crate) fn add_members(&mut self, members: &[Member]) {
+        for (url, id) in peer_urls(members, self.owner.member) {
+            self.poll.insert(url, id);
+        }
+    }
+
     /// When the next round is due. There always is one.
     pub(crate) const fn deadline(&self) -> Option<Instant> {
         self.poll.next_round()

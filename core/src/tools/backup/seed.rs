@@ -31,14 +31,14 @@ const TIMEOUT: Duration = Duration::from_secs(3);
 
 /// The consequence of a dial, and the remedies. A forced member dials the founders only with
 /// `-auto-join`, so they are told where it is.
-const HAS_DATA: &str = ", and may have newer data than the backup. First stop this command and all \
-    founders. To keep that data, start that member with -force-new-cluster, and start the founders \
-    with 'quorate join', without -seed. To discard it, stop that member, and start over";
+const HAS_DATA: &str = ". It may have newer data than the backup, or belong to a copy. First stop this \
+    command and all founders. To keep that data, start that member with -force-new-cluster, and start \
+    the founders with 'quorate join', without -seed. To discard it, stop that member, and start over";
 
 /// The same for a caller that does not list this member, and whose cluster has another ID.
-const HAS_REMOVED_FOUNDER: &str = ", although its cluster has removed this founder. To join that \
-    cluster, use 'quorate join', without -seed. Otherwise, correct the -initial-cluster of that \
-    member, restart it, and start over";
+const HAS_NO_FOUNDER: &str = ", because its list names this founder, and its cluster has none. If \
+    that cluster is a copy, stop that member or correct its list, and start over. If it has the data \
+    that you want to keep, use 'quorate join', without -seed";
 
 /// A member with data that has dialled this member.
 #[derive(Clone, Debug)]
@@ -171,7 +171,7 @@ impl Seed {
                 SeedStep::Skip(format!("the cluster of member {} awaits its founders", caller.id))
             }
             Some(SeedCaller { id, seeks_founders: true, .. }) => {
-                SeedStep::Wait(format!("member {id} dials this member{HAS_REMOVED_FOUNDER}"))
+                SeedStep::Wait(format!("member {id} dials this member{HAS_NO_FOUNDER}"))
             }
             Some(caller) if self.will_be_admitted(caller, &mut call) => {
                 SeedStep::Skip(format!("the cluster of member {} has a quorum", caller.id))

@@ -25,7 +25,7 @@ use crate::peer::members::UNLISTED_HEADER;
 const MAX_UNLISTED: usize = 16;
 
 /// How long a founder waits after a call from another cluster. Members dial ten times a second.
-const CALLER_TIMEOUT: Duration = Duration::from_secs(3);
+pub(in crate::node::boot) const CALLER_TIMEOUT: Duration = Duration::from_secs(3);
 
 /// Why this response blocks formation, if it does. It never blocks a member that starts after its
 /// peers have formed the cluster.

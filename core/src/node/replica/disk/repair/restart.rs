@@ -100,10 +100,11 @@ impl RestartCheck {
         result: &Result<CallResponse, String>,
         fx: &mut Effects<'_>,
     ) {
-        if let RestartStep::Polling(poll) = &mut self.step
-            && let Some(info) = poll.handle_response(call, result)
-            && info.has_majority(|voter| poll.has_confirmed(voter))
-        {
+        let RestartStep::Polling(poll) = &mut self.step else { return };
+        let Some(info) = poll.handle_response(call, result) else { return };
+        // This member applies no more entries, so it has missed the latest membership changes.
+        poll.add_members(&info.members);
+        if info.has_majority(|voter| poll.has_confirmed(voter)) {
             self.step = RestartStep::Done;
             let cause = self
                 .blocking_value
