@@ -178,6 +178,7 @@ struct ParsedFlags {
     discovery_tls: Option<DiscoveryTls>,
     /// The cluster token, if `-auto-join` is set.
     auto_join_token: Option<String>,
+    cluster_token: String,
     /// `-initial-cluster-form majority`
     forms_by_majority: bool,
     /// `-migrate-from-etcd`

@@ -31,8 +31,8 @@ pub use crate::base::thresholds::{Threshold, Thresholds};
 pub use crate::compat::internal::*;
 pub use crate::config::storage::wal_segment_bytes;
 pub use crate::peer::checksum::{
-    BodyCheck, CHECKSUM_HEADER, CHUNK_HEADER_BYTES, ChecksumMismatch, ChunkVerifier, StartLine,
-    seal, seal_chunk, verify_head,
+    BodyCheck, CHECKSUM_HEADER, CHUNK_HEADER_BYTES, ChecksumMismatch, ChunkVerifier, SEALED_HEADER,
+    StartLine, seal, seal_chunk, verify_head,
 };
 pub use crate::peer::report::PEER_REPORT_PATH;
 pub use crate::state::v3::keyspace::damage::{

@@ -258,6 +258,31 @@ fn empty_founders_join_a_forced_member_without_a_srv_record() {
 }
 
 #[test]
+fn sole_founder_remembers_a_caller_with_data_that_restarts_without_the_flag() {
+    let flags = ["-auto-join", "-initial-cluster-token=own"];
+    let mut cluster = Cluster::new(2).with_initial(&[0]).with_flags(&flags);
+    cluster.start(0);
+    cluster.await_ready();
+    cluster.put(0, "/key", "kept");
+    let backup = back_up(&cluster);
+    wipe(&mut cluster, 0);
+    assert!(restore_command(&cluster, 0, &backup).output().unwrap().status.success());
+    (0..2).for_each(|member| cluster.start(member));
+    await_voter(&mut cluster, 1);
+    wipe(&mut cluster, 0);
+    cluster.start(0);
+    cluster.await_log(0, "waiting to join");
+    cluster.kill(1);
+    cluster.start_with(1, command(&cluster, 1, &["-force-new-cluster", "-auto-join=false"]));
+    cluster.await_log(0, "it runs without -auto-join");
+    // The reports are five seconds apart, so its listen time is over after two more.
+    cluster.kill(1);
+    cluster.await_log(0, "Connection refused");
+    cluster.start(1);
+    await_voter(&mut cluster, 0);
+}
+
+#[test]
 fn founders_form_although_a_cluster_with_another_token_dials_one() {
     let mut cluster = form(Cluster::new(4));
     wipe(&mut cluster, 0);

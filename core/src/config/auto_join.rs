@@ -13,6 +13,11 @@ impl Config {
         self.parsed().auto_join_token.clone()
     }
 
+    /// `-initial-cluster-token`, with or without `-auto-join`.
+    pub(crate) fn cluster_token(&self) -> String {
+        self.parsed().cluster_token.clone()
+    }
+
     /// Why the previous node of this process has ended, if this is its successor.
     pub(crate) const fn rejoin_cause(&self) -> Option<RejoinCause> {
         self.first_start.rejoin_cause

@@ -17,6 +17,7 @@ impl ParsedFlags {
             given_initial_cluster: has_initial_cluster.then(|| settings.expose("initial-cluster")),
             discovery_tls: DiscoveryTls::read(settings),
             auto_join_token: auto_join::token(settings),
+            cluster_token: settings.value("initial-cluster-token"),
             forms_by_majority: settings.value("initial-cluster-form") == "majority",
             migrates_from_etcd: settings.is_on("migrate-from-etcd"),
             max_learners: settings.count("max-learners"),

@@ -145,7 +145,7 @@ impl Boot {
     /// Does the work that is due at `now`.
     pub(crate) fn wake(&mut self, now: Instant, fx: &mut Effects<'_>) -> Result<(), Failure> {
         let has_found_cluster = self.has_found_cluster();
-        let may_be_duplicate = self.may_be_duplicate();
+        let may_form = self.may_form();
         if self.stage.allows_search()
             && let Some(search) = &mut self.search
         {
@@ -159,7 +159,7 @@ impl Boot {
             // A list of one gets no response that could trigger the decision.
             BootStage::Forming(cluster, forming)
                 if cluster.list.len() == 1
-                    && !may_be_duplicate
+                    && may_form
                     && forming.decision(now) == FormDecision::Form =>
             {
                 if let Some(identity) = self.identity {
@@ -213,14 +213,15 @@ impl Boot {
         };
         let stage = match &self.stage {
             // The time of its decision may have passed. The search wakes it often enough.
-            BootStage::Forming(new, _) if new.list.len() == 1 && self.may_be_duplicate() => None,
+            BootStage::Forming(new, _) if new.list.len() == 1 && !self.may_form() => None,
             stage => stage.deadline(),
         };
         stage.into_iter().chain(srv_refresh).chain(search).min()
     }
 
-    fn may_be_duplicate(&self) -> bool {
-        self.search.as_ref().is_some_and(|search| search.may_be_duplicate())
+    /// Whether the search, if there is one, has found no sign of a member with data.
+    fn may_form(&self) -> bool {
+        self.search.as_ref().is_none_or(|it| !it.has_found_cluster() && !it.may_be_duplicate())
     }
 
     fn has_found_cluster(&self) -> bool {

@@ -18,6 +18,10 @@ use crc32fast::{Hasher, hash};
 /// so that no changed line ending can both hide it and alter one of them.
 pub const CHECKSUM_HEADER: &str = "x-quorate-checksum";
 
+/// Says that a request has a checksum. One changed bit can hide that header, and the stream that the
+/// request opens would then have no checksums for as long as it lasts.
+pub const SEALED_HEADER: &str = "x-quorate-sealed";
+
 /// The headers of etcd's protocol. Other headers are not covered, because proxies change them.
 const ETCD_HEADERS: [&str; 6] = [
     "x-server-from",
@@ -69,8 +73,13 @@ pub fn verify_head<'a>(
     headers: impl Iterator<Item = (&'a str, &'a [u8])>,
 ) -> Result<Option<BodyCheck>, ChecksumMismatch> {
     let headers = Vec::from_iter(headers);
-    let value = headers.iter().find(|(name, _)| name.eq_ignore_ascii_case(CHECKSUM_HEADER));
-    let Some((_, value)) = value.filter(|_| !planted!(TrustPeerBytes)) else { return Ok(None) };
+    let find = |wanted| headers.iter().find(|(name, _)| name.eq_ignore_ascii_case(wanted));
+    let value = match (find(CHECKSUM_HEADER), find(SEALED_HEADER)) {
+        _ if planted!(TrustPeerBytes) => return Ok(None),
+        (Some((_, value)), _) => value,
+        (None, Some(_)) => return Err(ChecksumMismatch),
+        (None, None) => return Ok(None),
+    };
     let (head, body) = parse(value).ok_or(ChecksumMismatch)?;
     let is_intact = head == head_checksum(start, headers.into_iter(), body);
     is_intact.then(|| Some(BodyCheck::new(body))).ok_or(ChecksumMismatch)
@@ -223,6 +232,16 @@ mod tests {
                 assert_eq!(read(&changed, read_len), (intact.into(), Err(ChecksumMismatch)));
             }
         }
+    }
+
+    #[test]
+    fn sealed_request_is_refused_if_its_checksum_is_hidden() {
+        let verify = |names: &[&str]| {
+            let headers = names.iter().map(|name| (*name, &b"1"[..]));
+            verify_head(StartLine::Request("/raft", ""), headers).map(|check| check.is_some())
+        };
+        assert_eq!(verify(&["x-quorate-checksul"]), Ok(false));
+        assert_eq!(verify(&["x-quorate-checksul", SEALED_HEADER]), Err(ChecksumMismatch));
     }
 
     #[test]

@@ -23,8 +23,9 @@ pub(crate) const STATUS_OWN_REQUEST: u16 = 508;
 /// The sender repeats that, because the cluster forgets it if a `POST` ends after the removal.
 pub(crate) const STANDBY_HEADER: &str = "x-quorate-standby";
 
-/// Set in a 403 if the token was right, so the sender has found its cluster.
-pub(crate) const TOKEN_ACCEPTED_HEADER: &str = "x-quorate-token-accepted";
+/// Set in a refusal if the member has another `-initial-cluster-token`. Only this shows that its
+/// cluster is not the sender's.
+pub(crate) const OTHER_TOKEN_HEADER: &str = "x-quorate-other-token";
 
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct JoinRequest {

@@ -18,7 +18,7 @@ use crate::interface::progress::Progress;
 use crate::interface::{MembersRequest, Request, Response, View};
 use crate::internal::PeerAccess;
 use crate::peer::join::{
-    JoinRequest, STANDBY_HEADER, STATUS_OWN_REQUEST, TOKEN_ACCEPTED_HEADER, process_id,
+    JoinRequest, OTHER_TOKEN_HEADER, STANDBY_HEADER, STATUS_OWN_REQUEST, process_id,
 };
 use crate::peer::members::CONFIRMED_BY_QUORUM;
 use crate::state::cluster::learner::needs_manual_promotion;
@@ -31,7 +31,10 @@ const NO_LEADER: &str = "it has data, but no leader. Start the other members tha
 /// The settings that decide which processes a member admits. By default, it admits none.
 #[derive(Clone, Debug, Default)]
 pub struct JoinPolicy {
+    /// Set with `-auto-join`.
     token: Option<String>,
+    /// `-initial-cluster-token`, with or without that flag.
+    cluster_token: String,
     process: String,
     requires_certificate: bool,
     checks_certificate_hosts: bool,
@@ -67,6 +70,7 @@ impl JoinPolicy {
             access: PeerAccess::of(config),
             founders: founders.unwrap_or_default(),
             token: config.auto_join_token(),
+            cluster_token: config.cluster_token(),
             process: process_id(&config.entropy),
             requires_certificate: config.security.client.demand || config.security.peer.demand,
             checks_certificate_hosts: PeerLinkConfig::of(config).checks_certificate_hosts,
@@ -105,9 +109,11 @@ impl JoinPolicy {
         view: &View,
     ) -> Result<JoinStep, Reply> {
         let error = |status, message: &str| reply::text_error(status, format!("{message}\n"));
-        let forbid = |message| {
+        let refuse_token = |message| {
             let mut reply = error(403, message);
-            reply.headers.push((TOKEN_ACCEPTED_HEADER, "true".into()));
+            if JoinRequest::decode(&head.query, &self.cluster_token).is_none() {
+                reply.headers.push((OTHER_TOKEN_HEADER, "true".into()));
+            }
             reply
         };
         if !matches!(head.method, Method::Get | Method::Post) {
@@ -120,16 +126,17 @@ impl JoinPolicy {
             }
             _ if !view.formed => return Err(error(503, "it is starting, or has no data")),
             None => {
-                return Err(error(403, "it runs without -auto-join: restart it with that flag"));
+                return Err(refuse_token("it runs without -auto-join: restart it with that flag"));
             }
-            Some(None) => return Err(error(403, "it has a different -initial-cluster-token")),
+            Some(None) => return Err(refuse_token("it has a different -initial-cluster-token")),
             Some(Some(request)) => request,
         };
         // Only its host then tells a member from a client, so no flag turns that check off.
         let may_be_client = access.may_admit_clients(view) && !planted!(AdmitClientCertificate);
         match certificate {
             None if self.requires_certificate || view.auth.enabled || view.users.enabled() => {
-                return Err(forbid(
+                return Err(error(
+                    403,
                     "with auth or client certificates, -auto-join needs a peer certificate: set \
                      -peer-client-cert-auth on all members, or use 'quorate join'",
                 ));
@@ -138,10 +145,14 @@ impl JoinPolicy {
                 if (self.checks_certificate_hosts || may_be_client)
                     && !request.urls.iter().all(|url| certificate.is_valid_for(url)) =>
             {
-                return Err(forbid("the peer certificate is not valid for the advertised URLs"));
+                return Err(error(
+                    403,
+                    "the peer certificate is not valid for the advertised URLs",
+                ));
             }
             Some(_) if may_be_client && !self.is_expected(&request, view) => {
-                return Err(forbid(
+                return Err(error(
+                    403,
                     "with auth and one CA for peers and clients, only members and founders may \
                      join: run 'quorate member add' as root, or set -peer-cert-allowed-cn on all \
                      members",

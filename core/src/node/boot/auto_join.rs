@@ -26,9 +26,10 @@ use crate::config::flags::DEFAULT_CLUSTER_TOKEN;
 use crate::config::{Config, RejoinCause};
 use crate::internal::Effects;
 use crate::peer::join::{
-    JOIN_PATH, JoinRequest, STANDBY_HEADER, STATUS_OWN_REQUEST, TOKEN_ACCEPTED_HEADER, process_id,
+    JOIN_PATH, JoinRequest, OTHER_TOKEN_HEADER, STANDBY_HEADER, STATUS_OWN_REQUEST, process_id,
 };
 use crate::peer::members::CONFIRM_QUERY;
+use crate::state::cluster::identity::Nonce;
 
 const POLL_INTERVAL: Duration = Duration::from_millis(250);
 const POLL_TIMEOUT: Duration = Duration::from_secs(5);
@@ -93,13 +94,15 @@ struct PolledPeer {
     cause: Option<String>,
     /// What its last response says about this member, if that had a member list.
     listing: Option<Listing>,
+    /// The cluster whose member list has named it last, unless it is a founder.
+    named_by: Option<(ClusterId, Option<Nonce>)>,
 }
 
 #[derive(Debug)]
 struct Caller {
     id: MemberId,
     last_dial: Instant,
-    /// Whether its last response has refused this member's token.
+    /// Whether its last response has said that it has another token.
     is_stranger: bool,
     /// Whether any of its responses has listed this member or a founder.
     was_related: bool,
@@ -179,7 +182,7 @@ impl PlaceSearch {
         }
     }
 
-    /// Whether the caller at `urls` has refused this member's token.
+    /// Whether the caller at `urls` has said that it has another token.
     pub(super) fn is_stranger(&self, urls: &[Url]) -> bool {
         urls.iter().filter_map(|url| self.callers.get(url)).any(|caller| caller.is_stranger)
     }
@@ -190,6 +193,17 @@ impl PlaceSearch {
         self.callers.iter().filter(move |(url, _)| has_data(*url)).map(|(_, caller)| caller.id)
     }
 
+    fn add_members(&mut self, now: Instant, info: &ClusterInfo) {
+        for url in info.members.iter().flat_map(|member| &member.peer_urls) {
+            self.add_peers(now, [url]);
+            let is_founder =
+                self.founders.iter().flatten().any(|it| it.canonical() == url.canonical());
+            if let Some(peer) = self.poll.peer_mut(url).filter(|_| !is_founder) {
+                peer.named_by = Some((info.cluster, info.nonce));
+            }
+        }
+    }
+
     fn add_peers<'a>(&mut self, now: Instant, urls: impl IntoIterator<Item = &'a Url>) {
         // Each request names this member's URLs, so no peer can be asked before they are known.
         if self.request.urls.is_empty() {
@@ -198,7 +212,8 @@ impl PlaceSearch {
         for url in urls {
             let is_own = self.request.has_url(url);
             if !is_own || self.token.is_some() {
-                let peer = PolledPeer { is_running: is_own, cause: None, listing: None };
+                let peer =
+                    PolledPeer { is_running: is_own, cause: None, listing: None, named_by: None };
                 self.poll.add_due(url.clone(), peer, now);
             }
         }
@@ -280,9 +295,9 @@ impl PlaceSearch {
         if let Ok(response) = result {
             let had_data = core::mem::replace(&mut peer.is_running, has_data(response));
             if let Some(caller) = self.callers.get_mut(&url) {
-                caller.is_stranger = refuses_token(response);
-                // A caller that restarts responds like an empty process.
-                peer.is_running = !caller.is_stranger && (peer.is_running || had_data);
+                caller.is_stranger = response.header(OTHER_TOKEN_HEADER).is_some();
+                // A caller that restarts responds like an empty process, and may have other flags.
+                peer.is_running = had_data || peer.is_running && !caller.is_stranger;
             }
             self.request.is_standby |= response.header(STANDBY_HEADER).is_some();
         }
@@ -290,7 +305,10 @@ impl PlaceSearch {
             Ok(MembersResponse::Running(info)) if self.callers.contains_key(&url) => {
                 self.check_caller(now, &url, &info).map(|()| info)
             }
-            Ok(MembersResponse::Running(info)) => self.check_cluster(&info).map(|()| info),
+            Ok(MembersResponse::Running(info)) => self
+                .check_named(&url, &info)
+                .and_then(|()| self.check_cluster(&info))
+                .map(|()| info),
             Ok(MembersResponse::Empty { .. }) => Err("it has no data".into()),
             Err(cause) => Err(cause),
         };
@@ -304,7 +322,7 @@ impl PlaceSearch {
                     ConfirmedBy::Mixed => Some("it has etcd members: use 'quorate join'".into()),
                     ConfirmedBy::Responder(cause) => Some(cause.clone()),
                 };
-                self.add_peers(now, info.members.iter().flat_map(|member| &member.peer_urls));
+                self.add_members(now, &info);
                 if info.confirmed_by == ConfirmedBy::Quorum
                     || planted!(JoinAfterRefusal) && self.admission == Some(call)
                 {
@@ -357,6 +375,19 @@ impl PlaceSearch {
         ))
     }
 
+    /// A member that is down stays listed, and a restored copy with the same token may run at its URL.
+    fn check_named(&self, url: &Url, info: &ClusterInfo) -> Result<(), String> {
+        let named_by = self.poll.peers().get(url).and_then(|peer| peer.named_by);
+        let Some((cluster, nonce)) = named_by else { return Ok(()) };
+        if cluster == info.cluster && nonce.zip(info.nonce).is_none_or(|(old, new)| old == new) {
+            return Ok(());
+        }
+        Err(format!(
+            "cluster {cluster} lists this URL, but another cluster runs there. If that one is right, \
+             add this member with 'quorate join'"
+        ))
+    }
+
     /// Like [`Self::check_cluster`], for a member that no list names. Any cluster may dial an address
     /// that it once had. So with the default token, it must have another member of the list, or
     /// have been founded from the list.
@@ -374,7 +405,7 @@ impl PlaceSearch {
             self.check_successor(now, url, info).map_err(|cause| {
                 format!(
                     "its cluster has no founder, and may be a copy: {cause}. If it has the data that \
-                     you want to keep, add one founder to it with 'quorate join'"
+                     you want to keep, add the founders to it with 'quorate join'"
                 )
             })?;
         } else if let Some(caller) = self.callers.get_mut(url) {
@@ -393,7 +424,8 @@ impl PlaceSearch {
     fn check_successor(&self, now: Instant, url: &Url, info: &ClusterInfo) -> Result<(), String> {
         let caller = self.callers.get(url).ok_or("it has not dialled")?;
         let mut with_data = self.poll.peers().iter().filter(|(_, peer)| peer.is_running);
-        let rival = with_data.find(|(url, _)| !has_member_at(info, [*url]));
+        let rival =
+            with_data.find(|(url, _)| !self.request.has_url(url) && !has_member_at(info, [*url]));
         if !caller.was_related {
             if info.cluster != self.listed_cluster_id() {
                 return Err("it was restored, or founded from another list".into());
@@ -503,12 +535,6 @@ impl PlaceSearch {
 /// Whether the response to an [`inquiry`] comes from a member with data. Any other responds with 503.
 fn has_data(response: &CallResponse) -> bool {
     [200, 403].contains(&response.status)
-}
-
-/// Whether the response to an [`inquiry`] says that its sender has another token, or admits no process.
-/// etcd does not know the route.
-fn refuses_token(response: &CallResponse) -> bool {
-    [403, 404].contains(&response.status) && response.header(TOKEN_ACCEPTED_HEADER).is_none()
 }
 
 /// Whether a member of the cluster has one of these peer URLs.
@@ -633,6 +659,15 @@ mod tests {
         assert!(joins(&mut search, now, &restored), "it was forced while the founders waited");
         search.are_founders_empty = false;
         assert!(!joins(&mut search, now, &restored));
+    }
+
+    #[test]
+    fn named_member_counts_only_for_the_cluster_that_has_named_it() {
+        let (mut search, now) = (search("own", None), Instant::default());
+        let (url, members) = (Url::parse("http://x:1").unwrap(), "a=http://a:1,x=http://x:1");
+        search.add_members(now, &cluster(LIST, members));
+        assert!(search.check_named(&url, &cluster(LIST, members)).is_ok());
+        assert!(search.check_named(&url, &cluster("x=http://x:1", "x=http://x:1")).is_err());
     }
 
     #[test]

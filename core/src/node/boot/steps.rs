@@ -408,9 +408,7 @@ impl Boot {
                 let earlier = NewCluster::new(list, new_cluster.params, &new_cluster.local.name)?;
                 self.form(now, earlier, identity, fx)
             }
-            (FormDecision::Form, _) if self.has_found_cluster() || self.may_be_duplicate() => {
-                BootStage::Forming(new_cluster, forming)
-            }
+            (FormDecision::Form, _) if !self.may_form() => BootStage::Forming(new_cluster, forming),
             (FormDecision::Late, _) if self.search.as_ref().is_some_and(|it| it.has_applied()) => {
                 BootStage::Forming(new_cluster, forming)
             }

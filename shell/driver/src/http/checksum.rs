@@ -4,7 +4,7 @@ use hyper::header::{HOST, HeaderValue};
 use hyper::{HeaderMap, Request, Response};
 use quorate_core::base::http::{Reply, RequestHead};
 use quorate_core::internal::{
-    BodyCheck, CHECKSUM_HEADER, ChecksumMismatch, StartLine, seal, verify_head,
+    BodyCheck, CHECKSUM_HEADER, ChecksumMismatch, SEALED_HEADER, StartLine, seal, verify_head,
 };
 use tracing::warn;
 
@@ -14,6 +14,7 @@ fn pairs(headers: &HeaderMap) -> impl Iterator<Item = (&str, &[u8])> {
 
 /// Adds the checksum to a request with this `body`.
 pub(crate) fn seal_request<B>(request: &mut Request<B>, body: &[u8]) {
+    request.headers_mut().insert(SEALED_HEADER, HeaderValue::from_static("1"));
     let start = StartLine::Request(request.uri().path(), request.uri().query().unwrap_or(""));
     let value = HeaderValue::try_from(seal(start, pairs(request.headers()), body));
     let others = std::mem::take(request.headers_mut());

@@ -15,9 +15,9 @@ pub(crate) fn log_notice(notice: &Notice) {
         Notice::FoundersAbsent { founders, members } => warn!(
             event = "founders_absent",
             "no listed founder is a member, so this member keeps dialling {}. That keeps them from \
-             forming this cluster again. If they will not return, or this cluster is a copy, list \
-             its members in the SRV records or in -initial-cluster, which needs a restart. They \
-             are {members}",
+             forming this cluster again. If this cluster is a copy, restart it with its own \
+             -initial-cluster-token and -initial-cluster, and keep it out of the original's list. \
+             If the founders will not return, list the current members instead: {members}",
             founders.join(", ")
         ),
         Notice::AuthLeftOff => warn!(

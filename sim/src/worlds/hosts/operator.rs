@@ -177,12 +177,16 @@ pub(crate) fn poll(world: &mut impl StatusSource) -> NextStep {
         return if is_done { NextStep::EndRun } else { NextStep::CheckConvergence };
     };
     let truth = status::truth(world);
+    // A member stops once it notices that its log is gone.
+    let quorum = truth.working_quorum();
+    let quorum =
+        quorum.filter(|it| !it.hosts.iter().any(|host| world.files(*host).lacks_last_log()));
     if let Some(forced) = forced_start {
         if truth.processes[forced.host].as_ref().is_some_and(|it| it.serves_alone()) {
             finish_forced_start(world, forced);
             return NextStep::Wait;
         }
-    } else if let Some(quorum) = truth.working_quorum() {
+    } else if let Some(quorum) = quorum {
         let WorldParts { host_states, oracles, plan, .. } = world.parts();
         host_states.recovery = None;
         let healthy = host_states.choose_quorum(&plan.liveness, oracles).unwrap_or(quorum.hosts);
