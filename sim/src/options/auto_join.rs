@@ -16,10 +16,6 @@ impl Options {
         self.lists_all_pods = rng.below(2);
         self.state_existing = u64::from(rng.below(4) == 0);
         self.pod_events = [6, 12, 12, 20][rng.index(4)];
-        // Pods are often without a quorum, so their clients hurry when they have one.
-        if self.auto_joins() {
-            self.think_mean_ms = self.think_mean_ms.min(50);
-        }
         // Five founders leave no room to grow.
         if self.auto_joins() && rng.below(4) > 0 {
             self.members = 3;

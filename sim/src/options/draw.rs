@@ -67,9 +67,13 @@ impl Options {
         options.draw_unreadable_values(seed);
         options.prepare_rollback();
         options.draw_neighbours(seed);
+        // Pods often wait to form or to join, and would keep a patient client from the others.
+        if options.auto_joins() {
+            options.client_timeout_ms = options.client_timeout_ms.min(1000);
+        }
         options.draw_sites(seed);
         // Such a cluster is unavailable most of the time, so its clients hurry when it is not.
-        if options.slow_ppm >= 5000 || options.down_ms >= 5000 {
+        if options.slow_ppm >= 5000 || options.down_ms >= 5000 || options.auto_joins() {
             options.think_mean_ms = options.think_mean_ms.min(50) / 2;
         }
         options.shorten_delays();

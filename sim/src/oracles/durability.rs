@@ -58,18 +58,23 @@ struct AckedEntry {
 #[derive(Debug)]
 pub struct Durability {
     members: Vec<Promises>,
-    /// Whether the cluster was rolled back, so that its entries differ from the committed log.
-    is_rolled_back: bool,
+    /// Whether the cluster was rolled back or has forked, so that its entries differ from the committed log.
+    has_forked: bool,
 }
 
 impl Durability {
     pub(super) fn new(members: usize) -> Self {
-        Self { members: (0..members).map(|_| Promises::default()).collect(), is_rolled_back: false }
+        Self { members: (0..members).map(|_| Promises::default()).collect(), has_forked: false }
     }
 
     /// Voids the promises so far, which were about a history that all members have left.
     pub(super) fn on_cluster_rollback(&mut self) {
-        *self = Self { is_rolled_back: true, ..Self::new(self.members.len()) };
+        *self = Self { has_forked: true, ..Self::new(self.members.len()) };
+    }
+
+    /// Records that a forced start has dropped committed entries, and reuses their indexes.
+    pub(super) const fn on_fork(&mut self) {
+        self.has_forked = true;
     }
 
     /// Checks a new leader, which has implicitly voted for itself.
@@ -330,7 +335,7 @@ impl Durability {
         }
         let index = promises.committed_ack;
         let actual = machine.entry(index).map(|e| e.term);
-        let is_same = self.is_rolled_back || actual == committed_log.get(index).map(|e| e.term);
+        let is_same = self.has_forked || actual == committed_log.get(index).map(|e| e.term);
         if actual.is_some() && is_same {
             return Ok(());
         }

@@ -63,6 +63,9 @@ impl Oracles {
         let kept = (base + 1..=log.last_index()).take_while(|it| is_kept(*it) || is_emptied(*it));
         let kept = kept.last().unwrap_or(base);
         self.history = if is_complete { History::Continuous } else { History::Forked { kept } };
+        if !is_complete {
+            self.durability.on_fork();
+        }
     }
 
     /// Whether a forced start has dropped committed entries.

@@ -198,6 +198,8 @@ fn on_lock(world: &mut impl Hosts, host: usize) -> Result<(), Violation> {
     let is_due = stats.verified.is_multiple_of(3);
     let may_lack_memory = options.small_hosts > 0;
     let files = world.files(host);
+    // A restart applies a first write that was never synced, and a power loss may then take it.
+    let applied = if !has_damage && files.has_no_writes() { 0 } else { applied };
     let promises = Promises { is_whole, applied, may_have_bad_downloads };
     let (found, health) = salvage::verify(host, files, promises)?;
     let salvages = may_salvage && (is_due || health != DirHealth::Intact);
@@ -312,6 +314,9 @@ fn on_exit(world: &mut impl Hosts, host: usize, exit: &Exit) -> Result<(), Viola
     let Exit::Refused(refusal, _) = exit else { return Ok(()) };
     let has_other_quorum = damage::roster(world.files(host)).len() > 2;
     let WorldParts { host_states, oracles, .. } = world.parts();
+    // The peers may have told the member of a removal that its roster lacks.
+    let latest = oracles.committed_log().configurations().latest();
+    let has_other_quorum = has_other_quorum && latest.is_none_or(|it| it.voters.len() > 2);
     let watch = &host_states[host].repair;
     let has_hint = |text: &str| refusal.hints.iter().any(|hint| hint.contains(text));
     if let Some(health @ (DirHealth::Intact | DirHealth::Degraded)) = watch.verdict
