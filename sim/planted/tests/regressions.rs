@@ -73,7 +73,8 @@ fn client_history_is_checked_when_no_quorum_is_left() {
 fn cluster_that_cannot_commit_violates_only_liveness() {
     let violation = |seed| {
         // The rule oracles and the operator would object before the liveness phase.
-        let options = Options { rule_checks: 0, operations: 0, ..Options::draw(seed) };
+        let options =
+            Options { rule_checks: 0, operations: 0, neighbours: 0, ..Options::draw(seed) };
         let violation = WorldKind::Lockstep.run(&Scenario::with(seed, options), false).violation;
         // The options for sick disks and damaged files bring the operator back.
         violation.filter(|(_, it)| it.oracle != "operations")

@@ -297,6 +297,7 @@ impl Recovery {
                     } else if let Some(roster) = self.roster.as_ref().filter(has_member)
                         && loaded.log.last().index == 0
                         && loaded.join_members.is_empty()
+                        && !planted!(ForgetResetAtRestart)
                     {
                         // A log that began empty has lost all later writes, and looks torn.
                         loaded.join_members = roster.members();
