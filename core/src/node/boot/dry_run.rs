@@ -12,6 +12,7 @@ use crate::base::disk::{
     DirEntry, DiskError, DiskErrorKind, DiskOps, FileId, Op, OpOutput, OpResult,
 };
 use crate::base::failure::Failure;
+use crate::base::id::LogOwner;
 use crate::base::time::Instant;
 use crate::config::{Config, Settings};
 use crate::internal::{Effects, NodeTask, Output};
@@ -36,6 +37,11 @@ impl DirImage {
         self.files.iter().filter_map(entry).collect()
     }
 
+    /// The member that the roster names.
+    pub(crate) fn roster_owner(&self) -> Option<LogOwner> {
+        Some(Roster::decode(self.files.get(roster::PATH)?)?.owner)
+    }
+
     /// Loads the member, with the repairs that need no peer.
     ///
     /// # Errors
@@ -44,6 +50,7 @@ impl DirImage {
         let mut config = Config::validate(Settings::new(), [1; 32])?;
         // The member may run with `-max-wals`, and have more log than the memory can hold.
         config.storage.segments = 1;
+        let owner = self.roster_owner();
         self.files.retain(|path, file| path != roster::PATH || Roster::decode(file).is_none());
         let identity = self.files.get(IDENTITY).map_or(&[][..], |file| file);
         let identity = Identity::try_next(Some(identity), &config.entropy)?;
@@ -51,6 +58,7 @@ impl DirImage {
         let (mut ops, mut last_call, mut out) = (DiskOps::default(), 0, Vec::new());
         let fx = &mut Effects::new(&mut ops, &mut last_call, &mut out);
         let mut recovery = Recovery::begin(&Arc::new(config), identity, false, fx);
+        recovery.known_owner = owner;
         let (now, mut results) = (Instant::default(), VecDeque::new());
         loop {
             results.extend(fx.ops.drain().filter_map(|op| self.execute(op)));

@@ -73,6 +73,8 @@ pub(super) struct Recovery {
     pub(super) may_drop_force: bool,
     /// Whether the identity was restored from the roster. That counts as a reset.
     pub(super) has_lost_identity: bool,
+    /// The owner of the files in a dry run, which hides the roster so that no peer is asked.
+    pub(super) known_owner: Option<LogOwner>,
     /// The roster of a forced start, if it lists members that a repair has cut from the log.
     pub(super) forced_roster: Option<Roster>,
     /// `None` if no peer can repair this member.
@@ -135,6 +137,7 @@ impl Recovery {
             first_urls: None,
             may_drop_force: false,
             has_lost_identity: false,
+            known_owner: None,
             roster: None,
             is_out_of_service: false,
             has_diverged: false,
@@ -227,7 +230,7 @@ impl Recovery {
             // A reset frees the old log first, so the peers may still help.
             self.cause = refusals::disk(&self.config.data_dir, error).into();
             self.lacks_space = true;
-            let owner = self.usable_roster().map(|roster| roster.owner);
+            let owner = self.usable_roster().map(|roster| roster.owner).or(self.known_owner);
             self.step = RecoveryStep::TakingInventory(Inventory::begin(None, owner, fx));
             return Ok(None);
         }
@@ -309,7 +312,8 @@ impl Recovery {
                         if self.rebuilt.adopted.is_none() { self.rebuilt.snapshot } else { None };
                     let incomplete = loader.incomplete.or(own);
                     self.may_adopt &= self.rebuilt.adopted.is_none();
-                    let owner = self.usable_roster().map(|roster| roster.owner);
+                    let owner =
+                        self.usable_roster().map(|roster| roster.owner).or(self.known_owner);
 
                     self.cause = cause;
                     self.step =

@@ -209,6 +209,8 @@ impl MemberFiles {
                 own.member, own.cluster, other.member, other.cluster
             ))
             .hint("set -wal-dir to the log of this data directory")),
+            // The entries of a log outlive its header, which alone names their owner.
+            (None, None) if log.last.index > 0 => Ok(self.image.roster_owner()),
             (own, other) => Ok(own.or(other)),
         }
     }
