@@ -10,7 +10,7 @@ use alloc::format;
 use alloc::string::{String, ToString as _};
 use alloc::vec::Vec;
 
-use super::forming::CALLER_TIMEOUT;
+use super::forming::caller_timeout;
 use super::join::JoinInfo;
 use super::members_response::{ClusterInfo, ConfirmedBy, MembersResponse};
 use super::peer_poll::PeerPoll;
@@ -433,7 +433,7 @@ impl PlaceSearch {
             if let Some((url, _)) = rival {
                 return Err(format!("{url} has had the data of another cluster"));
             }
-            if now >= caller.last_dial + CALLER_TIMEOUT {
+            if now >= caller.last_dial + caller_timeout(self.slack) {
                 return Err("it has stopped dialling".into());
             }
         }
@@ -647,7 +647,10 @@ mod tests {
 
         let mut search = dialled(DEFAULT_CLUSTER_TOKEN);
         assert!(joins(&mut search, now, &forced));
-        assert!(!joins(&mut search, now + CALLER_TIMEOUT, &forced), "its list was corrected");
+        let later = now + caller_timeout(Duration::ZERO);
+        assert!(!joins(&mut search, later, &forced), "its list was corrected");
+        search.slack = Duration::from_secs(3);
+        assert!(joins(&mut search, later, &forced), "a distant member may have lost one dial");
         search.poll.peer_mut(&urls[1]).unwrap().is_running = true;
         assert!(!joins(&mut search, now, &forced), "another member has data");
 

@@ -38,7 +38,7 @@ use crate::base::tls::TlsRole;
 use crate::base::url::Url;
 use crate::state::cluster::identity::{Incarnation, Introduction};
 use crate::state::cluster::list::InitialCluster;
-pub(super) use unlisted::CALLER_TIMEOUT;
+pub(super) use unlisted::caller_timeout;
 
 /// The timeout of a request to a peer. It leaves time for one lost SYN.
 const TIMEOUT: Duration = Duration::from_secs(2);
@@ -73,6 +73,8 @@ pub struct ClusterFormation {
     callers: BTreeMap<MemberId, String>,
     /// When they are forgotten, unless one of them dials again.
     callers_until: Instant,
+    /// See [`Config::peer_slack`](crate::Config::peer_slack).
+    slack: Duration,
     /// Whether a running cluster is a reason to wait for a place in it, and not to refuse.
     auto_joins: bool,
     report_due: Instant,
@@ -196,6 +198,7 @@ impl ClusterFormation {
             unlisted: BTreeSet::new(),
             callers: BTreeMap::new(),
             callers_until: now,
+            slack: Duration::ZERO,
             report_due: now + RETRY_INTERVAL * 5,
             auto_joins: false,
             reported: None,
@@ -211,6 +214,7 @@ impl ClusterFormation {
 
     /// Listens longer, because the dial of a distant peer takes several round trips.
     pub(super) fn with_peer_slack(mut self, slack: Duration) -> Self {
+        self.slack = slack;
         self.listen_until = self.listen_until + (slack / 2).min(MAX_DIAL_TIME);
         self
     }

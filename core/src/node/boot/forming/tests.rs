@@ -258,3 +258,17 @@ fn late_start_finds_its_cluster_through_an_added_member() {
         members().into_iter().filter(|it| it.id == id("c")).chain([d]).collect();
     assert_eq!(harness.respond_formed("d", MemberId(0xd), &current), FormDecision::Late);
 }
+
+#[test]
+fn founder_waits_for_a_caller_whose_next_dial_was_lost() {
+    for election_seconds in [1, 4, 50] {
+        let election_timeout = Duration::from_secs(election_seconds);
+        let slack = election_timeout - Duration::from_secs(1);
+        let mut forming = Harness::begin().forming.with_peer_slack(slack);
+        let (dialled, urls) = (Instant::default(), Url::parse_list("http://x:1").unwrap());
+        forming.record_foreign_call(dialled, MemberId(7), &urls, true);
+        let next_dial = dialled + election_timeout * 2 + RETRY_INTERVAL;
+        assert!(!forming.may_form(next_dial), "{election_seconds}");
+        assert!(forming.may_form(next_dial + Duration::from_secs(1)), "{election_seconds}");
+    }
+}

@@ -24,8 +24,11 @@ use crate::peer::members::UNLISTED_HEADER;
 /// The maximum number of unlisted members to remember. One is enough to block formation.
 const MAX_UNLISTED: usize = 16;
 
-/// How long a founder waits after a call from another cluster. Members dial ten times a second.
-pub(in crate::node::boot) const CALLER_TIMEOUT: Duration = Duration::from_secs(3);
+/// How long a founder waits after a call from another cluster: a second longer than two election
+/// timeouts, which one lost dial takes. `slack` is [`Config::peer_slack`](crate::Config::peer_slack).
+pub(in crate::node::boot) fn caller_timeout(slack: Duration) -> Duration {
+    Duration::from_secs(3) + slack * 2
+}
 
 /// Why this response blocks formation, if it does. It never blocks a member that starts after its
 /// peers have formed the cluster.
@@ -79,7 +82,7 @@ impl ClusterFormation {
         if !(may_share_token || self.is_sole_founder()) || planted!(IgnoreForeignCall) {
             return;
         }
-        self.callers_until = now + CALLER_TIMEOUT;
+        self.callers_until = now + caller_timeout(self.slack);
         if self.callers.len() < MAX_UNLISTED {
             self.callers.insert(from, Vec::from_iter(urls.iter().map(Url::to_string)).join(","));
         }
