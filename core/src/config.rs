@@ -176,8 +176,8 @@ struct ParsedFlags {
     /// `-initial-cluster` as it was given, unless it is empty.
     given_initial_cluster: Option<String>,
     discovery_tls: Option<DiscoveryTls>,
-    /// The cluster token, if `-auto-join` is set.
-    auto_join_token: Option<String>,
+    /// `-auto-join`
+    auto_joins: bool,
     cluster_token: String,
     /// `-initial-cluster-form majority`
     forms_by_majority: bool,

@@ -10,7 +10,7 @@ use crate::base::error::Refusal;
 impl Config {
     /// The cluster token, if `-auto-join` is set.
     pub(crate) fn auto_join_token(&self) -> Option<String> {
-        self.parsed().auto_join_token.clone()
+        self.parsed().auto_joins.then(|| self.cluster_token())
     }
 
     /// `-initial-cluster-token`, with or without `-auto-join`.
@@ -27,11 +27,6 @@ impl Config {
         self.first_start.rejoin_cause = Some(cause);
         self
     }
-}
-
-/// Reads the cluster token, if `-auto-join` is set.
-pub(super) fn token(settings: &Settings) -> Option<String> {
-    settings.is_on("auto-join").then(|| settings.value("initial-cluster-token"))
 }
 
 /// Refuses the bootstrap flags with which an empty member would not ask its peers first.

@@ -4,7 +4,7 @@ use alloc::string::String;
 
 use super::{
     Bootstrap, CorruptionChecks, DiscoveryTls, Exposure, Monitoring, NetworkConfig, ParsedFlags,
-    PeerLinkConfig, Resources, Settings, auto_join,
+    PeerLinkConfig, Resources, Settings,
 };
 
 impl ParsedFlags {
@@ -16,7 +16,7 @@ impl ParsedFlags {
             given_peer_urls: settings.text("initial-advertise-peer-urls").map(String::from),
             given_initial_cluster: has_initial_cluster.then(|| settings.expose("initial-cluster")),
             discovery_tls: DiscoveryTls::read(settings),
-            auto_join_token: auto_join::token(settings),
+            auto_joins: settings.is_on("auto-join"),
             cluster_token: settings.value("initial-cluster-token"),
             forms_by_majority: settings.value("initial-cluster-form") == "majority",
             migrates_from_etcd: settings.is_on("migrate-from-etcd"),

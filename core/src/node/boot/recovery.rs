@@ -230,7 +230,7 @@ impl Recovery {
             // A reset frees the old log first, so the peers may still help.
             self.cause = refusals::disk(&self.config.data_dir, error).into();
             self.lacks_space = true;
-            let owner = self.usable_roster().map(|roster| roster.owner).or(self.known_owner);
+            let owner = self.usable_roster().map(|roster| roster.owner);
             self.step = RecoveryStep::TakingInventory(Inventory::begin(None, owner, fx));
             return Ok(None);
         }
