@@ -76,7 +76,7 @@ impl fmt::Display for Survivor {
 pub enum QuorumRemedy {
     /// No member responds: start them all.
     StartAll,
-    /// The processes that respond have no cluster yet: start what they wait for.
+    /// The processes that respond have no cluster yet: remove the cause of their wait.
     StartAwaited,
     /// No process that responds has a cluster: start these founders, and any later members.
     StartFounders(Vec<NamedMember>),
@@ -105,9 +105,10 @@ impl fmt::Display for QuorumRemedy {
                 "start the members, or list their client URLs with --endpoints. If all have lost \
                  their data, restore a backup instead: they would form an empty cluster",
             ),
-            Self::StartAwaited => {
-                f.write_str("start the missing members or services, or correct its flags")
-            }
+            Self::StartAwaited => f.write_str(
+                "remove the cause of the wait: start a missing member or service, correct a flag, or \
+                 open a peer port. If a member with data dials, follow the advice above",
+            ),
             Self::StartFounders(missing) => {
                 write!(
                     f,

@@ -182,6 +182,22 @@ fn process_without_a_cluster_reports_what_it_waits_for() {
 }
 
 #[test]
+fn founders_that_all_run_are_referred_to_the_cause_of_their_wait() {
+    let waits = json!({"waitsFor": ["7: it dials this address"]});
+    let report = survey(|member| {
+        let mut replies = responses(member, 0, &waits);
+        let vars =
+            json!({"raft.status": {"id": member.to_string(), "lead": "0"}, "quorate": waits});
+        replies[1] = response(200, &vars.to_string());
+        Ok(replies)
+    });
+    let first = &report.findings[0];
+    assert!(first.what.starts_with("the cluster has not formed yet: 3 of 3"), "{first:?}");
+    assert!(first.what.contains("infra1 waits for 7: it dials this address"), "{first:?}");
+    assert!(first.remedy.starts_with("remove the cause of the wait"), "{first:?}");
+}
+
+#[test]
 fn endpoints_are_named_if_no_member_responds() {
     let report = survey(|_| Err("connection refused".to_string()));
     assert_eq!(severities(&report), [Severity::Error]);

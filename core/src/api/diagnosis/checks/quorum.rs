@@ -62,7 +62,7 @@ pub(super) fn check(
             QuorumRemedy::RepairDisks
         } else if !report.formed && !missing.is_empty() {
             QuorumRemedy::StartFounders(missing)
-        } else if !report.formed && voters.len() == 1 {
+        } else if !report.formed {
             QuorumRemedy::StartAwaited
         } else if report.formed && has_too_few && missing.len() + unable.len() > 0 {
             QuorumRemedy::RestoreVoters { missing, unable, survivor }
