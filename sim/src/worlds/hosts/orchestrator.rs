@@ -231,7 +231,10 @@ pub(super) fn scale_down(world: &mut impl Hosts) {
     }
     let host = replicas - 1;
     if listed_at(host, oracles.committed_log().configurations()).is_some() {
-        membership::request_change(world, Change::Remove { host }, None);
+        // The member may have the last copy of a record.
+        if !host_states.shares_damage {
+            membership::request_change(world, Change::Remove { host }, None);
+        }
     } else if !host_states.is_swapped(host) {
         world.kill_process(host, Crash::Power);
         match keeps_volume {
