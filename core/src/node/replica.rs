@@ -365,9 +365,12 @@ impl Replica {
         for message in self.clients.forwarded.release(&self.cx) {
             self.step_raft(message, fx);
         }
-        let Self { cx, log, peers, clients, expiry, .. } = self;
+        let Self { cx, log, peers, clients, expiry, data_loss, .. } = self;
         let stamp_ttl = |cx: &mut Context, draft| expiry.stamp_local_ttl(cx, peers, draft);
-        clients.proposals.propose(cx, log, stamp_ttl, fx);
+        // Nothing repeats a proposal that is lost with its connection.
+        if !data_loss.will_reconnect() {
+            clients.proposals.propose(cx, log, stamp_ttl, fx);
+        }
         clients.promotions.send(cx, now, &mut clients.conf_changes, fx);
         clients.conf_changes.propose(cx, log, peers, fx);
     }
@@ -443,6 +446,11 @@ impl Replica {
         if let Some(batch) = cx.raft.take_batch() {
             self.expiry.record_arrival(cx, &batch.entries);
             self.log.write(cx, &batch, fx.ops);
+        }
+        // After a reconnect, the messages need their connections. Other changes follow the messages, so
+        // that a removed peer still gets its own.
+        if cx.ready && self.peers.connections.are_closed() {
+            fx.out.extend(self.peers.connections.update(cx).map(Output::Peers));
         }
         let may_send = self.data_loss.may_send();
         for mut outgoing in cx.raft.take_messages().collect::<Vec<_>>() {

@@ -22,6 +22,7 @@ use crate::environment::machine::Machine as _;
 use crate::environment::members::{
     has_host_name, host_address, host_number, peer_url, peer_url_at,
 };
+use crate::report::Violation;
 use crate::report::record::{Actor, Traced};
 use crate::rng::{MessageRng, Traffic};
 
@@ -235,6 +236,14 @@ impl World {
     ) {
         let Some(running) = self.hosts[process.host].process(process) else { return };
         let Some(at) = running.peers.iter().position(|link| link.peer == message.to) else {
+            let view = running.view.as_ref().filter(|view| view.ready);
+            if matches!(message.body, Body::Propose { .. })
+                && running.peers.is_empty()
+                && view.is_some_and(|view| view.cluster.members.contains_key(&message.to))
+            {
+                let detail = "forwards a proposal while it has closed its connections";
+                self.check(Err(Violation::safety("responses", process.host, detail.into())));
+            }
             return;
         };
         let Some(to) = running.peers[at].host else { return };

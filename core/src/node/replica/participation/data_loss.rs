@@ -263,6 +263,11 @@ impl DataLossDetector {
         self.durable_boots.is_some() && (!data_lost || self.file.is_saved())
     }
 
+    /// Whether the write in flight changes the boot IDs, so that its end closes all connections.
+    pub(crate) fn will_reconnect(&self) -> bool {
+        self.file.is_writing() && self.durable_boots.is_some_and(|it| it != self.identity.boots)
+    }
+
     pub(crate) fn mark_if_migrating(&mut self, cx: &Context) {
         if !self.is_marked_migrating && cx.is_migrating() {
             self.is_marked_migrating = true;

@@ -17,6 +17,11 @@ pub(crate) struct Connections {
 }
 
 impl Connections {
+    /// Whether no update has happened since the start or the last reconnect.
+    pub(crate) const fn are_closed(&self) -> bool {
+        self.cluster.is_none()
+    }
+
     /// Returns the peers if they have changed.
     pub(crate) fn update(&mut self, cx: &Context) -> Option<Vec<Peer>> {
         let cluster = cx.members();
