@@ -220,12 +220,14 @@ impl ClusterFormation {
     }
 
     /// With `-auto-join`, no operator decides that a cluster is new, so each dial must have time to arrive.
+    /// An earlier one may have gone to this machine while it was down, and must time out first. So this
+    /// must follow [`Self::with_peer_slack`].
     pub(super) fn with_auto_join(mut self, auto_joins: bool) -> Self {
         self.auto_joins = auto_joins;
         if auto_joins {
             let is_sole = self.poll.peers().is_empty();
             self.listen_until =
-                self.listen_until + if is_sole { REDIAL_TIME } else { MAX_DIAL_TIME };
+                self.listen_until + self.slack + if is_sole { REDIAL_TIME } else { MAX_DIAL_TIME };
         }
         self
     }

@@ -369,8 +369,8 @@ impl Boot {
         let directory = (self.config.data_dir.clone(), identity.incarnation);
         let forming = ClusterFormation::new(local.clone(), members, owner.cluster, directory, now)
             .with_may_join(*may_join)
-            .with_auto_join(self.search.is_some())
             .with_peer_slack(self.config.peer_slack())
+            .with_auto_join(self.search.is_some())
             .with_srv_token(self.srv_refresh.is_some().then(|| params.token.clone()));
         if params.form == FormPolicy::Majority && !may_join && new_cluster.list.len() > 1 {
             let mut initial_wal = InitialWal::begin(&self.config, &new_cluster, identity, fx.ops);

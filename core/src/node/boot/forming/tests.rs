@@ -272,3 +272,25 @@ fn founder_waits_for_a_caller_whose_next_dial_was_lost() {
         assert!(forming.may_form(next_dial + Duration::from_secs(1)), "{election_seconds}");
     }
 }
+
+#[test]
+fn auto_joining_founder_listens_while_a_dial_may_hang() {
+    for slack in [0, 4, 9, 49].map(Duration::from_secs) {
+        let forming = Harness::begin().forming.with_peer_slack(slack).with_auto_join(true);
+        let hanging_until = Instant::default() + Duration::from_millis(1800) + slack;
+        assert!(!forming.may_form(hanging_until), "{slack:?}");
+        assert!(forming.may_form(hanging_until + Duration::from_secs(2)), "{slack:?}");
+    }
+}
+
+#[test]
+fn founder_stops_waiting_once_each_caller_has_stated_another_token() {
+    let (mut forming, now) = (Harness::begin().forming, after_listen());
+    let urls = Url::parse_list("http://x:1").unwrap();
+    for (caller, may_share_token, may_form) in
+        [(7, true, false), (8, true, false), (7, false, false), (9, false, false), (8, false, true)]
+    {
+        forming.record_foreign_call(now, MemberId(caller), &urls, may_share_token);
+        assert_eq!(forming.may_form(now), may_form, "{caller} {may_share_token}");
+    }
+}

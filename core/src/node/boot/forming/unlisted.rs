@@ -24,8 +24,8 @@ use crate::peer::members::UNLISTED_HEADER;
 /// The maximum number of unlisted members to remember. One is enough to block formation.
 const MAX_UNLISTED: usize = 16;
 
-/// How long a founder waits after a call from another cluster: a second longer than two election
-/// timeouts, which one lost dial takes. `slack` is [`Config::peer_slack`](crate::Config::peer_slack).
+/// How long a founder waits after a call from another cluster. That covers a dial that times out, and a
+/// slow one after it. `slack` is [`Config::peer_slack`](crate::Config::peer_slack).
 pub(in crate::node::boot) fn caller_timeout(slack: Duration) -> Duration {
     Duration::from_secs(3) + slack * 2
 }
@@ -70,8 +70,8 @@ impl ClusterFormation {
         }
     }
 
-    /// Records a call from a member of another cluster. `may_share_token` is false without
-    /// `-auto-join`, which alone can ask the caller.
+    /// Records a call from a member of another cluster. `may_share_token` is false if the caller has
+    /// stated another one, and without `-auto-join`, which alone can ask it.
     pub(in crate::node::boot) fn record_foreign_call(
         &mut self,
         now: Instant,
@@ -80,6 +80,9 @@ impl ClusterFormation {
         may_share_token: bool,
     ) {
         if !(may_share_token || self.is_sole_founder()) || planted!(IgnoreForeignCall) {
+            if self.callers.remove(&from).is_some() && self.callers.is_empty() {
+                self.callers_until = now;
+            }
             return;
         }
         self.callers_until = now + caller_timeout(self.slack);

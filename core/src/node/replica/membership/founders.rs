@@ -33,6 +33,9 @@ use crate::storage::origin::OriginKind;
 /// As often as members dial each other, because a founder listens only briefly before it forms.
 const DIAL_INTERVAL: Duration = Duration::from_millis(100);
 
+/// As for the dial of a stream, and it gets the same slack. A founder listens for about that long.
+const DIAL_TIMEOUT: Duration = Duration::from_secs(2);
+
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub(crate) struct FounderDialer {
     /// The members of the list, with the IDs that they had if they were founders. Empty without
@@ -90,11 +93,10 @@ impl FounderDialer {
         }
         self.poll.ask_due(cx.now, |url, ()| {
             let target = format!("{url}{}", StreamKind::Message.path(local.member));
-            let timeout = cx.config.election_timeout * 2;
             let headers = local.stream_headers(NO_RECEIVER);
             fx.http_for(
                 Owner::Founders,
-                Call { headers, ..Call::get(target, TlsRole::Peer, timeout) },
+                Call { headers, ..Call::get(target, TlsRole::Peer, DIAL_TIMEOUT) },
             )
         });
     }
