@@ -178,7 +178,8 @@ struct ParsedFlags {
     discovery_tls: Option<DiscoveryTls>,
     /// `-auto-join`
     auto_joins: bool,
-    cluster_token: String,
+    /// `-initial-cluster-token`, if it is given, or `-auto-join` uses its default.
+    stated_token: Option<String>,
     /// `-initial-cluster-form majority`
     forms_by_majority: bool,
     /// `-migrate-from-etcd`

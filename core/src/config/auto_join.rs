@@ -10,12 +10,13 @@ use crate::base::error::Refusal;
 impl Config {
     /// The cluster token, if `-auto-join` is set.
     pub(crate) fn auto_join_token(&self) -> Option<String> {
-        self.parsed().auto_joins.then(|| self.cluster_token())
+        self.stated_token().filter(|_| self.parsed().auto_joins)
     }
 
-    /// `-initial-cluster-token`, with or without `-auto-join`.
-    pub(crate) fn cluster_token(&self) -> String {
-        self.parsed().cluster_token.clone()
+    /// The cluster token, unless the flags leave it open. Without `-auto-join`, a member that has joined
+    /// or restarted needs none, so the default says nothing about its cluster.
+    pub(crate) fn stated_token(&self) -> Option<String> {
+        self.parsed().stated_token.clone()
     }
 
     /// Why the previous node of this process has ended, if this is its successor.

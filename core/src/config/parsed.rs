@@ -11,13 +11,15 @@ impl ParsedFlags {
     /// Never fails: validation has checked all but the bootstrap flags, whose error is stored.
     pub(super) fn read(settings: &Settings) -> Self {
         let has_initial_cluster = settings.non_empty("initial-cluster").is_some();
+        let auto_joins = settings.is_on("auto-join");
+        let has_token = auto_joins || settings.given("initial-cluster-token").is_some();
         Self {
             bootstrap: Bootstrap::read(settings),
             given_peer_urls: settings.text("initial-advertise-peer-urls").map(String::from),
             given_initial_cluster: has_initial_cluster.then(|| settings.expose("initial-cluster")),
             discovery_tls: DiscoveryTls::read(settings),
-            auto_joins: settings.is_on("auto-join"),
-            cluster_token: settings.value("initial-cluster-token"),
+            auto_joins,
+            stated_token: has_token.then(|| settings.value("initial-cluster-token")),
             forms_by_majority: settings.value("initial-cluster-form") == "majority",
             migrates_from_etcd: settings.is_on("migrate-from-etcd"),
             max_learners: settings.count("max-learners"),

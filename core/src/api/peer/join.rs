@@ -33,8 +33,8 @@ const NO_LEADER: &str = "it has data, but no leader. Start the other members tha
 pub struct JoinPolicy {
     /// Set with `-auto-join`.
     token: Option<String>,
-    /// `-initial-cluster-token`, with or without that flag.
-    cluster_token: String,
+    /// See [`Config::stated_token`].
+    stated_token: Option<String>,
     process: String,
     requires_certificate: bool,
     checks_certificate_hosts: bool,
@@ -70,7 +70,7 @@ impl JoinPolicy {
             access: PeerAccess::of(config),
             founders: founders.unwrap_or_default(),
             token: config.auto_join_token(),
-            cluster_token: config.cluster_token(),
+            stated_token: config.stated_token(),
             process: process_id(&config.entropy),
             requires_certificate: config.security.client.demand || config.security.peer.demand,
             checks_certificate_hosts: PeerLinkConfig::of(config).checks_certificate_hosts,
@@ -111,7 +111,8 @@ impl JoinPolicy {
         let error = |status, message: &str| reply::text_error(status, format!("{message}\n"));
         let refuse_token = |message| {
             let mut reply = error(403, message);
-            if JoinRequest::decode(&head.query, &self.cluster_token).is_none() {
+            let differs = |token| JoinRequest::decode(&head.query, token).is_none();
+            if self.stated_token.as_deref().is_some_and(differs) {
                 reply.headers.push((OTHER_TOKEN_HEADER, "true".into()));
             }
             reply
