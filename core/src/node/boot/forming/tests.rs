@@ -294,3 +294,10 @@ fn founder_stops_waiting_once_each_caller_has_stated_another_token() {
         assert_eq!(forming.may_form(now), may_form, "{caller} {may_share_token}");
     }
 }
+
+#[test]
+fn peer_that_has_lost_its_whole_log_is_no_witness_of_a_removal() {
+    let mut harness = Harness::begin();
+    assert_eq!(harness.respond_formed("a", id("a"), &[]), FormDecision::Wait);
+    assert!(harness.missing()[0].1.contains("it knows no members"));
+}
