@@ -367,8 +367,9 @@ impl Replica {
         }
         let Self { cx, log, peers, clients, expiry, data_loss, .. } = self;
         let stamp_ttl = |cx: &mut Context, draft| expiry.stamp_local_ttl(cx, peers, draft);
-        // Nothing repeats a proposal that is lost with its connection.
-        if !data_loss.will_reconnect() {
+        // Nothing repeats a proposal that is lost with its connection. And without a stream, each would
+        // need a request of its own, for which only a few can queue.
+        if !data_loss.will_reconnect() && !cx.awaits_leader_stream() {
             clients.proposals.propose(cx, log, stamp_ttl, fx);
         }
         clients.promotions.send(cx, now, &mut clients.conf_changes, fx);

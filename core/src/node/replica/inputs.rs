@@ -265,6 +265,7 @@ impl Replica {
                 // Peers learn of new boot IDs only in the handshake, so reopen all connections.
                 if self.data_loss.handle_disk(cx, done, fx.ops) {
                     cx.view_dirty = true;
+                    cx.record_reconnect();
                     self.peers.connections = Connections::default();
                     fx.out.push(Output::Peers(Vec::new()));
                 }

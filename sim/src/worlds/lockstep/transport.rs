@@ -68,6 +68,13 @@ impl World {
                 self.queue.push(time + MS, Event::Connect { process, to });
             }
         }
+        // A member that reconnects loses its streams, even if the next update finds them open again.
+        if peers.is_empty() {
+            for (peer, direction) in std::mem::take(&mut running.streams) {
+                let input = Box::new(Input::Stream { peer, direction, is_open: false });
+                self.queue.push(time + MS, Event::Input(process, input));
+            }
+        }
         let is_peer = |link: &Link| peers.iter().any(|peer| peer.id == link.peer);
         for host in old.iter().filter(|link| !is_peer(link)).filter_map(|link| link.host) {
             self.disconnect(process, host);

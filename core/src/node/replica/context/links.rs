@@ -39,11 +39,13 @@ struct Streams {
     outgoing: u32,
     incoming: u32,
     changed_at: Instant,
+    /// Set from a reconnect until the peer has dialled again: when to stop waiting for that.
+    awaited_until: Option<Instant>,
 }
 
 impl Streams {
     const fn none(now: Instant) -> Self {
-        Self { outgoing: 0, incoming: 0, changed_at: now }
+        Self { outgoing: 0, incoming: 0, changed_at: now, awaited_until: None }
     }
 
     const fn state(self) -> LinkState {
@@ -77,12 +79,28 @@ impl Links {
         };
         *count = if is_open { *count + 1 } else { count.saturating_sub(1) };
         streams.changed_at = now;
+        streams.awaited_until.take_if(|_| is_open && direction == StreamDirection::Incoming);
         self.is_reported = true;
         self.update_at = now;
     }
 }
 
 impl Context {
+    /// Records that this member closes all its connections, in order to open them again.
+    pub(crate) fn record_reconnect(&mut self) {
+        let until = self.now + SETTLE_TIME + self.config.election_timeout;
+        for streams in self.links.peers.values_mut().filter(|it| it.incoming > 0) {
+            streams.awaited_until = Some(until);
+        }
+    }
+
+    /// Whether the stream that carries this member's messages to its leader is about to return. The wait
+    /// needs no timer, because each heartbeat wakes the member.
+    pub(crate) fn awaits_leader_stream(&self) -> bool {
+        let streams = self.raft.leader().and_then(|leader| self.links.peers.get(&leader));
+        streams.and_then(|it| it.awaited_until).is_some_and(|until| self.now < until)
+    }
+
     /// Renews the status of the links if that is due, and requests a view if it has changed.
     pub(crate) fn update_links(&mut self) {
         let now = self.now;
