@@ -106,8 +106,8 @@ impl fmt::Display for QuorumRemedy {
                  their data, restore a backup instead: they would form an empty cluster",
             ),
             Self::StartAwaited => f.write_str(
-                "remove the cause of the wait: start a missing member or service, correct a flag, or \
-                 open a peer port. If a member with data dials, follow the advice above",
+                "if the wait lasts, remove its cause: start a missing member or service, correct a flag, \
+                 or open a peer port. If a member with data dials, follow the advice above",
             ),
             Self::StartFounders(missing) => {
                 write!(
