@@ -113,6 +113,8 @@ pub struct Divergence {
     is_repairing: bool,
     /// Whether its last view was out of service. A snapshot from the leader can repair it.
     is_out: bool,
+    /// Whether it has installed a snapshot. Without one, it differs even if a client deletes the extra key.
+    pub(crate) has_installed: bool,
     /// The members to which the damage was copied.
     copies: BTreeSet<MemberId>,
 }
@@ -129,6 +131,7 @@ impl Divergence {
             was_out: false,
             is_repairing: false,
             is_out: false,
+            has_installed: false,
             copies: BTreeSet::new(),
         }
     }
@@ -203,7 +206,8 @@ impl Divergence {
             return Some("the member has not restarted".to_owned());
         }
         // The restart must repair the member.
-        let differs = !self.was_out || self.damage.is_in(own) && !self.is_repairing;
+        let has_damage = !self.has_installed || self.damage.is_in(own);
+        let differs = !self.was_out || has_damage && !self.is_repairing;
         let is_out = differs && self.has_majority;
         if own.is_out_of_service() != is_out || own.ready == is_out {
             return Some(format!("the member differs: {differs}; it is ready: {}", own.ready));

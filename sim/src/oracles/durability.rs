@@ -128,6 +128,11 @@ impl Durability {
         self.members[node].has_blank_log = true;
     }
 
+    pub(super) fn on_traceless_loss(&mut self, node: usize) {
+        let promises = &mut self.members[node];
+        promises.has_blank_log |= promises.replaced;
+    }
+
     pub(super) fn on_swap(&mut self, a: usize, b: usize) {
         self.members.swap(a, b);
     }

@@ -83,8 +83,10 @@ impl Oracles {
     }
 
     /// Records that a member has lost its log before any other file showed that it had one. It may start
-    /// as a new member, but its votes and acknowledgements still bind it, so it must have sent none.
+    /// as a new member, but its votes and acknowledgements still bind it, so it must have sent none. Only
+    /// an older copy of its directory can lack the trace of those.
     pub(crate) fn on_traceless_loss(&mut self, node: usize) {
+        self.durability.on_traceless_loss(node);
         self.bootstrap.on_replace(node);
     }
 

@@ -68,6 +68,10 @@ impl File {
         let mut after = before.clone();
         let changed = change(&mut after);
         let differing = before.iter().zip(&after).enumerate().filter(|(_, (old, new))| old != new);
+        // Bytes that a pending write replaces cannot go bad.
+        if differing.clone().all(|(at, _)| self.is_overwritten(at as u64)) {
+            return false;
+        }
         for (at, (_, new)) in differing {
             self.durable.put(at as u64, &[*new]);
             if let Some(page_cache) = &mut self.page_cache {
@@ -76,6 +80,12 @@ impl File {
         }
         self.corrupt |= changed;
         changed
+    }
+
+    fn is_overwritten(&self, at: u64) -> bool {
+        self.pending.iter().any(|change| {
+            matches!(change, PendingChange::Write(it) if (it.at..it.at + it.bytes.len() as u64).contains(&at))
+        })
     }
 
     pub(super) const fn set_corrupt(&mut self, is_corrupt: bool) {

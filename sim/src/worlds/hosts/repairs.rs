@@ -1,6 +1,8 @@
 //! The `repair` oracle: a member repairs what is damaged and nothing else, discards no more than it
 //! must, and ends with intact files. It also compares each start with the verdict of `verify`.
 
+use std::collections::BTreeSet;
+
 use quorate_core::base::corruption::CheckEvent;
 use quorate_core::base::disk::Op;
 use quorate_core::base::note::Note;
@@ -13,6 +15,7 @@ use quorate_core::internal::{
 use quorate_core::peer::members::{CONFIRMED_BY_QUORUM, CONFIRMED_HEADER};
 use quorate_core::peer::records::RECORDS_PATH;
 use quorate_core::peer::transfer::FILE_PREFIX;
+use quorate_core::raft::{Body, Message};
 use quorate_core::storage::disk_state::IDENTITY;
 use quorate_core::tools::salvage::DirHealth;
 
@@ -43,6 +46,8 @@ pub(super) struct RepairWatch {
     verdict: Option<DirHealth>,
     /// The index of the snapshot that a reset must keep, because only the log is damaged.
     intact_snapshot: Option<u64>,
+    /// The indexes of the snapshots that leaders have sent. The note of an installation may come too late.
+    offered_snapshots: BTreeSet<u64>,
     has_loaded: bool,
     has_asked_peers: bool,
     /// Whether a peer has told the process that a quorum runs.
@@ -81,6 +86,9 @@ impl RepairWatch {
             self.has_seen_quorum |= response.header(CONFIRMED_HEADER) == Some(CONFIRMED_BY_QUORUM);
             self.has_seen_log |=
                 response.status == 200 && response.header("x-quorate-log").is_some();
+        }
+        if let Input::Peer { message: Message { body: Body::Snapshot(snapshot), .. }, .. } = input {
+            self.offered_snapshots.insert(snapshot.last.index);
         }
         if let Input::Computed { result, .. } = input {
             self.idle_scans += u64::from(result.has_damaged_values());
@@ -129,11 +137,10 @@ pub(super) fn on_output(world: &mut impl Hosts, host: usize, output: &Output) {
             check_cause(world, host, event).and_then(|()| on_event(world, host, event))
         }
         Output::Note(Note::Applied { last, .. }) => {
-            world.parts().host_states[host].applied.on_apply(last.index);
-            Ok(())
-        }
-        Output::Note(Note::SnapshotInstalled { last }) => {
-            world.parts().host_states[host].applied.on_install(last.index);
+            let state = &mut world.parts().host_states[host];
+            state
+                .applied
+                .on_apply(last.index, state.repair.offered_snapshots.contains(&last.index));
             Ok(())
         }
         Output::Note(Note::BootDecided { restart: true, .. }) => on_loaded(world, host),

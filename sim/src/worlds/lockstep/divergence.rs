@@ -3,6 +3,7 @@
 //!
 //! The other oracles assume equal states, so they have ended before, and the clients are idle.
 
+use quorate_core::base::note::Note;
 use quorate_core::interface::View;
 use quorate_core::internal::Output;
 use quorate_core::node::{MemberCopy, Node};
@@ -101,6 +102,10 @@ impl World {
         let Some(DivergencePhase { oracle, .. }) = &mut self.divergence else { return };
         let verdict = outputs.iter().try_for_each(|output| match output {
             Output::Publish(view) => oracle.on_publish(host, view),
+            Output::Note(Note::SnapshotInstalled { .. }) => {
+                oracle.has_installed |= host == oracle.host;
+                Ok(())
+            }
             Output::Send(message) => Divergence::on_send(host, self.hosts[host].view(), message),
             _ => Ok(()),
         });
