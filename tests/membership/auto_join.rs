@@ -295,6 +295,18 @@ fn founders_form_although_a_cluster_with_another_token_dials_one() {
 }
 
 #[test]
+fn founders_wait_for_a_caller_that_states_no_token() {
+    let mut cluster = Cluster::new(4).with_initial(&[0, 1, 2]);
+    (0..3).for_each(|member| cluster.start(member));
+    cluster.await_ready();
+    wipe(&mut cluster, 0);
+    let list = cluster.peer_list(&[0, 3]);
+    let flags = ["-auto-join", "-initial-cluster", &list, "-initial-cluster-token=new"];
+    [0, 3].into_iter().for_each(|member| cluster.start_with_args(member, &flags));
+    cluster.await_log(0, "has shown data, so no new cluster forms");
+}
+
+#[test]
 fn seed_restores_nothing_beside_a_cluster_that_has_removed_its_founder() {
     let mut cluster = Cluster::new(2).with_initial(&[0]).with_flags(&["-auto-join"]);
     cluster.start(0);

@@ -4,6 +4,7 @@
 use std::fs;
 use std::path::{Path, PathBuf};
 
+use crate::support::client::Client;
 use crate::support::cluster::copy_dir;
 use crate::support::cluster::{Cluster, dir_contents};
 use crate::support::corruption::{last_segment, overwrite, written_len};
@@ -95,6 +96,31 @@ fn member_recovers_from_a_stale_copy_of_the_same_boot() {
     cluster.await_log(member, RECOVERED);
     cluster.await_ready();
     cluster.await_converged("/");
+}
+
+/// The member reconnects as soon as it is ready, and the pipeline has room for only 64 messages.
+#[test]
+fn writes_that_wait_for_a_recovering_member_all_succeed() {
+    let mut cluster = Cluster::started(3);
+    let member = (cluster.leader() + 1) % 3;
+    let saved = save_copy(&cluster, member);
+    cluster.kill(member);
+    cluster.start(member);
+    cluster.await_ready();
+    fill(&cluster, member, 3);
+    cluster.kill(member);
+    restore_copy(&cluster, member, &saved);
+    let (url, client) = (cluster.url(member, "/v2/keys/burst"), Client::new());
+    let post = || wait_for("the member listens", || client.post(&url, "value=x").ok());
+    std::thread::scope(|scope| {
+        let writers = Vec::from_iter((0..200).map(|_| scope.spawn(post)));
+        cluster.start(member);
+        for writer in writers {
+            let response = writer.join().unwrap();
+            assert_eq!(response.status, 201, "{}", response.body);
+        }
+    });
+    cluster.await_log(member, RECOVERED);
 }
 
 /// In etcd, two members that lack a write form a quorum and overwrite it, although it was
