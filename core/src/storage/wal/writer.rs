@@ -431,7 +431,8 @@ impl Wal {
         }
         self.stage = WalStage::Open;
         self.durable_snapshot_index = self.state.newest_mark();
-        let Some(last) = self.inflight.pop_back() else { return WalEvent::Progress };
+        // The repair may have waited for space, and no later write need show that this has ended.
+        let Some(last) = self.inflight.pop_back() else { return WalEvent::RoomChanged };
         self.inflight.clear();
         if let Some(current) = &mut self.current {
             current.durable = last.end();

@@ -275,6 +275,22 @@ fn start_on_full_disk_waits_for_space() {
 }
 
 #[test]
+fn start_on_full_disk_reports_space_without_a_write() {
+    let mut world = idle_harness(9);
+    world.disk.copy_on_write = true;
+    world.append_entries(3, 300, 0);
+    world.step_disk();
+    world.disk.kill_process();
+    world.disk.full = true;
+    world.restart();
+    world.run_until_idle();
+    assert!(world.wal.space_error().is_some());
+    (world.disk.full, world.free_space_events) = (false, 0);
+    retry(&mut world);
+    assert!(world.wal.space_error().is_none() && world.free_space_events > 0);
+}
+
+#[test]
 fn intermittently_full_disk_loses_nothing() {
     for seed in 1..200 {
         let mut world = idle_harness(seed);
