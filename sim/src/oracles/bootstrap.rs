@@ -303,7 +303,9 @@ impl BootState {
             let is_empty = |it: &MemberReport| it.from == reports[at].from && !it.formed;
             reports[at].formed && reports[at..].iter().any(is_empty)
         };
-        let current = (0..reports.len()).filter(|at| !is_outdated(*at));
+        // A peer that has lost its whole log neither refuses nor confirms.
+        let is_blank = |at: usize| reports[at].formed && reports[at].members.members.is_empty();
+        let current = (0..reports.len()).filter(|at| !is_outdated(*at) && !is_blank(*at));
         let reports: Vec<&MemberReport> = current.map(|at| &reports[at]).collect();
         let reports = || reports.iter().copied();
         let refused = |report: &&MemberReport| {

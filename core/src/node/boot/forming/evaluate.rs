@@ -53,7 +53,7 @@ impl LocalMember {
         let members = json::decode_members(&response.body).map_err(|error| error.to_string())?;
         // Such a list is no evidence of a removal, nor of anything else.
         if members.is_empty() {
-            return Err("it knows no members yet: its leader must restore its log".into());
+            return Err("it has lost its log, and knows no members".into());
         }
         Ok(if response.header(STATE_HEADER) == Some(STATE_FORMING) {
             ResponseOutcome::State(self.compare_forming(remote, &members))

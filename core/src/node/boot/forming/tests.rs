@@ -299,5 +299,5 @@ fn founder_stops_waiting_once_each_caller_has_stated_another_token() {
 fn peer_that_has_lost_its_whole_log_is_no_witness_of_a_removal() {
     let mut harness = Harness::begin();
     assert_eq!(harness.respond_formed("a", id("a"), &[]), FormDecision::Wait);
-    assert!(harness.missing()[0].1.contains("it knows no members"));
+    assert!(harness.missing()[0].1.contains("knows no members"));
 }
