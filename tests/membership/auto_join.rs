@@ -16,7 +16,7 @@ use crate::support::dns::MockDnsServer;
 use crate::support::membership::{add, id_of, join, list_members, remove};
 use crate::support::refusal::{run, run_explain};
 use crate::support::undo;
-use crate::support::wait::wait_until;
+use crate::support::wait::{wait_for, wait_until};
 
 /// Starts three founders with one key. A fourth member is left to the test.
 fn form(cluster: Cluster) -> Cluster {
@@ -304,6 +304,17 @@ fn founders_wait_for_a_caller_that_states_no_token() {
     let flags = ["-auto-join", "-initial-cluster", &list, "-initial-cluster-token=new"];
     [0, 3].into_iter().for_each(|member| cluster.start_with_args(member, &flags));
     cluster.await_log(0, "has shown data, so no new cluster forms");
+}
+
+#[test]
+fn last_founder_tells_the_others_that_it_still_listens() {
+    let flags = ["-auto-join", "-election-timeout=50000"];
+    let mut cluster = Cluster::new(2).with_flags(&flags);
+    cluster.start(1);
+    let (url, client) = (cluster.peer_url(1) + "/members", Client::new());
+    let response =
+        wait_for("it lists the founders", || client.get(&url).ok().filter(|it| it.status == 200));
+    assert_eq!(response.header("x-quorate-listening"), Some("true"));
 }
 
 #[test]

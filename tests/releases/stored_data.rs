@@ -65,6 +65,11 @@ fn data_of_0_6_1_opens() {
     assert_opens("0.6.1");
 }
 
+#[test]
+fn data_of_0_6_2_opens() {
+    assert_opens("0.6.2");
+}
+
 fn assert_opens(release: &str) {
     let mut restarted = Cluster::new(1);
     let files = restarted.dir().to_owned();

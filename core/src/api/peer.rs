@@ -123,6 +123,9 @@ pub fn members(view: &View) -> Reply {
     if !view.unlisted.is_empty() {
         reply.headers.push(("X-Quorate-Unlisted", headers::encode_unlisted(&view.unlisted)));
     }
+    if view.status().is_some_and(|status| status.is_listening) {
+        reply.headers.push(("X-Quorate-Listening", "true".into()));
+    }
     if view.formed {
         let known = view.peers.iter().map(|(id, known)| (*id, known.incarnation));
         reply.headers.push(("X-Quorate-Known", headers::encode_known(known)));

@@ -55,6 +55,8 @@ pub(crate) struct MemberStatus {
     pub(crate) offered_entries: Option<Arc<OfferedEntries>>,
     /// The member's IDs, while a start with `-force-new-cluster` has not removed its peers yet.
     pub(crate) forcing: Option<LogOwner>,
+    /// Whether the member is a founder that still listens for the members of an earlier cluster.
+    pub(crate) is_listening: bool,
     /// Only `compat` writes and reads this.
     pub(crate) released_orders: Vec<EtcdSnapshotOrder>,
 }

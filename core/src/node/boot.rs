@@ -314,6 +314,11 @@ impl Boot {
         }
     }
 
+    /// Whether such a contact may still be on its way.
+    pub(crate) const fn is_listening(&self) -> bool {
+        matches!(&self.stage, BootStage::Forming(_, forming) if forming.is_listening())
+    }
+
     /// Whether this member knows of a cluster: it is joining one, or writing its initial WAL, which
     /// may already be durable.
     pub(crate) const fn has_cluster(&self) -> bool {

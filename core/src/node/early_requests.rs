@@ -38,6 +38,7 @@ struct PublishedState {
     formed: bool,
     is_forming: bool,
     forcing: Option<LogOwner>,
+    is_listening: bool,
     unlisted: BTreeSet<MemberId>,
 }
 
@@ -101,6 +102,7 @@ impl EarlyRequests {
             formed: boot.has_cluster(),
             is_forming: boot.is_forming(),
             forcing: boot.forcing(),
+            is_listening: boot.is_listening(),
             unlisted: boot.unlisted_contacts(),
         });
         if self.published != published {
@@ -140,6 +142,7 @@ fn view_before_start(boot: &Boot) -> View {
         stored_records: boot.stored_records(),
         offered_entries: boot.offered_entries(),
         forcing: boot.forcing(),
+        is_listening: boot.is_listening(),
         ..MemberStatus::default()
     })
 }

@@ -82,6 +82,9 @@ pub fn find_incarnation(member: MemberId, header: &str) -> Option<Incarnation> {
 /// are not in its initial cluster.
 pub const UNLISTED_HEADER: &str = "x-quorate-unlisted";
 
+/// Set while a founder has not listened long enough to know that no such member contacts it.
+pub(crate) const LISTENING_HEADER: &str = "x-quorate-listening";
+
 /// Encodes the value of [`UNLISTED_HEADER`].
 pub fn encode_unlisted(members: &BTreeSet<MemberId>) -> String {
     members.iter().map(MemberId::to_string).collect::<Vec<_>>().join(",")

@@ -13,6 +13,9 @@
 //! contact shows that the cluster was formed before, so the contacted member does not form it again,
 //! and polls the sender too. It reports the contact in its responses, which stops the other members.
 //!
+//! A contact takes time to arrive, so each member listens for a while, and says so in its responses.
+//! The cluster forms only once all members have listened, also the one that has started last.
+//!
 //! The responses also carry each member's incarnation (the random ID of its data directory). From
 //! then on, a process with the same flags but another directory is not accepted as that member.
 
@@ -36,6 +39,7 @@ use crate::base::note::Note;
 use crate::base::time::{Duration, Instant};
 use crate::base::tls::TlsRole;
 use crate::base::url::Url;
+use crate::peer::members::LISTENING_HEADER;
 use crate::state::cluster::identity::{Incarnation, Introduction};
 use crate::state::cluster::list::InitialCluster;
 pub(super) use unlisted::caller_timeout;
@@ -67,6 +71,8 @@ pub struct ClusterFormation {
     poll: PeerPoll<MemberId, FormingPeer>,
     /// When this member has listened long enough to form.
     listen_until: Instant,
+    /// Whether that time had not come at the last wake.
+    is_listening: bool,
     /// Members with this cluster ID that have contacted this member, but are not on the list.
     unlisted: BTreeSet<MemberId>,
     /// The members of other clusters whose dials block formation, and their URLs.
@@ -110,6 +116,8 @@ struct FormingPeer {
     added: bool,
     /// Why the peer's last response blocks forming: members that are not on the list contacted it.
     unlisted_cause: Option<String>,
+    /// Whether its last response says that it has not listened long enough to rule that out.
+    is_listening: bool,
 }
 
 impl FormingPeer {
@@ -123,6 +131,7 @@ impl FormingPeer {
             voters: Vec::new(),
             added: false,
             unlisted_cause: None,
+            is_listening: false,
         }
     }
 
@@ -195,6 +204,7 @@ impl ClusterFormation {
             poll,
             local: Box::new(local),
             listen_until: now + MIN_LISTEN_TIME,
+            is_listening: true,
             unlisted: BTreeSet::new(),
             callers: BTreeMap::new(),
             callers_until: now,
@@ -259,6 +269,7 @@ impl ClusterFormation {
         now: Instant,
         mut next_call: impl FnMut() -> CallId,
     ) -> Vec<(CallId, Call)> {
+        self.is_listening = now < self.listen_until;
         if now >= self.callers_until {
             self.callers.clear();
         }
@@ -272,7 +283,7 @@ impl ClusterFormation {
         calls
     }
 
-    /// When [`ClusterFormation::due_requests`] has the next request. Without peers: when the
+    /// When [`ClusterFormation::due_requests`] must be called next. Without peers: when the
     /// decision or a report is due.
     pub fn deadline(&self) -> Option<Instant> {
         if self.poll.peers().is_empty() {
@@ -282,7 +293,17 @@ impl ClusterFormation {
                 (false, _) => self.report_due,
             });
         }
-        self.poll.deadline()
+        self.poll.deadline().into_iter().chain(self.is_listening.then_some(self.listen_until)).min()
+    }
+
+    /// Whether this member must still tell its peers that a contact may be on its way.
+    pub(super) const fn is_listening(&self) -> bool {
+        self.is_listening
+    }
+
+    /// Whether this member and its peers have listened long enough for contacts.
+    fn have_all_listened(&self, now: Instant) -> bool {
+        now >= self.listen_until && !self.poll.peers().values().any(|peer| peer.is_listening)
     }
 
     /// Returns a log event with the missing peers and the causes, if one is due and has changed.
@@ -318,7 +339,7 @@ impl ClusterFormation {
     /// Whether the listen time is over, and the last response of every other founder says that it is
     /// empty, with the same list.
     pub(super) fn are_founders_empty(&self, now: Instant) -> bool {
-        now >= self.listen_until
+        self.have_all_listened(now)
             && self.poll.peers().values().all(|peer| peer.added || peer.state == PeerState::Ready)
     }
 
@@ -347,6 +368,7 @@ impl ClusterFormation {
         self.poll.retry(id, now);
         let Some(peer) = self.poll.peer_mut(&id) else { return FormDecision::Wait };
         peer.unlisted_cause = result.as_ref().ok().and_then(unlisted::unlisted_cause);
+        peer.is_listening = result.as_ref().is_ok_and(|it| it.header(LISTENING_HEADER).is_some());
         let missing = |cause: String| ResponseOutcome::State(PeerState::Missing(cause));
         let (outcome, incarnation) = match result {
             Err(cause) => (missing(cause), None),

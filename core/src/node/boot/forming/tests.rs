@@ -53,13 +53,22 @@ impl Harness {
 
     /// Responds as the empty peer `name`, which has the same list and was contacted by `unlisted`.
     fn respond_empty(&mut self, name: &str, now: Instant, unlisted: &str) -> FormDecision {
+        self.respond_empty_with(name, now, (UNLISTED_HEADER, unlisted))
+    }
+
+    fn respond_empty_with(
+        &mut self,
+        name: &str,
+        now: Instant,
+        extra: (&str, &str),
+    ) -> FormDecision {
         let header = |name: &str, value: &str| (name.to_owned(), value.to_owned());
         let cluster = self.forming.owner().cluster.to_string();
         let headers = vec![
             header("x-etcd-cluster-id", &cluster),
             header(STATE_HEADER, STATE_FORMING),
             header(MEMBER_HEADER, &id(name).to_string()),
-            header(UNLISTED_HEADER, unlisted),
+            header(extra.0, extra.1),
         ];
         let body = Bytes::from(json::encode_members(&members()));
         self.respond(name, now, CallResponse { status: 200, headers, body })
@@ -300,4 +309,17 @@ fn peer_that_has_lost_its_whole_log_is_no_witness_of_a_removal() {
     let mut harness = Harness::begin();
     assert_eq!(harness.respond_formed("a", id("a"), &[]), FormDecision::Wait);
     assert!(harness.missing()[0].1.contains("knows no members"));
+}
+
+#[test]
+fn founders_wait_until_the_last_one_has_listened() {
+    let (mut harness, now) = (Harness::begin(), after_listen());
+    assert_eq!(harness.respond_empty("a", now, ""), FormDecision::Wait);
+    assert_eq!(
+        harness.respond_empty_with("b", now, (LISTENING_HEADER, "true")),
+        FormDecision::Wait
+    );
+    assert!(!harness.forming.are_founders_empty(now));
+    harness.send_due_requests();
+    assert_eq!(harness.respond_empty("b", now, ""), FormDecision::Form);
 }

@@ -111,7 +111,8 @@ impl ClusterFormation {
         if planted!(FormAloneAtOnce) && self.poll.peers().is_empty() {
             return true;
         }
-        self.unlisted.is_empty() && !reported() && now >= self.listen_until.max(self.callers_until)
+        let is_contacted = !self.unlisted.is_empty() || now < self.callers_until || reported();
+        self.have_all_listened(now) && !is_contacted
     }
 
     /// Whether the report names a contact from an unlisted member, which shows that a cluster exists.
