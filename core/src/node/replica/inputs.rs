@@ -242,6 +242,19 @@ impl Replica {
         }
     }
 
+    /// Closes all connections. The next wake opens them again.
+    fn reconnect(&mut self, fx: &mut Effects<'_>) {
+        let cx = &mut self.cx;
+        cx.view_dirty = true;
+        cx.record_reconnect();
+        // A closed link no longer reports what has become of its snapshot.
+        for peer in Vec::from_iter(cx.other_members().map(|member| member.id)) {
+            cx.raft.snapshot_ended(peer, false);
+        }
+        self.peers.connections = Connections::default();
+        fx.out.push(Output::Peers(Vec::new()));
+    }
+
     /// Passes the result of a disk operation to its owner.
     fn handle_disk(&mut self, owner: Option<Owner>, done: &OpResult, fx: &mut Effects<'_>) {
         let cx = &mut self.cx;
@@ -262,12 +275,9 @@ impl Replica {
             }
             Some(Owner::Origin) => self.origin.handle_disk(cx, done, fx.ops),
             Some(Owner::DataLoss) => {
-                // Peers learn of new boot IDs only in the handshake, so reopen all connections.
+                // Peers learn of new boot IDs only in the handshake.
                 if self.data_loss.handle_disk(cx, done, fx.ops) {
-                    cx.view_dirty = true;
-                    cx.record_reconnect();
-                    self.peers.connections = Connections::default();
-                    fx.out.push(Output::Peers(Vec::new()));
+                    self.reconnect(fx);
                 }
             }
             Some(Owner::Quarantine) => {
