@@ -110,6 +110,9 @@ impl BootObserver {
                 Output::Notice(Notice::FormingBlocked { .. }) => {
                     counts.count(Branch::WaitForUnlistedMember);
                 }
+                Output::Notice(Notice::ForceDeclined { .. }) => {
+                    counts.count(Branch::IgnoreForceFlag)
+                }
                 Output::Halt(Exit::Refused(refusal, _)) => {
                     counts.count(find(REFUSALS, &refusal.message).unwrap_or(Branch::RefuseOther));
                 }

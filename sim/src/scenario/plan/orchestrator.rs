@@ -11,6 +11,9 @@ use crate::rng::{RngStream, SimRng};
 /// Microseconds in a millisecond.
 const MS: u64 = 1000;
 
+/// The length of the faults in the runs of `world`.
+const SHORT_RUN_MS: u64 = 20_000;
+
 /// The steps of a join, as triggers name them. Each is too short for a fault at a random time.
 const JOIN_STEPS: [&str; 6] = [
     "note BootDecided",
@@ -47,6 +50,11 @@ impl Plan {
             add(0, Fault::Triggered(TriggeredFault { skip, length_us, ..kill }));
             let scale = Fault::Scale { replicas: 5, keeps_volumes: false, adds_members: false };
             add(safety_us / 8, scale);
+        }
+        // A short run draws too few events to delete a pod.
+        if options.safety_ms <= SHORT_RUN_MS {
+            let scale = Fault::Scale { replicas: 2, keeps_volumes: false, adds_members: false };
+            add(safety_us * 3 / 4, scale);
         }
         for _ in 0..options.pod_events {
             let at_us = rng.between(safety_us / 20, safety_us);

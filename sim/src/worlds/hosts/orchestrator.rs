@@ -286,8 +286,21 @@ impl HostStates {
                 && !stays_out
                 && !self.has_intact_voter(host, configs)
         }));
+        healthy.retain(|host| !self.has_outlived_its_peers(*host, configs));
         healthy.sort_unstable();
         healthy.dedup();
         healthy
+    }
+
+    /// Whether a removed member with its files can learn that from nobody: neither from its log, nor
+    /// from a peer that it knows. The manual names this as a limit.
+    fn has_outlived_its_peers(&self, host: usize, configs: &ConfigHistory) -> bool {
+        let state = &self[host];
+        let Some(known) = configs.at(state.applied.last) else { return false };
+        let members = || known.voters.iter().chain(&known.learners);
+        state.formed
+            && state.permanent_loss.is_none()
+            && members().any(|id| Some(*id) == state.member)
+            && members().all(|id| configs.was_removed(*id))
     }
 }
