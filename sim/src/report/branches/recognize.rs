@@ -111,7 +111,7 @@ impl BootObserver {
                     counts.count(Branch::WaitForUnlistedMember);
                 }
                 Output::Notice(Notice::ForceDeclined { .. }) => {
-                    counts.count(Branch::IgnoreForceFlag)
+                    counts.count(Branch::IgnoreForceFlag);
                 }
                 Output::Halt(Exit::Refused(refusal, _)) => {
                     counts.count(find(REFUSALS, &refusal.message).unwrap_or(Branch::RefuseOther));
