@@ -30,6 +30,7 @@ const PREEMPTED: &[(&str, Bug)] = &[
     ("event_history", Bug::LoseCreatedIndex),
     ("forms_together", Bug::IgnoreOtherList),
     ("leader_completeness", Bug::CompareTermsOnly),
+    ("lost_directories", Bug::IgnoreLostDirectory),
     ("monotonic_reads", Bug::ReadTooEarly),
     ("no_panic", Bug::CommitOutOfRange),
     ("old_copies", Bug::CountBehind),
