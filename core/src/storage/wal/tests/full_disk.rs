@@ -256,8 +256,8 @@ fn batches_lost_to_full_disk_are_rewritten() {
     assert_eq!(world.model().entries.len(), 3);
 }
 
-#[test]
-fn start_on_full_disk_waits_for_space() {
+/// A log whose last batch must be written again at the start, which finds no space.
+fn restarted_on_full_disk() -> WalHarness {
     let mut world = idle_harness(9);
     world.disk.copy_on_write = true;
     world.append_entries(3, 300, 0);
@@ -265,6 +265,12 @@ fn start_on_full_disk_waits_for_space() {
     world.disk.kill_process();
     world.disk.full = true;
     world.restart();
+    world
+}
+
+#[test]
+fn start_on_full_disk_waits_for_space() {
+    let mut world = restarted_on_full_disk();
     world.append_vote();
     world.run_until_idle();
     assert!(!world.failed && world.wal.space_error().is_some());
@@ -276,13 +282,7 @@ fn start_on_full_disk_waits_for_space() {
 
 #[test]
 fn start_on_full_disk_reports_space_without_a_write() {
-    let mut world = idle_harness(9);
-    world.disk.copy_on_write = true;
-    world.append_entries(3, 300, 0);
-    world.step_disk();
-    world.disk.kill_process();
-    world.disk.full = true;
-    world.restart();
+    let mut world = restarted_on_full_disk();
     world.run_until_idle();
     assert!(world.wal.space_error().is_some());
     (world.disk.full, world.free_space_events) = (false, 0);
