@@ -157,8 +157,8 @@ pub struct Raft {
     campaigns_last: bool,
     /// The last term that is known to begin with a leadership transfer.
     transfer_term: u64,
-    /// Whether each regular heartbeat confirms the leadership.
-    confirms_by_heartbeat: bool,
+    /// Whether the leader tells the learners of a transfer.
+    announces_transfers: bool,
     pending_snapshot: Option<Snapshot>,
     /// The responses to this member's read index requests.
     read_states: Vec<(u64, Bytes)>,
@@ -244,7 +244,7 @@ impl Raft {
             successor_ranks: BTreeMap::new(),
             campaigns_last: false,
             transfer_term: 0,
-            confirms_by_heartbeat: false,
+            announces_transfers: false,
             pending_snapshot: None,
             read_states: Vec::new(),
             outbox: Vec::new(),

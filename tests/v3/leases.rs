@@ -2,6 +2,7 @@
 
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::thread;
+use std::time::{Duration, Instant};
 
 use serde_json::{Value, json};
 
@@ -11,7 +12,10 @@ use crate::support::wait::{WAIT_TIMEOUT, wait_for, wait_until, wait_within};
 
 /// A cluster of three members with the lease 1.
 fn cluster_with_lease(ttl: u64) -> Cluster {
-    let cluster = Cluster::started(3);
+    with_lease(Cluster::started(3), ttl)
+}
+
+fn with_lease(cluster: Cluster, ttl: u64) -> Cluster {
     wait_until("the lease is granted", || {
         cluster.post_v3(0, "lease/grant", &json!({"ID": 1, "TTL": ttl})).status == 200
     });
@@ -147,4 +151,36 @@ fn follower_returns_the_ttl_of_each_lease_in_a_batch() {
     let ttl = |line| serde_json::from_str::<Value>(line).expect("JSON")["result"]["TTL"].clone();
     let expected = ids.map(|id| json!(ttl_of(id).map(|ttl| ttl.to_string())));
     assert!(responses.lines().map(ttl).eq(expected), "{responses}");
+}
+
+#[test]
+fn leader_renews_no_lease_without_a_quorum() {
+    let mut cluster = cluster_with_lease(600);
+    // Regular heartbeats have confirmed the leader by then, which must not be enough.
+    wait_until("the lease ages", || remaining_ttl(&cluster, 0) < 599);
+    let leader = cluster.leader();
+    (1..3).for_each(|offset| cluster.kill((leader + offset) % 3));
+    let client = cluster.client.with_other_timeout(Duration::from_millis(500));
+    let response = client.post_json(&cluster.url(leader, "/v3/lease/keepalive"), r#"{"ID": 1}"#);
+    assert!(!response.is_ok_and(|response| response.body.contains("TTL")));
+}
+
+#[test]
+fn member_does_not_invite_an_older_leader_to_renew_alone() {
+    let cluster = Cluster::started(1);
+    let url = format!("{}/version", cluster.peer_url(0));
+    let response = cluster.client.get(&url).expect("a response");
+    assert!(response.header("x-quorate-priority").is_some());
+    assert_eq!(response.header("x-quorate-election-timeout"), None);
+}
+
+/// The followers notice the closed connections, so the election itself takes far less than a second.
+#[test]
+fn revocation_waits_while_an_older_leader_could_renew_alone() {
+    let cluster = Cluster::new(3).with_flags(&["-election-timeout", "2000"]).launch();
+    let mut cluster = with_lease(cluster, 600);
+    let (leader, since) = (cluster.leader(), Instant::now());
+    cluster.kill(leader);
+    cluster.post_v3((leader + 1) % 3, "lease/revoke", &json!({"ID": 1})).ok();
+    assert!(since.elapsed() >= Duration::from_secs(1), "{:?}", since.elapsed());
 }

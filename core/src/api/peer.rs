@@ -177,7 +177,6 @@ fn candidacy(view: &View) -> Option<Candidacy> {
         priority: Some(priority),
         is_fit: view.ready && view.fitness() == Fitness::default(),
         unreached: peers.filter(|peer| !is_linked(linked, *peer)).collect(),
-        election_timeout_ms: view.status()?.election_timeout_ms,
     })
 }
 

@@ -285,8 +285,7 @@ impl Replica {
     fn run_timers(&mut self, fx: &mut Effects<'_>) {
         let cx = &mut self.cx;
         cx.raft.set_release(self.versions.etcd_release(cx));
-        let may_renew_alone = cx.mode().is_pure() && self.priorities.do_peers_wait_as_long(cx);
-        cx.raft.set_confirms_by_heartbeat(may_renew_alone);
+        cx.raft.set_announces_transfers(cx.mode().is_pure());
         self.snapshots.compact_log(cx);
         self.data_loss.finish_integrity_check(cx, self.log_comparison.is_waiting());
         self.log.latency.measure(cx);

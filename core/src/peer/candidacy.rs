@@ -1,4 +1,7 @@
 //! What a member tells its leader about its wish and its ability to lead, in `GET /version`.
+//!
+//! The header `X-Quorate-Election-Timeout` must stay unused. A leader of 0.5 or 0.6 renews leases
+//! without a quorum if all its peers send it.
 
 use alloc::collections::BTreeSet;
 use alloc::string::{String, ToString as _};
@@ -21,8 +24,6 @@ pub(crate) struct Candidacy {
     pub(crate) is_fit: bool,
     /// The peers with which it lacks a stream in one direction or both.
     pub(crate) unreached: BTreeSet<MemberId>,
-    /// `-election-timeout`; 0 if it is not reported.
-    pub(crate) election_timeout_ms: u64,
 }
 
 impl Candidacy {
@@ -30,21 +31,18 @@ impl Candidacy {
         self.priority.unwrap_or(DEFAULT_PRIORITY)
     }
 
-    pub(crate) fn headers(self) -> [(&'static str, String); 4] {
+    pub(crate) fn headers(self) -> [(&'static str, String); 3] {
         let unreached = Vec::from_iter(self.unreached.iter().map(MemberId::to_string));
         [
             ("X-Quorate-Priority", self.priority().to_string()),
             ("X-Quorate-Fit", self.is_fit.to_string()),
             ("X-Quorate-Unreached", unreached.join(",")),
-            ("X-Quorate-Election-Timeout", self.election_timeout_ms.to_string()),
         ]
     }
 
     pub(crate) fn read(response: &CallResponse) -> Self {
-        let number = |name| response.header(name)?.parse().ok();
         Self {
-            priority: number("x-quorate-priority"),
-            election_timeout_ms: number("x-quorate-election-timeout").unwrap_or(0),
+            priority: response.header("x-quorate-priority").and_then(|text| text.parse().ok()),
             is_fit: response.header("x-quorate-fit") != Some("false"),
             unreached: response.header("x-quorate-unreached").map(parse_links).unwrap_or_default(),
         }

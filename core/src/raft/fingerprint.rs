@@ -42,7 +42,7 @@ impl Hash for Raft {
             contradicted_term,
             ineligible,
             successor_ranks,
-            confirms_by_heartbeat,
+            announces_transfers,
             campaigns_last: _,
             transfer_term: _,
             pending_snapshot,
@@ -50,7 +50,7 @@ impl Hash for Raft {
             outbox,
             notes: _,
         } = self;
-        (successor_ranks, confirms_by_heartbeat).hash(state);
+        (successor_ranks, announces_transfers).hash(state);
         (skips_terms, contradicted_term).hash(state);
         (settings.id, release, term, vote, last_written, role, leader, log).hash(state);
         (reordered, conf, commit, conf_scan_index, pending_conf_index, applied).hash(state);
@@ -80,8 +80,6 @@ impl Hash for Leader {
             commit_moved,
             transfer,
             is_resigning,
-            has_sent_timeout_now: _,
-            confirmed_at: _,
             needs_snapshot,
             reads,
         } = self;

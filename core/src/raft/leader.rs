@@ -36,10 +36,6 @@ pub(super) struct Leader {
     pub(super) transfer: Option<LeaderTransfer>,
     /// Whether the leader steps down if its transfer fails.
     pub(super) is_resigning: bool,
-    /// Whether a follower was told to campaign. It may do so at any time, also after the transfer.
-    pub(super) has_sent_timeout_now: bool,
-    /// When the newest regular heartbeats were sent that a quorum has responded to.
-    pub(super) confirmed_at: Option<Instant>,
     pub(super) needs_snapshot: BTreeSet<MemberId>,
     pub(super) reads: ReadIndexQueue,
 }
@@ -92,8 +88,6 @@ impl Raft {
             commit_moved: false,
             transfer: None,
             is_resigning: false,
-            has_sent_timeout_now: false,
-            confirmed_at: None,
             needs_snapshot: BTreeSet::new(),
             reads: ReadIndexQueue::default(),
         });
@@ -224,7 +218,6 @@ impl Raft {
         }
         if now >= leader.heartbeat_at {
             leader.heartbeat_at = now + self.settings.heartbeat_interval;
-            self.start_confirmation_round(now);
             self.send_heartbeats();
         }
         self.check_quorum(now);

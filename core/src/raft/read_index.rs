@@ -16,13 +16,9 @@ use serde::{Deserialize, Serialize};
 use super::quorum::majority;
 use super::{Body, Gate, Raft, RaftRole};
 use crate::base::id::MemberId;
-use crate::base::time::Instant;
 
 /// Further requests are dropped like lost messages, and their senders retry.
 const MAX_PENDING_READS: usize = 1024;
-
-/// Heartbeats start no round of their own while this many wait for a majority.
-const MAX_PENDING_CONFIRMATIONS: usize = MAX_PENDING_READS / 2;
 
 /// The leader's pending read index requests.
 #[derive(Clone, Debug, Default, Hash, Serialize, Deserialize)]
@@ -48,8 +44,6 @@ struct ReadIndexStatus {
     round: Bytes,
     /// The members that have echoed `round` in a heartbeat response.
     acks: BTreeSet<MemberId>,
-    /// When the round began, if it has no request, and only confirms the leadership.
-    confirms: Option<Instant>,
 }
 
 impl ReadIndexQueue {
@@ -115,43 +109,9 @@ impl Raft {
         leader.reads.pending.extend(deferred.into_iter().map(|(from, context)| {
             let acks = BTreeSet::from([self.settings.id]);
             let round = if planted!(EchoRequestContext) { &context } else { &round }.clone();
-            ReadIndexStatus { from, context, index, round, acks, confirms: None }
+            ReadIndexStatus { from, context, index, round, acks }
         }));
         leader.reads.heartbeat_due = true;
-        self.release_reads();
-    }
-
-    /// Sets whether regular heartbeats are rounds too, for [`Raft::confirmed_at`].
-    pub(crate) const fn set_confirms_by_heartbeat(&mut self, confirms: bool) {
-        self.confirms_by_heartbeat = confirms;
-    }
-
-    /// A time before which no later leader was elected, if this member leads and has never
-    /// invited another one to take over.
-    pub(crate) fn confirmed_at(&self) -> Option<Instant> {
-        let RaftRole::Leader(leader) = &self.role else { return None };
-        leader.confirmed_at.filter(|_| self.confirms_by_heartbeat && !leader.has_sent_timeout_now)
-    }
-
-    /// Makes the heartbeats that are about to be sent a round.
-    pub(super) fn start_confirmation_round(&mut self, now: Instant) {
-        let RaftRole::Leader(leader) = &mut self.role else { return };
-        let reads = &mut leader.reads;
-        if !self.confirms_by_heartbeat
-            || reads.pending.len() >= MAX_PENDING_CONFIRMATIONS
-            || planted!(EchoRequestContext)
-        {
-            return;
-        }
-        reads.round += 1;
-        reads.pending.push_back(ReadIndexStatus {
-            from: self.settings.id,
-            context: Bytes::new(),
-            index: self.commit,
-            round: Bytes::copy_from_slice(&reads.round.to_be_bytes()),
-            acks: BTreeSet::from([self.settings.id]),
-            confirms: Some(now),
-        });
         self.release_reads();
     }
 
@@ -174,10 +134,7 @@ impl Raft {
         };
         let Some(last) = leader.reads.pending.iter().rposition(is_confirmed) else { return };
         let confirmed: Vec<_> = leader.reads.pending.drain(..=last).collect();
-        let confirmed_at = confirmed.iter().rev().find_map(|read| read.confirms);
-        leader.confirmed_at = confirmed_at.or(leader.confirmed_at);
-        let requests = confirmed.into_iter().filter(|read| read.confirms.is_none());
-        for ReadIndexStatus { from, context, index, .. } in requests {
+        for ReadIndexStatus { from, context, index, .. } in confirmed {
             if from == self.settings.id {
                 self.read_states.push((index, context));
             } else {

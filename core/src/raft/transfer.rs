@@ -16,6 +16,12 @@ impl Raft {
         self.successor_ranks = ranks;
     }
 
+    /// Sets whether the leader tells the learners of a transfer. That message must not reach etcd,
+    /// which would pass it on.
+    pub(crate) const fn set_announces_transfers(&mut self, announces: bool) {
+        self.announces_transfers = announces;
+    }
+
     /// Whether this member leads, and is transferring its leadership.
     pub(crate) const fn is_transferring(&self) -> bool {
         matches!(&self.role, RaftRole::Leader(leader) if leader.transfer.is_some())
@@ -95,11 +101,10 @@ impl Raft {
         }
         if ready && !transfer.timeout_now_sent {
             transfer.timeout_now_sent = true;
-            leader.has_sent_timeout_now = true;
             self.send(to, Gate::HardState, Body::TimeoutNow);
             self.transfer_term = self.term + 1;
             // The voters learn of the transfer from the request for their votes.
-            if self.confirms_by_heartbeat {
+            if self.announces_transfers {
                 for learner in self.conf.learners.clone() {
                     self.send(learner, Gate::HardState, Body::TransferLeader);
                 }

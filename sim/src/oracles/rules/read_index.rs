@@ -7,15 +7,12 @@
 //! - The leader sends those heartbeats at its next wake.
 //! - A member serves a read only once it has applied and published that much. A renewal may
 //!   overtake entries that neither grant nor revoke its lease.
-//! - Among Quorate members, a renewal needs no heartbeats of its own for half an election timeout after
-//!   some that a majority has responded to.
 //! - A member never repeats the context of a request. An etcd leader would count late responses.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::Bytes;
 use quorate_core::base::id::{ClientId, MemberId};
-use quorate_core::base::time::Instant;
 use quorate_core::interface::v3::{NodeRequest, NodeResponse};
 use quorate_core::interface::{Request, Response};
 use quorate_core::internal::{Input, Output};
@@ -46,20 +43,18 @@ pub(super) struct ReadIndex {
     rounds: BTreeMap<Bytes, u64>,
     /// The step of the newest round that each follower has responded to.
     confirmed: BTreeMap<MemberId, u64>,
-    /// When each round began, by its step.
-    round_times: BTreeMap<u64, Instant>,
+    /// The steps in `rounds`, in order.
+    round_steps: BTreeSet<u64>,
     /// The number of rounds since the last response to one.
     unconfirmed: usize,
     /// The last step in which the member's leadership or configuration changed.
     changed_step: u64,
-    conf_changed_at: Option<Instant>,
     is_round_due: bool,
 }
 
 #[derive(Clone, Copy, Debug)]
 struct Arrival {
     step: u64,
-    time: Instant,
     /// The commit index of the cluster.
     committed: u64,
     /// Whether the request takes the read index. Otherwise it may go through the log.
@@ -70,13 +65,7 @@ struct Arrival {
 
 impl ReadIndex {
     pub(super) fn on_input(&mut self, process: &Observer, input: &Input, committed: u64) {
-        let arrival = Arrival {
-            step: process.number,
-            time: process.now,
-            committed,
-            needs_round: true,
-            renews: None,
-        };
+        let arrival = Arrival { step: process.number, committed, needs_round: true, renews: None };
         match input {
             Input::Peer { message, .. } => {
                 if let Body::ReadIndex { context } = &message.body {
@@ -99,12 +88,11 @@ impl ReadIndex {
     pub(super) fn check(&mut self, step: &Step<'_>) -> Result<(), Violation> {
         if step.before.led_term() != step.after.led_term() {
             self.rounds.clear();
-            self.round_times.clear();
+            self.round_steps.clear();
             self.confirmed.clear();
             (self.changed_step, self.unconfirmed, self.is_round_due) = (step.number, 0, false);
         } else if step.changes_conf {
             self.changed_step = step.number;
-            self.conf_changed_at = Some(step.now);
         }
         if step.after.led_term().is_some() {
             self.check_leader(step)?;
@@ -136,7 +124,7 @@ impl ReadIndex {
                     let has_responded =
                         |id| id == step.id() || self.confirmed.get(&id) >= Some(&round);
                     if step.handled().is_some() && is_majority(step.voters(), has_responded) {
-                        self.unconfirmed = self.round_times.range(round + 1..).count();
+                        self.unconfirmed = self.round_steps.range(round + 1..).count();
                     }
                 }
             }
@@ -155,7 +143,7 @@ impl ReadIndex {
                     self.is_round_due = false;
                     if !context.is_empty() && !self.rounds.contains_key(context) {
                         self.rounds.insert(context.clone(), step.number);
-                        self.round_times.insert(step.number, step.now);
+                        self.round_steps.insert(step.number);
                         self.unconfirmed += 1;
                     }
                 }
@@ -191,17 +179,6 @@ impl ReadIndex {
         is_majority(step.voters(), |id| id == step.id() || has_responded(id))
     }
 
-    fn was_just_confirmed(&self, step: &Step<'_>, arrived: Instant) -> bool {
-        let window = step.settings.election_timeout / 2;
-        let is_recent =
-            |round| self.round_times.get(round).is_some_and(|at| arrived < *at + window);
-        let has_responded = |id| id == step.id() || self.confirmed.get(&id).is_some_and(is_recent);
-        // A majority of the previous configuration may have confirmed the leadership.
-        let is_confirmed = is_majority(step.voters(), has_responded)
-            || self.conf_changed_at.is_some_and(|at| arrived < at + window);
-        is_confirmed && step.member.cluster.nonce.is_some()
-    }
-
     fn check_read(
         &self,
         step: &Step<'_>,
@@ -216,10 +193,8 @@ impl ReadIndex {
             Response::V3(NodeResponse::Lease(_)) if leads => step.after.applied,
             _ => return Ok(()),
         };
-        let renews_alone = arrival.renews.is_some() && self.was_just_confirmed(step, arrival.time);
         let may_overtake = |lease| {
-            (renews_alone || step.after.commit >= arrival.committed)
-                && is_kept(step, lease, arrival.committed.min(step.after.last.index))
+            step.after.commit >= arrival.committed && is_kept(step, lease, arrival.committed)
         };
         ensure!(
             step,
@@ -229,7 +204,7 @@ impl ReadIndex {
         );
         ensure!(
             step,
-            !(leads && arrival.needs_round) || renews_alone || self.is_confirmed(step, arrival),
+            !(leads && arrival.needs_round) || self.is_confirmed(step, arrival),
             "serves a read before a majority has responded to a heartbeat sent after it"
         );
         Ok(())

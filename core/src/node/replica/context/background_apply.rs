@@ -36,7 +36,7 @@ impl Context {
     }
 
     /// The lease that an entry of the log revokes, if any.
-    pub(crate) fn lease_revoked_at(&self, index: u64) -> Option<i64> {
+    fn lease_revoked_at(&self, index: u64) -> Option<i64> {
         match key_write(self.raft.log().get(index)?)?.proposal? {
             Proposal::LeaseRevoke(request) => Some(request.id),
             _ => None,

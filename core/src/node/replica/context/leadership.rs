@@ -83,7 +83,7 @@ pub(crate) struct Leadership {
     term: u64,
     /// Whether the election of a leadership transfer is under way, and is not overdue.
     pub(crate) is_handing_over: bool,
-    /// Until when an earlier leader may renew leases, because it has not noticed its successor.
+    /// See [`Context::revocations_wait_until`].
     overlap_until: Instant,
 }
 
@@ -162,12 +162,19 @@ impl Context {
         }
     }
 
-    /// For how long after a confirmation of its leadership a leader may renew leases by itself.
-    pub(crate) fn renewal_window(&self) -> Duration {
+    /// For how long after a round of heartbeats a leader of 0.5 or 0.6 renews leases by itself.
+    fn renewal_window(&self) -> Duration {
         (self.config.election_timeout / 2).min(MAX_RENEWAL_WINDOW)
     }
 
     /// Until when the revocation of a lease must wait, because an earlier leader may still renew it.
+    ///
+    /// Only leaders of 0.5 and 0.6 do that, and never after a handover. They rely on every member to
+    /// hold revocations for a renewal window after an election. Otherwise a lease could be renewed
+    /// after its revocation was acknowledged. Such a leader stops renewing alone once it has
+    /// [polled](crate::peer::candidacy) an upgraded member. But it keeps that member's last response
+    /// for as long as its polls fail, and the member cannot know whether one has succeeded. So this
+    /// wait must stay while a cluster can be upgraded from those releases.
     pub(crate) fn revocations_wait_until(&self) -> Option<Instant> {
         let until = self.leadership.overlap_until;
         (self.now < until && self.mode().is_pure() && !self.is_only_voter()).then_some(until)

@@ -59,16 +59,6 @@ impl Priorities {
         }
     }
 
-    /// Whether every peer has reported an election timeout, and none a shorter one than this member's.
-    /// Only then does a successor allow for the leases that this member renews without a quorum.
-    pub(crate) fn do_peers_wait_as_long(&self, cx: &Context) -> bool {
-        cx.other_members().all(|member| {
-            let reported =
-                self.peers.get(&member.id).map_or(0, |it| it.reported.election_timeout_ms);
-            Duration::from_millis(reported) >= cx.config.election_timeout
-        })
-    }
-
     /// Whether a voter has a higher priority, so that its health must be polled more often.
     pub(crate) fn has_preferred_peer(&self, cx: &Context) -> bool {
         self.peers.iter().any(|(id, peer)| {

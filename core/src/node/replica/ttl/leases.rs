@@ -17,7 +17,6 @@
 //! leader would not clear them. It still honors and clears those that etcd has written.
 
 mod forwarder;
-mod local_renewals;
 mod requests;
 #[cfg(test)]
 mod tests;
@@ -40,7 +39,6 @@ use crate::proto::lease::LeaseRevokeRequest;
 use crate::proto::log::{LeaseCheckpoint, LeaseCheckpointRequest, Proposal};
 use crate::proto::maintenance::{AlarmMember, AlarmType};
 use crate::state::v3::keyspace::Lease;
-use local_renewals::LocalRenewals;
 use requests::LeaseRequests;
 
 /// The pause after a full round of revocations, for each of them. That gives 1,000 a second.
@@ -86,7 +84,6 @@ struct LeaseTimers {
     in_flight: Option<u64>,
     /// The leases to which that entry gives a checkpoint.
     checkpointing: BTreeSet<i64>,
-    local_renewals: LocalRenewals,
 }
 
 #[derive(Clone, Copy, Debug, Serialize, Deserialize)]
@@ -311,6 +308,7 @@ impl Leases {
 
 impl LeaseTimers {
     /// Creates the timers of a new leader. Clients get an election timeout to find that leader.
+    /// That also covers the last renewals of a [deposed leader](Context::revocations_wait_until).
     /// `unlogged` is the seconds that have passed since the remaining TTLs in the log.
     fn resume(cx: &Context, unlogged: i64) -> Self {
         let (now, grace, keys) = (cx.now, cx.config.election_timeout, cx.state.keys.as_image());

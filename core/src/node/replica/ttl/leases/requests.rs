@@ -4,7 +4,8 @@
 //! waiting for the response of the old one.
 //!
 //! The leader serves them like linearizable reads. Otherwise it might miss a new lease, or renew
-//! one that a later leader revokes. [Most renewals](super::local_renewals) are safe without that.
+//! one that a later leader revokes. A recent round of heartbeats is no substitute: its age is
+//! unknown, because the monotonic clock stops while the machine is suspended.
 
 use alloc::string::String;
 use alloc::vec::Vec;
@@ -133,9 +134,6 @@ impl Leases {
             forwarder.set_term(cx.raft.term(), queued);
         }
         if self.is_primary(cx) {
-            for request in self.take_local_renewals(cx) {
-                self.respond(cx, request);
-            }
             for request in mem::take(&mut self.requests.queued) {
                 if planted!(AnswerForLeasesAlone) {
                     // Bug: respond without confirming leadership with a quorum.
@@ -150,15 +148,6 @@ impl Leases {
             }
             self.forward_requests(cx, fx);
         }
-    }
-
-    fn take_local_renewals(&mut self, cx: &Context) -> Vec<LeaseRequest> {
-        let Some(timers) = &mut self.timers else { return Vec::new() };
-        let Some(is_permitted) = timers.local_renewals.permitted(cx) else { return Vec::new() };
-        let is_local = |it: &mut LeaseRequest| {
-            it.is_renewal && timers.by_id.contains_key(&it.lease) && is_permitted(it.lease)
-        };
-        self.requests.queued.extract_if(.., is_local).collect()
     }
 
     fn expire_requests(&mut self, cx: &mut Context) {
