@@ -83,6 +83,7 @@ mod migration {
 
 /// The ports and their limits, the proxy and the gateway.
 mod network {
+    mod abandoned_writes;
     mod client_memory;
     mod client_port;
     mod fd_limits;

@@ -168,7 +168,11 @@ impl From<internal::Input> for Input {
             New::Link { peer, event } => Self::Link { peer, event },
             New::Listening { result } => Self::Listening { result },
             New::Stop => Self::Stop,
-            newer @ (New::TaskFailed { .. } | New::DamagedValue(_) | New::ForeignCall { .. } | New::Stream { .. }) => {
+            newer @ (New::TaskFailed { .. }
+            | New::DamagedValue(_)
+            | New::ForeignCall { .. }
+            | New::Stream { .. }
+            | New::Abandoned { .. }) => {
                 let opaque = CheckpointResult(Box::new(Disguised::Input(newer)));
                 // The IDs of tasks begin at 1.
                 Self::Computed { call: CallId(0), result: TaskResult::Checkpoint(opaque) }
@@ -219,7 +223,9 @@ impl From<Notice> for Note {
             Notice::FoundersAbsent { founders, members } => {
                 Self::ListDiffers { listed: founders, known: members, quorum: false }
             }
-            Notice::AuthLeftOff => Self::RootUnchanged { cause: "root exists, and auth is disabled".into() },
+            Notice::AuthLeftOff => {
+                Self::RootUnchanged { cause: "root exists, and auth is disabled".into() }
+            }
             Notice::MemoryFull { bytes, limit } => Self::StoreFull { bytes, limit },
             Notice::MemoryFilling { bytes, limit, largest } => {
                 Self::StoreFilling { bytes, limit, largest }

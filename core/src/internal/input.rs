@@ -140,4 +140,10 @@ pub enum Input {
         /// Whether it has opened.
         is_open: bool,
     },
+    /// The client of a write has given up, so the node must not propose the write from now on.
+    /// Unlike after [`Input::Gone`], the node still responds once the write is applied or dropped.
+    Abandoned {
+        /// The request.
+        id: ClientId,
+    },
 }

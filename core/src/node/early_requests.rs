@@ -66,6 +66,14 @@ impl EarlyRequests {
         self.waiting.retain(|(_, id, _)| *id != client);
     }
 
+    /// Like [`cancel`](Self::cancel), with a response.
+    pub(super) fn abandon(&mut self, client: ClientId, fx: &mut Effects<'_>) {
+        if self.waiting.iter().any(|(_, id, _)| *id == client) {
+            self.cancel(client);
+            fail(client, RequestFailure::TimedOut, fx);
+        }
+    }
+
     pub(super) fn expire(&mut self, now: Instant, fx: &mut Effects<'_>) {
         while let Some((_, id, _)) = self.waiting.pop_front_if(|(deadline, ..)| *deadline <= now) {
             fail(id, RequestFailure::TimedOut, fx);

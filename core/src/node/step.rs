@@ -134,6 +134,10 @@ fn handle_booting(
             early.add(now.mono, id, request, fx);
             Ok(())
         }
+        Input::Abandoned { id } => {
+            early.abandon(id, fx);
+            Ok(())
+        }
         Input::Gone { id } => {
             early.cancel(id);
             Ok(())
@@ -245,6 +249,7 @@ fn handle_proxying(
         | Input::TaskFailed { .. }
         | Input::DamagedValue(_)
         | Input::Gone { .. }
+        | Input::Abandoned { .. }
         | Input::Listening { .. } => {}
     }
     proxy.exit.take().map_or(Transition::Stay, Transition::Exit)

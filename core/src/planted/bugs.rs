@@ -461,6 +461,8 @@ bugs! {
     AssumeLan,
     /// A request that the previous leader has not appended times out.
     DropAtHandover,
+    /// A write goes to the next leader although its client has given up.
+    RepeatAbandonedWrite,
     /// A leader never hands over to a higher priority.
     IgnorePriorities,
     /// Members do not verify the checksums of their requests and streams.

@@ -8,6 +8,7 @@
 mod auth;
 mod backup;
 mod cache;
+mod hang_up;
 mod keys;
 mod migration;
 mod observe;

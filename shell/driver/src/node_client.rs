@@ -69,10 +69,16 @@ impl Submitted<'_> {
         response.map_or(Response::Failed(RequestFailure::Stopping), |response| *response)
     }
 
-    /// Leaves the request with the node. Returns the channel of its response.
-    pub(crate) fn detach(mut self) -> oneshot::Receiver<Box<Response>> {
-        self.guard.disarmed = true;
-        self.receiver
+    /// Tells the node that the client of a write has given up. The result resolves once the write is
+    /// applied or dropped.
+    pub(crate) fn abandon(self) -> impl Future<Output = ()> + use<> {
+        let Self { receiver, mut guard } = self;
+        guard.disarmed = true;
+        let (id, control) = (guard.id, guard.control.clone());
+        let _ = control.send(Input::Abandoned { id });
+        // The event loop remembers the ID until it is reported as gone, even after a response.
+        let guard = CancelGuard { id, control, disarmed: false };
+        async move { drop((receiver.await, guard)) }
     }
 }
 

@@ -46,6 +46,7 @@ struct MemberState {
     ready: bool,
     health: HealthVerdict,
     has_leader: bool,
+    term: u64,
     is_v3_support_undecided: bool,
     is_proxy: bool,
     /// The compacted revision, and whether the history before it has been freed.
@@ -75,6 +76,7 @@ impl PublishedView {
             ready: view.ready,
             health: HealthVerdict::of(&view),
             has_leader,
+            term: view.term,
             is_v3_support_undecided: is_v3_support_undecided(RpcMethod::Put, &view),
             is_proxy,
             compaction: (view.keys.compacted(), is_defragmented(&view, view.keys.compacted())),

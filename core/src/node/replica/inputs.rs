@@ -68,6 +68,7 @@ impl Replica {
             }
             Input::Client { id, request } => self.handle_request(now, id, request),
             Input::Gone { id } => self.clients.cancel(id),
+            Input::Abandoned { id } => self.clients.abandon(cx, id),
             Input::Disk(done) => self.handle_disk(owner, &done, fx),
             Input::Http { call, result } => {
                 self.handle_response(owner, call, result.map_err(|error| error.message), fx);

@@ -1,6 +1,7 @@
 //! Authenticates clients, queues password hashing, and serves `/v2/auth`.
 
 use std::net::IpAddr;
+use std::pin::pin;
 use std::sync::{Arc, Mutex};
 
 use bytes::Bytes;
@@ -260,16 +261,16 @@ impl<P: Platform> ClientPort<P> {
         if target.access(head.method) == Some(Access::Root) {
             self.require_root(head, caller, admit).await?;
         }
-        let body = if target.reads_body(head.method) {
+        let text = if target.reads_body(head.method) {
             self.read_body(body, auth::BODY_LIMIT).await?
         } else {
             self.discard_body(body).await?;
             Bytes::new()
         };
         let view = self.wait_for_view(admit).await?;
-        match auth::parse(head, target, &body, &view, self.platform.entropy()) {
+        match auth::parse(head, target, &text, &view, self.platform.entropy()) {
             AuthAction::Read(reply) => Ok(reply),
-            AuthAction::Change(change) => self.apply_auth_change(caller, *change).await,
+            AuthAction::Change(change) => self.apply_auth_change(caller, *change, body).await,
         }
     }
 
@@ -277,13 +278,15 @@ impl<P: Platform> ClientPort<P> {
         &self,
         caller: &ConnectInfo,
         mut change: AuthChange,
+        body: &mut Incoming<'_>,
     ) -> Result<Reply, Reply> {
         let mut step = change.begin();
         loop {
             step = match step {
                 AuthStep::Answer(reply) => return Ok(reply),
                 AuthStep::Ask(request) => {
-                    let response = self.send_to_node(Request::Keys(request)).await;
+                    let write = pin!(self.send_to_node(Request::Keys(request)));
+                    let response = self.while_client_waits(body, write).await;
                     // The node publishes the change before it responds.
                     let view = self.wait_for_view(|_| true).await?;
                     change.answered(&response, &view)

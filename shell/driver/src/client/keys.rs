@@ -1,5 +1,7 @@
 //! Serves `/v2/keys` and the membership changes of `/v2/members`.
 
+use std::pin::pin;
+
 use bytes::Bytes;
 use hyper::body::Body as _;
 use quorate_core::api::exposure::v2_keys_closed;
@@ -138,13 +140,16 @@ impl<P: Platform> ClientPort<P> {
                     trace.stamp(RequestRecord::end_wait);
                     response
                 } else {
+                    let account = body.reservation.account().clone();
                     let demand = WriteDemand {
                         client,
-                        account: body.reservation.account(),
+                        account: &account,
                         len: command.value.len(),
                         work: 0,
                     };
-                    self.write_in_turn(ready_at, Request::Keys(command), demand, trace).await
+                    let write =
+                        pin!(self.write_in_turn(ready_at, Request::Keys(command), demand, trace));
+                    self.while_client_waits(body, write).await
                 };
                 Ok(self.keys_response(&response, self.cluster_id(), no_value_on_success))
             }
@@ -189,15 +194,16 @@ impl<P: Platform> ClientPort<P> {
         body: &mut Incoming<'_>,
     ) -> Result<Reply, Reply> {
         self.require_root(head, caller, admit).await?;
-        let body = if target.reads_body() {
+        let text = if target.reads_body() {
             self.read_body(body, change::BODY_LIMIT).await?
         } else {
             self.discard_body(body).await?;
             Bytes::new()
         };
-        let request = change::parse(head, target, &body, self.cluster_id())?;
+        let request = change::parse(head, target, &text, self.cluster_id())?;
         change::check_peer_urls(&request, &*self.wait_for_view(|_| true).await?)?;
-        let response = self.send_to_node(Request::Members(request.clone())).await;
+        let write = pin!(self.send_to_node(Request::Members(request.clone())));
+        let response = self.while_client_waits(body, write).await;
         Ok(change::render(&request, &response, self.cluster_id()))
     }
 }

@@ -82,8 +82,8 @@ impl WriteDemand<'_> {
 /// The turns of a write: in the log's queue, and in that of costly writes.
 type WriteTurns = (Turn, Option<Turn>);
 
-/// A write that the node has. If its client gives up, it is still applied. So it keeps its turns, or
-/// a client that cancels and retries would fill the log.
+/// A write that the node has. If its client gives up, it may be in the log already. So it keeps its
+/// turns until the node responds, or a client that cancels and retries would fill the log.
 struct SubmittedWrite<'a, P: Platform> {
     port: &'a ClientPort<P>,
     pending: Option<(Submitted<'a>, WriteTurns)>,
@@ -96,9 +96,11 @@ impl<P: Platform> Drop for SubmittedWrite<'_, P> {
         if let Some((submitted, turns)) = self.pending.take()
             && port.shared.published.with_view(|view| view.leader.is_some()) == Some(true)
         {
-            let response = submitted.detach();
-            port.tasks
-                .spawn_cancelable(&port.platform, async move { drop((response.await, turns)) });
+            let settled = submitted.abandon();
+            port.tasks.spawn_cancelable(&port.platform, async move {
+                settled.await;
+                drop(turns);
+            });
         }
     }
 }

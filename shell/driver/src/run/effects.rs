@@ -107,7 +107,11 @@ impl<P: Platform> Effects<P> {
         }
         for input in batch.control.drain(..) {
             // The node has already forgotten a client that got its response.
-            let stale = matches!(input, Input::Gone { id } if !self.replies.remove(id));
+            let stale = match input {
+                Input::Gone { id } => !self.replies.remove(id),
+                Input::Abandoned { id } => !self.replies.abandon(id),
+                _ => false,
+            };
             if !stale {
                 record_input(metrics, now, &input);
                 handle(input);

@@ -3,7 +3,7 @@
 //! One write may concern ten thousand watchers. They get their events after the writer has its
 //! response, and in batches, so that they do not delay the leader's work either.
 
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
 
 use bytes::Bytes;
@@ -22,6 +22,8 @@ use crate::mailbox::{ReplyTo, StreamItem, StreamMessage};
 pub(super) struct ReplyRouter {
     unary: BTreeMap<ClientId, UnaryWaiter>,
     streams: BTreeMap<ClientId, mpsc::Sender<StreamMessage>>,
+    /// The clients between their [`Input::Abandoned`] and their [`Input::Gone`].
+    abandoned: BTreeSet<ClientId>,
     /// The unary responses of this iteration.
     ready: Vec<(UnaryWaiter, Box<Response>)>,
     /// Stream items that wait for the end of this iteration or a later one, in sending order.
@@ -51,7 +53,7 @@ impl ReplyRouter {
         started: Option<Instant>,
         reply: ReplyTo,
     ) -> bool {
-        if reply.is_closed() {
+        if reply.is_closed() || self.abandoned.contains(&id) {
             return false;
         }
         let is_new = match reply {
@@ -64,8 +66,16 @@ impl ReplyRouter {
         true
     }
 
+    /// Records that a client has given up. Returns whether the node has its request. If not, the
+    /// request may still be on its way, and is skipped when it arrives.
+    pub(super) fn abandon(&mut self, id: ClientId) -> bool {
+        self.abandoned.insert(id);
+        self.unary.contains_key(&id)
+    }
+
     /// Removes a client. Returns whether it was still waiting.
     pub(super) fn remove(&mut self, id: ClientId) -> bool {
+        self.abandoned.remove(&id);
         self.unary.remove(&id).is_some() || self.streams.remove(&id).is_some()
     }
 
@@ -219,6 +229,23 @@ mod tests {
             other => panic!("unexpected: {other:?}"),
         };
         feedback.into_iter().map(gone).collect()
+    }
+
+    #[test]
+    fn abandoned_write_is_skipped_unless_the_node_has_it() {
+        let mut replies = ReplyRouter::default();
+        let (sender, _receiver) = oneshot::channel();
+        assert!(!replies.abandon(ID), "the report arrived before the request");
+        assert!(!replies.register(ID, None, ReplyTo::Unary(sender)));
+        assert!(!replies.remove(ID) && replies.abandoned.is_empty());
+
+        let (sender, mut receiver) = oneshot::channel();
+        assert!(replies.register(ID, None, ReplyTo::Unary(sender)) && replies.abandon(ID));
+        assert_eq!(
+            receiver.try_recv(),
+            Err(oneshot::error::TryRecvError::Empty),
+            "it keeps its turn"
+        );
     }
 
     #[test]

@@ -3,6 +3,7 @@
 //! - A request fails when its timeout expires, and a timer wakes the member for that. It times out
 //!   earlier only if the member has applied an entry of a later term, which its own cannot follow.
 //!   Among Quorate members it proposes the request again instead, unless it has installed a snapshot.
+//! - A write whose client has given up may fail at once, and is not proposed in a later term.
 //! - A timeout blames a lost connection if, and only if, the member knows no leader.
 //! - A member that stops responds to all waiting requests.
 //! - Each wake publishes the applied state and the leader, before any response that reflects them.
@@ -15,6 +16,7 @@ use quorate_core::base::time::{Duration, Instant};
 use quorate_core::interface::v3::{NodeRequest, NodeResponse};
 use quorate_core::interface::{IndexStamp, Request, RequestFailure, Response, View};
 use quorate_core::internal::{Exit, Input, Output};
+use quorate_core::state::v2::store::Verb;
 
 use super::Violation;
 use super::observer::Observer;
@@ -45,6 +47,9 @@ struct Pending {
     term: u64,
     /// Whether the member can tell if the request is lost.
     is_traceable: bool,
+    is_write: bool,
+    /// The member's term when the client gave up.
+    abandoned_in: Option<u64>,
     /// When the timeout began. `None` while the request waits for the boot, or for v3 to be enabled.
     since: Option<Instant>,
     timeout: Duration,
@@ -96,10 +101,26 @@ impl Responses {
                 let since = is_queued.then_some(arrived);
                 let term = process.state.map_or(0, |state| state.term);
                 let is_traceable = process.view.as_ref().is_some_and(|it| it.said.nonce.is_some());
-                self.pending
-                    .insert(*id, Pending { kind, arrived, term, is_traceable, since, timeout });
+                let is_write = kind == Kind::V3Write
+                    || matches!(request, Request::Keys(command) if command.verb != Verb::Get);
+                let pending = Pending {
+                    kind,
+                    arrived,
+                    term,
+                    is_traceable,
+                    is_write,
+                    abandoned_in: None,
+                    since,
+                    timeout,
+                };
+                self.pending.insert(*id, pending);
                 let check_at = since.map_or(arrived, |since| since + timeout / 2);
                 self.next_check = self.next_check.min(check_at);
+            }
+            Input::Abandoned { id } => {
+                if let Some(request) = self.pending.get_mut(id) {
+                    request.abandoned_in = Some(process.state.map_or(0, |state| state.term));
+                }
             }
             Input::Gone { id } => self.optional.extend(self.pending.remove_entry(id)),
             _ => {}
@@ -185,6 +206,23 @@ impl Responses {
             _ => true,
         };
         ensure!(process, is_published, "sends {response:?}, which its view does not reflect");
+        if let Some(term) = request.abandoned_in {
+            // The write's entry follows those that were applied before this step.
+            let previous_term = process.state.and_then(|it| member.raft.log().term_at(it.applied));
+            let is_applied = matches!(
+                response,
+                Response::Keys { .. } | Response::V3(NodeResponse::Written { .. })
+            );
+            ensure!(
+                process,
+                !(is_applied && request.is_write && request.is_traceable)
+                    || previous_term <= Some(term),
+                "has proposed {request:?} after its client gave up"
+            );
+            if matches!(response, Response::Failed(RequestFailure::TimedOut)) {
+                return Ok(());
+            }
+        }
         if let Response::Failed(
             failure @ (RequestFailure::TimedOut
             | RequestFailure::TimedOutLeaderFailure

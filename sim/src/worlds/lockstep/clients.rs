@@ -299,7 +299,10 @@ impl World {
         if let Some(process) = self.process_on(pending.host) {
             let running = self.hosts[pending.host].process(process);
             if running.is_some_and(|r| r.requests.remove(&pending.id).is_some()) {
-                self.deliver_input(process, Input::Gone { id: pending.id });
+                // The driver reports either, depending on whether the request keeps its turn.
+                let (id, keeps_turn) = (pending.id, !pending.watch && !seq.is_multiple_of(4));
+                let input = if keeps_turn { Input::Abandoned { id } } else { Input::Gone { id } };
+                self.deliver_input(process, input);
             }
         }
         self.finish_request(number, seq, &Outcome::Unknown);

@@ -225,6 +225,17 @@ impl Clients {
         self.watches.cancel(client);
         self.proposals.cancel(client);
         self.conf_changes.cancel(client);
+        self.promotions.cancel(client);
+        self.deferred.retain(|(_, waiting, _)| *waiting != client);
+    }
+
+    /// Keeps a write from being proposed, because its client has given up. It still gets a response.
+    pub(crate) fn abandon(&mut self, cx: &mut Context, client: ClientId) {
+        self.proposals.abandon(client);
+        if let Some(at) = self.deferred.iter().position(|(_, waiting, _)| *waiting == client) {
+            self.deferred.remove(at);
+            cx.fail(client, RequestFailure::TimedOut);
+        }
     }
 
     /// Fails all waiting requests, including those of `lease_clients`, because the member stops.

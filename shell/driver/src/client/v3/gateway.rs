@@ -32,6 +32,17 @@ const HALF_CLOSE_GRACE: Duration = Duration::from_secs(1);
 const TOKEN_HEADER: &str = "grpc-metadata-token";
 const REQUIRE_LEADER_HEADER: &str = "grpc-metadata-hasleader";
 
+/// Whether a unary call may change keys, leases, users or members.
+const fn may_write(method: RpcMethod) -> bool {
+    use RpcMethod as M;
+    let reads_data = matches!(method, M::Range | M::LeaseTimeToLive | M::LeaseLeases | M::Leader);
+    let reads_auth =
+        matches!(method, M::AuthStatus | M::UserGet | M::UserList | M::RoleGet | M::RoleList);
+    let inspects =
+        matches!(method, M::MemberList | M::Status | M::Hash | M::HashKv | M::Defragment);
+    !(reads_data || reads_auth || inspects)
+}
+
 impl<P: Platform> ClientPort<P> {
     /// Handles a gateway request. Returns `None` if the client has disconnected.
     pub(in crate::client) async fn handle_gateway(
@@ -188,10 +199,12 @@ impl<P: Platform> ClientPort<P> {
     ) -> Result<Option<ServerResponse>, Status> {
         trace.stamp(|record, now| record.received = Some(now));
         let method = request.method();
+        let gone =
+            async { if method.waits() { body.closed().await } else { self.hung_up(body).await } };
         let response = tokio::select! {
             biased;
             response = self.traced_unary(request, metadata, trace) => response?,
-            () = body.closed(), if method.waits() => return Ok(None),
+            () = gone, if may_write(method) => return Ok(None),
         };
         let is_write =
             matches!(&response, super::unary::UnaryResponse::Sliced(read) if read.is_write());

@@ -71,6 +71,10 @@ impl Promotions {
         self.waiting.iter().map(due).min()
     }
 
+    pub(crate) fn cancel(&mut self, client: ClientId) {
+        self.waiting.retain(|promotion| promotion.client != client);
+    }
+
     pub(crate) fn take_clients(&mut self) -> impl Iterator<Item = ClientId> {
         self.waiting.drain(..).map(|promotion| promotion.client)
     }

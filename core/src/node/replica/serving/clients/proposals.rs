@@ -3,6 +3,9 @@
 //! A request waits until a leader is known, and gets its response when its entry is applied here.
 //! It is proposed again only if its [attempt](Attempt) is provably lost, as after a leader change.
 //! Without that proof, a request from an earlier term times out early, so that its client can continue.
+//!
+//! A request is proposed only while its client waits. A client that has given up may have written a
+//! newer value through another member, and the late request would overwrite that.
 
 use alloc::collections::{BTreeMap, VecDeque};
 use alloc::vec::Vec;
@@ -68,6 +71,8 @@ struct PendingRequest {
     proposed: Option<(Attempt, EntryDraft)>,
     /// Whether the client only waits for the entry to be applied, and ignores its result.
     is_barrier: bool,
+    /// Whether the client has given up, and only the driver waits for the response.
+    is_abandoned: bool,
     /// Bytes of existing values that the request writes again without carrying them.
     reused_bytes: u64,
 }
@@ -90,6 +95,7 @@ impl PendingRequests {
             since: cx.now,
             proposed: None,
             is_barrier: false,
+            is_abandoned: false,
             reused_bytes,
         };
         self.insert(id, request, draft, cx.now + cx.request_timeout());
@@ -105,6 +111,7 @@ impl PendingRequests {
             since: cx.now,
             proposed: None,
             is_barrier: true,
+            is_abandoned: false,
             reused_bytes: 0,
         };
         let deadline = cx.now + BARRIER_TIMEOUT + cx.config.peer_slack();
@@ -142,6 +149,11 @@ impl PendingRequests {
     ) {
         let mut delayed = 0;
         while let Some(&(id, ref draft)) = self.unproposed.get(delayed) {
+            if let Some(request) = self.by_id.get(&id).filter(|request| request.is_abandoned) {
+                cx.fail(request.client, RequestFailure::TimedOut);
+                self.cancel(request.client);
+                continue;
+            }
             if draft.revokes && cx.revocations_wait_until().is_some() {
                 delayed += 1;
                 continue;
@@ -186,6 +198,16 @@ impl PendingRequests {
         if let Some(&id) = self.by_client.get(&client) {
             self.take(id);
             self.remove_unproposed(id);
+        }
+    }
+
+    /// Makes a request fail when it would be proposed, for the first time or again.
+    pub(crate) fn abandon(&mut self, client: ClientId) {
+        if planted!(RepeatAbandonedWrite) {
+            return;
+        }
+        if let Some(request) = self.by_client.get(&client).and_then(|id| self.by_id.get_mut(id)) {
+            request.is_abandoned = true;
         }
     }
 
