@@ -92,6 +92,7 @@ mod network {
     mod isolation;
     mod listeners;
     mod malformed_requests;
+    mod open_streams;
     mod proxy;
     mod proxy_v3;
     mod sites;

@@ -97,6 +97,9 @@ trait ResponseStream: Send {
         None
     }
 
+    /// Called instead of [`poll_response`](Self::poll_response) while no response can be sent.
+    fn poll_stalled(&mut self, _cx: &mut Context<'_>) {}
+
     /// Called once a second while the client does not read.
     fn record_stall(&mut self) {}
 

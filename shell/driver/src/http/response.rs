@@ -54,6 +54,10 @@ pub(crate) trait BodyStream: Send {
         false
     }
 
+    /// Called instead of [`poll_chunk`](Self::poll_chunk) while the client is not reading, for work
+    /// that cannot wait for the client.
+    fn poll_stalled(&mut self, _cx: &mut Context<'_>) {}
+
     /// Called about once a second while the client is not reading.
     ///
     /// # Errors

@@ -38,6 +38,9 @@ impl<P: Platform> StallTimer<P> {
         cx: &mut Context<'_>,
         mut chunks: Option<&mut (dyn BodyStream + 'static)>,
     ) -> Poll<BodyError> {
+        if let Some(chunks) = &mut chunks {
+            chunks.poll_stalled(cx);
+        }
         let now = platform.mono();
         let since = *self.since.get_or_insert(now);
         loop {

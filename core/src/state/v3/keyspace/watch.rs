@@ -58,6 +58,10 @@ pub struct WatchStream {
     max_sent: i64,
     /// The watches that are due for a progress notification.
     progress_ids: BTreeSet<i64>,
+    /// The last compaction that the watches [skip](Self::skip_compacted).
+    compacted: i64,
+    /// The first watch that has yet to skip it.
+    skip_from: Option<i64>,
 }
 
 #[derive(Clone, Debug)]
@@ -111,6 +115,8 @@ impl WatchStream {
             progress_request: None,
             max_sent: 0,
             progress_ids: BTreeSet::new(),
+            compacted: 0,
+            skip_from: None,
         }
     }
 
@@ -301,6 +307,38 @@ impl WatchStream {
         }
     }
 
+    /// Keeps the watches that have missed nothing alive across a compaction. Call this for each wake-up
+    /// while no response can be sent. It is pending like [`next_in_slice`](Self::next_in_slice).
+    #[doc(hidden)]
+    pub fn follow_compaction(&mut self, image: &KeyspaceImage) -> Poll<()> {
+        self.work = 0;
+        self.skip_compacted(image.state(), image.thresholds().get(Threshold::SliceKeys));
+        if self.skip_from.is_some() { Poll::Pending } else { Poll::Ready(()) }
+    }
+
+    /// Moves each watch past the compacted changes that precede its next event. After the sweep, it
+    /// could not tell whether they concerned it, and would be canceled.
+    fn skip_compacted(&mut self, state: &KeyspaceState, max_work: usize) {
+        if state.compacted > self.compacted {
+            (self.compacted, self.skip_from) = (state.compacted, Some(i64::MIN));
+        }
+        let Some(first) = self.skip_from.take() else { return };
+        for (id, watch) in self.watches.range_mut(first..) {
+            if self.work >= max_work {
+                self.skip_from = Some(*id);
+                return;
+            }
+            self.work += 1;
+            if watch.unsynced.is_none() {
+                watch.next = watch.next.max(self.synced_to.saturating_add(1));
+            }
+            if state.swept_revision < watch.next && watch.next < state.compacted {
+                let change = read::first_change(state, watch, &mut self.work);
+                watch.next = change.unwrap_or(i64::MAX).min(state.compacted);
+            }
+        }
+    }
+
     /// Returns the events that [`next_brief`](Self::next_brief) has left out of its last response.
     pub fn take_deferred(&mut self) -> Option<DeferredEvents> {
         self.deferred.take().map(|events| *events)
@@ -327,6 +365,10 @@ impl WatchStream {
             return None;
         }
         loop {
+            // A backlog postpones the next sync, perhaps until after the sweep.
+            if self.unsynced() > 0 {
+                self.skip_compacted(state, pace.max_work);
+            }
             let is_requested =
                 self.progress_request.is_some_and(|revision| revision <= self.synced_to);
             let mut reports_progress = is_requested && self.max_sent <= self.synced_to;
@@ -390,7 +432,7 @@ impl WatchStream {
         }
         // With batches of one revision, the planted bug would otherwise never catch up.
         let repeats = planted!(WatchLastAgain) && revision >= until;
-        watch.next = if repeats { revision } else { revision.saturating_add(1) };
+        watch.next = if repeats { revision } else { watch.next.max(revision.saturating_add(1)) };
         watch.unsynced = (revision < until).then(|| self.unsynced.push_back(id));
         if events.is_empty() && self.deferred.is_none() {
             return None;

@@ -329,6 +329,10 @@ impl<P: Platform> BodyStream for JsonLines<P> {
         self.responses.unsent()
     }
 
+    fn poll_stalled(&mut self, cx: &mut Context<'_>) {
+        self.responses.poll_stalled(cx);
+    }
+
     fn may_stall(&self) -> bool {
         self.responses.may_stall()
     }

@@ -274,6 +274,10 @@ impl<P: Platform> BodyStream for GrpcStreamBody<P> {
         Poll::Ready((!out.is_empty()).then(|| Ok(out.freeze())))
     }
 
+    fn poll_stalled(&mut self, cx: &mut Context<'_>) {
+        self.responses.poll_stalled(cx);
+    }
+
     fn may_stall(&self) -> bool {
         self.responses.may_stall()
     }

@@ -90,6 +90,8 @@ impl<P: Platform> Outbox<P> {
         self.port.shared.published.with_view(check_in_service).transpose()?;
         loop {
             if let Some(current) = &mut self.current {
+                // A long message, or its wait for memory, holds up the stream too.
+                self.responses.poll_stalled(cx);
                 let has_pulled = ready!(current.poll_into(cx, room, out))?;
                 self.unsent = current.unsent().expect("a message of a stream has a length");
                 self.current.take_if(|current| current.is_done());
@@ -130,6 +132,11 @@ impl<P: Platform> Outbox<P> {
         self.responses.record_stall();
         self.pinned.as_mut().map_or(Ok(()), HistoryPin::check_budget)?;
         self.current.as_mut().map_or(Ok(()), Pull::park)
+    }
+
+    /// See [`BodyStream::poll_stalled`](crate::http::BodyStream::poll_stalled).
+    pub(super) fn poll_stalled(&mut self, cx: &mut Context<'_>) {
+        self.responses.poll_stalled(cx);
     }
 
     /// See [`BodyStream::may_stall`](crate::http::BodyStream::may_stall).

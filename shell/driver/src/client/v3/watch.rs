@@ -187,6 +187,14 @@ impl<P: Platform> ResponseStream for WatchCall<P> {
         self.pending_events.set(self.last_message.map_or(1, |(_, events, _)| events.max(1)));
     }
 
+    fn poll_stalled(&mut self, cx: &mut Context<'_>) {
+        self.listener.register_waker(cx.waker());
+        let follow = |view: &View| self.stream.follow_compaction(&view.keys);
+        if self.port.shared.published.with_view(follow) == Some(Poll::Pending) {
+            cx.waker().wake_by_ref();
+        }
+    }
+
     fn poll_response(&mut self, cx: &mut Context<'_>) -> Poll<Option<Result<RpcResponse, Status>>> {
         if let Some((built, events, is_control)) = self.last_message.take() {
             let seconds = self.port.platform.mono().since(built).as_secs_f64();

@@ -171,6 +171,12 @@ impl<P: Platform> BodyStream for WebSocket<P> {
         }))
     }
 
+    fn poll_stalled(&mut self, cx: &mut Context<'_>) {
+        if let CallState::Running(responses) = &mut self.call {
+            responses.poll_stalled(cx);
+        }
+    }
+
     fn may_stall(&self) -> bool {
         matches!(&self.call, CallState::Running(responses) if responses.may_stall())
     }

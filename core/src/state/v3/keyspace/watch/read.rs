@@ -129,7 +129,11 @@ pub(super) fn has_changes(state: &KeyspaceState, watch: &Watcher) -> bool {
 }
 
 /// Returns a revision that is not after the next change in the watched range, if there is one.
-fn first_change(state: &KeyspaceState, watch: &Watcher, work: &mut usize) -> Option<i64> {
+pub(super) fn first_change(
+    state: &KeyspaceState,
+    watch: &Watcher,
+    work: &mut usize,
+) -> Option<i64> {
     let span = watch.filter.span();
     if !has_changes(state, watch) {
         return None;

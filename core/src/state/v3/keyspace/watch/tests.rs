@@ -269,3 +269,37 @@ fn large_revision_is_deferred_only_for_watches_with_many_matches() {
         assert_eq!(found, expected);
     }
 }
+
+#[test]
+fn compaction_cancels_only_the_watches_that_miss_events() {
+    for is_stalled in [true, false] {
+        let mut keys = Keyspace::new();
+        let mut stream = WatchStream::new();
+        for key in ["busy", "quiet", "late"] {
+            stream.create(keys.as_image(), &watch(key, ""));
+        }
+        messages(&mut stream, keys.as_image());
+        let write = |keys: &mut Keyspace| {
+            for _ in 0..4 {
+                keys.put(&put("busy", Threshold::WatchResponseBytes.default_value())).unwrap();
+            }
+        };
+        write(&mut keys);
+        stream.next(keys.as_image(), ResponseHeader::default()).unwrap();
+        write(&mut keys);
+        let revision = keys.as_image().revision();
+        keys.put(&put("late", 1)).unwrap();
+        keys.compact(&CompactionRequest { revision, ..CompactionRequest::default() }).unwrap();
+        if is_stalled {
+            while stream.follow_compaction(keys.as_image()).is_pending() {}
+        } else {
+            stream.next(keys.as_image(), ResponseHeader::default()).unwrap();
+        }
+        while keys.sweep(100) {}
+        keys.put(&put("quiet", 1)).unwrap();
+        let rest = messages(&mut stream, keys.as_image());
+        let rest =
+            Vec::from_iter(rest.iter().map(|it| (it.watch_id, it.canceled, it.events.len())));
+        assert_eq!(rest, [(0, true, 0), (1, false, 1), (2, false, 1)], "{is_stalled}");
+    }
+}

@@ -1,0 +1,56 @@
+//! Tests that open v3 streams survive the events that do not concern them.
+
+use quorate_core::api::v3::{RpcMethod, RpcRequest, RpcResponse};
+use quorate_core::proto::watch::{
+    WatchCreateRequest, WatchRequest, WatchRequestUnion, WatchResponse,
+};
+use serde_json::json;
+
+use super::client_memory::block_on;
+use crate::support::cluster::Cluster;
+use crate::support::grpc::{GrpcCall, GrpcClient};
+use crate::support::v3_client::base64;
+use crate::support::wait::WAIT_TIMEOUT;
+
+async fn next_message(stream: &mut GrpcCall) -> WatchResponse {
+    match tokio::time::timeout(WAIT_TIMEOUT, stream.next()).await {
+        Ok(Ok(RpcResponse::Watch(message))) => message,
+        other => panic!("{other:?}"),
+    }
+}
+
+async fn create_watch(stream: &mut GrpcCall, key: &'static str) -> WatchResponse {
+    let create = WatchCreateRequest { key: key.into(), ..WatchCreateRequest::default() };
+    let request_union = Some(WatchRequestUnion::CreateRequest(create));
+    stream.send(&RpcRequest::Watch(WatchRequest { request_union }));
+    next_message(stream).await
+}
+
+#[test]
+fn quiet_watch_survives_a_compaction_while_its_stream_is_stalled() {
+    let cluster = Cluster::started(1);
+    let put = |key| {
+        let put = json!({"key": base64(key), "value": "AAAA".repeat(10_000)});
+        cluster.post_v3(0, "kv/put", &put).ok().at("/header/revision")
+    };
+    block_on(async {
+        let client = GrpcClient::connect(&cluster.url(0, ""), "").await.unwrap();
+        let mut stream = client.open(RpcMethod::Watch).await.unwrap();
+        let busy = create_watch(&mut stream, "busy").await.watch_id;
+        let quiet = create_watch(&mut stream, "quiet").await.watch_id;
+        let [.., revision] = ["busy"; 20].map(put);
+        cluster.post_v3(0, "kv/compaction", &json!({"revision": revision})).ok();
+        // This waits for the sweep.
+        cluster.post_v3(0, "maintenance/defragment", &json!({})).ok();
+        put("quiet");
+        let mut canceled = Vec::new();
+        loop {
+            let message = next_message(&mut stream).await;
+            canceled.extend(message.canceled.then_some(message.watch_id));
+            if message.watch_id == quiet {
+                break;
+            }
+        }
+        assert_eq!(canceled, [busy]);
+    });
+}
