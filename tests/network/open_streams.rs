@@ -1,12 +1,14 @@
 //! Tests that open v3 streams survive the events that do not concern them.
 
 use quorate_core::api::v3::{RpcMethod, RpcRequest, RpcResponse};
+use quorate_core::proto::lease::LeaseKeepAliveRequest;
 use quorate_core::proto::watch::{
     WatchCreateRequest, WatchRequest, WatchRequestUnion, WatchResponse,
 };
 use serde_json::json;
 
 use super::client_memory::block_on;
+use crate::security::v3_users::{enable_auth, log_in};
 use crate::support::cluster::Cluster;
 use crate::support::grpc::{GrpcCall, GrpcClient};
 use crate::support::v3_client::base64;
@@ -52,5 +54,37 @@ fn quiet_watch_survives_a_compaction_while_its_stream_is_stalled() {
             }
         }
         assert_eq!(canceled, [busy]);
+    });
+}
+
+#[test]
+fn streams_outlast_a_password_but_not_their_user() {
+    let cluster = Cluster::new(1).with_flags(&["-bcrypt-cost", "4"]).launch();
+    enable_auth(&cluster);
+    let [root, user] = ["root", "u0"].map(|name| log_in(&cluster, 0, name));
+    let as_root = |path, body| drop(cluster.post_v3_as(0, &root, path, &body).ok());
+    as_root("lease/grant", json!({"ID": 1, "TTL": 600}));
+    block_on(async {
+        let client = GrpcClient::connect(&cluster.url(0, ""), &user).await.unwrap();
+        let mut watches = client.open(RpcMethod::Watch).await.unwrap();
+        assert!(!create_watch(&mut watches, "k").await.canceled);
+        let renewal = RpcRequest::LeaseKeepAlive(LeaseKeepAliveRequest { id: 1 });
+        let mut renewals = client.start(&renewal).await.unwrap();
+        renewals.next().await.unwrap();
+
+        as_root("auth/user/changepw", json!({"name": "u0", "password": "new"}));
+        as_root("kv/put", json!({"key": base64("k"), "lease": 1}));
+        assert_eq!(next_message(&mut watches).await.events.len(), 1);
+        renewals.send(&renewal);
+        renewals.next().await.unwrap();
+        assert!(create_watch(&mut watches, "k").await.canceled, "the token is revoked");
+
+        // The stream of renewals sees only the result of these three changes.
+        as_root("auth/user/delete", json!({"name": "u0"}));
+        as_root("auth/user/add", json!({"name": "u0", "password": "other"}));
+        as_root("auth/user/grant", json!({"user": "u0", "role": "r"}));
+        assert!(next_message(&mut watches).await.canceled);
+        renewals.send(&renewal);
+        renewals.next().await.unwrap_err();
     });
 }

@@ -37,7 +37,7 @@ pub struct Credentials<'a> {
     pub v2: V2Credentials<'a>,
 }
 
-/// The identity of a client. Running streams outlive the token's expiry, but not a password change.
+/// The identity of a client. Open streams outlast its token and its password.
 #[derive(Clone, Debug)]
 pub struct Caller {
     user: Result<RequestHeader, AuthError>,
@@ -49,6 +49,8 @@ pub struct Caller {
     pub(super) prefetch: Option<Prefetch>,
     /// Whether the driver sends any response as a `PulledResponse`.
     pub(super) pulls: bool,
+    /// Whether the caller [continues a stream](Self::continue_stream).
+    is_streaming: bool,
 }
 
 #[derive(Clone, Debug)]
@@ -105,6 +107,7 @@ impl Credentials<'_> {
                 account: None,
                 prefetch: None,
                 pulls: false,
+                is_streaming: false,
             };
             Identification { caller, is_early: false, renews: None }
         };
@@ -161,6 +164,19 @@ impl Caller {
     #[must_use]
     pub fn with_pulled_responses(self, prefetch: Prefetch) -> Self {
         Self { pulls: true, ..self.with_scans(prefetch) }
+    }
+
+    /// Authorizes the caller by its user's permissions alone from now on. As in etcd, a new password
+    /// ends no open stream. Call this before each check of such a stream.
+    #[doc(hidden)]
+    pub fn continue_stream(&mut self, view: &View) {
+        self.is_streaming = true;
+        // After a snapshot, the member knows only that the user is as old as its password.
+        if let Ok(header) = &mut self.user
+            && view.users.is_same_user(header)
+        {
+            header.auth_revision = header.auth_revision.max(view.users.revision());
+        }
     }
 
     /// The memory that a response may hold now.
@@ -241,10 +257,13 @@ impl Caller {
         &'a self,
         view: &'a View,
     ) -> Result<UserPermissions<'a>, AuthError> {
-        if view.auth.enabled && !view.users.enabled() {
-            return self.v2_identity.v3_permissions(&view.auth);
+        let is_by_v2 = view.auth.enabled && !view.users.enabled();
+        match (is_by_v2, self.is_streaming) {
+            (true, false) => self.v2_identity.v3_permissions(&view.auth),
+            (true, true) => self.v2_identity.stream_permissions(&view.auth),
+            (false, false) => view.users.permissions_of(self.header(&view.users)?),
+            (false, true) => view.users.stream_permissions_of(self.header(&view.users)?),
         }
-        view.users.permissions_of(self.header(&view.users)?)
     }
 
     /// Returns the caller's permissions for membership and leadership, which both APIs share. While
@@ -274,6 +293,7 @@ impl Default for Caller {
             account: None,
             prefetch: None,
             pulls: false,
+            is_streaming: false,
         }
     }
 }
@@ -300,7 +320,10 @@ impl AuthVersion {
 /// Re-authorizes a streaming client after each change of users, roles or permissions.
 #[derive(Clone, Debug)]
 pub struct StreamGuard {
+    /// Authorizes new watches, which need current credentials.
     caller: Caller,
+    /// Authorizes the open watches, from the first check on.
+    streaming: Option<Caller>,
     /// The version at the last check.
     checked: Option<AuthVersion>,
 }
@@ -308,7 +331,7 @@ pub struct StreamGuard {
 impl StreamGuard {
     /// Creates a guard that has not checked the caller yet.
     pub const fn new(caller: Caller) -> Self {
-        Self { caller, checked: None }
+        Self { caller, streaming: None, checked: None }
     }
 
     /// Checks that the stream's token is still valid, as each new watch requires. Returns the
@@ -360,6 +383,8 @@ impl StreamGuard {
             return None;
         }
         self.checked = Some(AuthVersion::of(view));
-        Some(self.caller.permissions(view))
+        let caller = self.streaming.get_or_insert_with(|| self.caller.clone());
+        caller.continue_stream(view);
+        Some(caller.permissions(view))
     }
 }

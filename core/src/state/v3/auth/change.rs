@@ -7,7 +7,7 @@ use bytes::Bytes;
 
 use super::role::{RoleEntry, covers_keys};
 use super::session::Sessions;
-use super::{AuthError, ROOT, Set, UserEntry, Users, UsersState, password};
+use super::{AddedRevision, AuthError, ROOT, Set, UserEntry, Users, UsersState, password};
 use crate::proto::auth::{
     Permission, PermissionType, RoleAddRequest, RoleGrantPermissionRequest, RoleRequest,
     RoleRevokePermissionRequest, UserAddRequest, UserChangePasswordRequest, UserGrantRoleRequest,
@@ -79,7 +79,9 @@ impl UsersState {
         let password = if no_password { String::new() } else { password::decode(hashed_password)? };
         self.bump_revision();
         let password_revision = self.revision;
-        let user = UserEntry { password, no_password, password_revision, roles: Set::default() };
+        let added = AddedRevision(password_revision);
+        let user =
+            UserEntry { password, no_password, password_revision, added, roles: Set::default() };
         self.users.insert_mut(name.clone(), user);
         Ok(())
     }

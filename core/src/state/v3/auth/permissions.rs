@@ -56,6 +56,24 @@ impl UsersImage {
         self.permissions_of_user(&caller.username, user, None)
     }
 
+    /// Whether the user of `caller` exists, and was not deleted since `caller` was identified.
+    pub(crate) fn is_same_user(&self, caller: &RequestHeader) -> bool {
+        let user = self.state().users.get(&caller.username);
+        user.is_some_and(|user| user.added.0 <= caller.auth_revision)
+    }
+
+    /// Like [`permissions_of`](Self::permissions_of), for an open stream, which outlasts a password.
+    pub(crate) fn stream_permissions_of<'a>(
+        &'a self,
+        caller: &'a RequestHeader,
+    ) -> Result<UserPermissions<'a>, AuthError> {
+        if self.enabled() && self.is_same_user(caller) {
+            let name = &caller.username;
+            return self.permissions_of_user(name, self.state().users.get(name), None);
+        }
+        self.permissions_of(caller)
+    }
+
     /// Returns a user's permissions by etcd's rules, whatever the age of the credentials. Auth must
     /// be enabled.
     pub(super) fn permissions_in_etcd<'a>(

@@ -70,6 +70,7 @@ impl<P: Platform> KeepAliveStream<P> {
         if !self.renewals.is_empty() {
             self.reservation.charge(RENEWAL_BYTES);
         }
+        self.port.shared.published.with_view(|view| self.metadata.caller.continue_stream(view));
         let port = self.port.clone();
         let metadata = self.metadata.clone();
         let renewal = async move {

@@ -189,7 +189,11 @@ impl<P: Platform> ResponseStream for WatchCall<P> {
 
     fn poll_stalled(&mut self, cx: &mut Context<'_>) {
         self.listener.register_waker(cx.waker());
-        let follow = |view: &View| self.stream.follow_compaction(&view.keys);
+        let follow = |view: &View| {
+            // A deleted v2 user leaves no trace once another gets its name, so this cannot wait either.
+            self.guard.review(&mut self.stream, view);
+            self.stream.follow_compaction(&view.keys)
+        };
         if self.port.shared.published.with_view(follow) == Some(Poll::Pending) {
             cx.waker().wake_by_ref();
         }

@@ -27,6 +27,8 @@ const STREAM_ENTRIES: u64 = 100;
 pub(super) struct OpenStream {
     opened: u64,
     user: RequestHeader,
+    /// Whether the member may have installed a snapshot, in which a new password looks like a new user.
+    has_gap: bool,
     guard: StreamGuard,
     stream: WatchStream,
     watches: BTreeMap<i64, WatchCreateRequest>,
@@ -46,6 +48,9 @@ impl Admission {
     pub(crate) fn on_snapshot(&mut self, node: usize) {
         if let Some(host) = self.hosts.get_mut(node) {
             host.ages.is_current = false;
+            if let Some(stream) = &mut host.stream {
+                stream.has_gap = true;
+            }
         }
     }
 
@@ -113,7 +118,8 @@ impl Admission {
         match &mut host.stream {
             Some(stream) => stream.review(view, &users).map_err(fail)?,
             None if session.is_some() => {
-                host.stream = Some(OpenStream::new(&found.caller, view, &users).map_err(fail)?);
+                let stream = OpenStream::new(&found.caller, view, &users).map_err(fail)?;
+                host.stream = Some(OpenStream { has_gap: !host.ages.is_current, ..stream });
             }
             None => {}
         }
@@ -127,6 +133,7 @@ impl OpenStream {
         let mut open = Self {
             opened: view.applied,
             user: RequestHeader { id: 0, username, auth_revision: users.revision() },
+            has_gap: false,
             guard: StreamGuard::new(caller.clone()),
             stream: WatchStream::new(),
             watches: BTreeMap::new(),
@@ -151,11 +158,17 @@ impl OpenStream {
 
     /// Checks that exactly those watches are canceled whose user has lost the permission.
     fn review(&mut self, view: &View, users: &Users) -> Result<(), String> {
+        let may_seem_replaced = self.has_gap && users.rights(&self.user).is_err();
+        if users.is_same_user(&self.user) {
+            // A new password ends no watch.
+            self.user.auth_revision = users.revision();
+        }
         self.guard.review(&mut self.stream, view);
         while let Some(message) = self.stream.next(&view.keys, ResponseHeader::default()) {
             if message.canceled
                 && let Some(request) = self.watches.remove(&message.watch_id)
                 && message.compact_revision == 0
+                && !may_seem_replaced
                 && self.may_watch(&request, users)
             {
                 return Err(format!("{request:?} of {:?} is canceled: {message:?}", self.user));

@@ -35,6 +35,8 @@ struct User {
     password: Option<String>,
     /// The auth revision at which the password was set. Older credentials are invalid.
     since: u64,
+    /// The auth revision at which the user was added.
+    added: u64,
     roles: BTreeSet<String>,
 }
 
@@ -115,6 +117,11 @@ impl Users {
         Ok(Rights { model: self, name })
     }
 
+    /// Whether the user of `caller` has existed ever since `caller` was identified.
+    pub(super) fn is_same_user(&self, caller: &RequestHeader) -> bool {
+        self.users.get(caller.username.as_str()).is_some_and(|it| it.added <= caller.auth_revision)
+    }
+
     /// Starts a session, and returns its token. `checked` is the auth revision of the password.
     pub(super) fn log_in(
         &mut self,
@@ -165,7 +172,10 @@ impl Users {
                 require(!users.contains_key(&add.name), RpcError::UserExists)?;
                 let has_password = add.options.is_none_or(|options| !options.no_password);
                 let password = has_password.then(|| add.password.clone());
-                users.insert(add.name.clone(), User { password, since, roles: BTreeSet::new() });
+                users.insert(
+                    add.name.clone(),
+                    User { password, since, added: since, roles: BTreeSet::new() },
+                );
             }
             Proposal::UserDelete(user) => {
                 require(!*enabled || user.name != ROOT, InvalidAuthManagement)?;
