@@ -31,7 +31,9 @@ pub mod versions;
 
 mod corruption;
 mod forming;
+pub(crate) mod not_serving;
 pub(crate) mod path;
+pub(crate) mod readiness;
 
 pub use crate::compat::api::*;
 pub use path::ESCAPED;
@@ -52,7 +54,7 @@ fn refuses_as_learner(view: &View) -> bool {
     is_learner(view) && !view.status().is_some_and(|status| status.learner_serves)
 }
 
-/// Returns whether the local member knows no leader, and expects none from a handover.
+/// Returns whether the local member has known no leader for an election timeout.
 fn lacks_leader(view: &View) -> bool {
-    view.leader.is_none() && !view.status().is_some_and(|status| status.is_handing_over)
+    view.leader.is_none() && !view.status().is_some_and(|status| status.is_electing)
 }

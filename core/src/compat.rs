@@ -701,6 +701,11 @@ pub mod interface {
     }
 }
 pub mod internal {
+    pub use crate::api::health::verdict::serving_status;
+    pub use crate::api::not_serving::{
+        GrpcRefusal, is_unapplied_call, is_unapplied_reply, mark_unapplied, not_serving_cause,
+    };
+    pub use crate::api::readiness::{CallNeeds, CallVerdict, LastReport, has_started};
     pub use crate::api::peer::refusal::{refusal_event, refusal_inputs};
     pub use crate::api::diagnosis::remedy::{NamedMember, QuorumRemedy, Survivor};
     pub use crate::api::diagnosis::survey::{

@@ -27,6 +27,7 @@ mod timer;
 
 pub use crate::base::http::call_error::{CallError, CallErrorKind};
 pub use crate::base::links::StreamDirection;
+pub use crate::base::phase::Phase;
 pub use crate::base::thresholds::{Threshold, Thresholds};
 pub use crate::compat::internal::*;
 pub use crate::config::storage::wal_segment_bytes;

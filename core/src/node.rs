@@ -12,6 +12,7 @@
 //! [`deadline`](Node::deadline).
 
 pub mod boot;
+mod boot_progress;
 mod copy;
 mod early_requests;
 mod failed_tasks;
@@ -54,7 +55,7 @@ pub struct Node {
 
 #[derive(Debug)]
 enum NodePhase {
-    Booting(Box<Boot>, EarlyRequests),
+    Booting(Box<Boot>, Box<EarlyRequests>),
     Running(Box<Replica>),
     Proxying(Box<Proxy>),
     /// The node has halted. Its replica is kept for [`Node::inspect`].
@@ -64,10 +65,10 @@ enum NodePhase {
 impl Node {
     /// Creates a node; the first [`Input::Wake`] starts it. `seed` is used for timer jitter, never
     /// for secrets. Each restart needs a new seed.
-    pub fn new(config: Config, seed: [u8; 32], _now: Now) -> Self {
+    pub fn new(config: Config, seed: [u8; 32], now: Now) -> Self {
         let config = Arc::new(config);
         let boot = Box::new(Boot::new(config.clone(), seed));
-        let phase = NodePhase::Booting(boot, EarlyRequests::new(&config));
+        let phase = NodePhase::Booting(boot, Box::new(EarlyRequests::new(&config, now.mono)));
         Self {
             config,
             seed,

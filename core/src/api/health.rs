@@ -4,7 +4,7 @@
 //! member can serve: a member may know a leader that it cannot reach, or lag far behind it.
 
 mod clock;
-mod verdict;
+pub(crate) mod verdict;
 
 use alloc::format;
 use alloc::string::String;
@@ -60,6 +60,9 @@ impl HealthQuery {
 
     /// Returns why the member is unhealthy, if it is.
     fn failure(self, view: &View) -> Option<String> {
+        if view.phase().is_draining() && !self.serializable {
+            return Some("STOPPING".into());
+        }
         let Some(problem) = HealthVerdict::of(view).problems().find(|it| self.fails_on(*it)) else {
             return self.read_error.map(|error| format!("RANGE ERROR:{error}"));
         };
@@ -157,6 +160,9 @@ impl ProbeCheck {
             Self::DataCorruption => {
                 (verdict.has(HealthProblem::AlarmCorrupt), "alarm activated: CORRUPT")
             }
+            Self::SerializableRead if view.phase().is_draining() => {
+                (true, "the member is stopping")
+            }
             Self::SerializableRead => {
                 (verdict.has(HealthProblem::Starting), "the member is still starting")
             }
@@ -217,6 +223,7 @@ impl Probe {
         self.checks.contains(&Some(ProbeCheck::LinearizableRead))
             && can_read(view)
             && !view.is_out_of_service()
+            && !view.phase().is_draining()
             && !HealthVerdict::of(view).has(HealthProblem::DiskStalled)
     }
 

@@ -1,10 +1,12 @@
-//! The one verdict on a member: whether it may lead, vote and serve, and why not.
+//! The one verdict on a member: its phase, whether it may lead, vote and serve, and why not.
 //!
 //! The parts of a replica report facts, which are the [causes](Impairment). The table in
 //! [`Impairment::restrictions`] says what follows from each. Raft, the view and the health probes
 //! all read the result.
 
 use serde::{Deserialize, Serialize};
+
+use super::phase::Phase;
 
 /// A fact that restricts a member, or that its clients must know.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -36,6 +38,16 @@ pub(crate) enum Impairment {
     LeaderSilent,
     /// A file is missing or damaged, and not repaired yet.
     DamagedFiles,
+    /// The member was added as a voter, and is a learner until the leader promotes it.
+    AwaitingPromotion,
+    /// The start has stopped making progress.
+    StartStalled,
+    /// A new cluster is forming, or the peers have shown that no majority can be running.
+    ClusterNotStarted,
+    /// The member was asked to stop, or was removed.
+    Stopping,
+    /// The stopping member accepts no more connections from clients.
+    PortClosing,
 }
 
 /// What an impaired member may not do, or must do.
@@ -59,7 +71,7 @@ pub(crate) enum Restriction {
 
 impl Impairment {
     /// If several causes have a restriction, the first one in this list is named.
-    const ALL: [Self; 13] = [
+    const ALL: [Self; 18] = [
         Self::DirectoryLost,
         Self::DataLost,
         Self::DataUnverified,
@@ -73,6 +85,11 @@ impl Impairment {
         Self::DiskFull,
         Self::LeaderSilent,
         Self::DamagedFiles,
+        Self::AwaitingPromotion,
+        Self::StartStalled,
+        Self::ClusterNotStarted,
+        Self::Stopping,
+        Self::PortClosing,
     ];
 
     /// The rules. A member that could harm the data is stopped at any cost. A member that is only
@@ -104,13 +121,19 @@ impl Impairment {
             // These fail the health probes or raise an alert, so that clients try another member.
             // The stricter causes above decide when leadership must move too.
             Self::DiskStalled | Self::DiskFull | Self::LeaderSilent | Self::DamagedFiles => &[],
+            // These only decide the phase.
+            Self::AwaitingPromotion
+            | Self::StartStalled
+            | Self::ClusterNotStarted
+            | Self::Stopping
+            | Self::PortClosing => &[],
         }
     }
 }
 
 /// The impairments of a member at one moment. The default is a member that may do everything.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct Fitness(u16);
+pub(crate) struct Fitness(u32);
 
 impl Fitness {
     /// The causes that a view shows. The others come and go within a wake, or the view has its
@@ -122,15 +145,20 @@ impl Fitness {
         .with(Impairment::DiskStalled, true)
         .with(Impairment::DiskFull, true)
         .with(Impairment::LeaderSilent, true)
-        .with(Impairment::DamagedFiles, true);
+        .with(Impairment::DamagedFiles, true)
+        .with(Impairment::AwaitingPromotion, true)
+        .with(Impairment::StartStalled, true)
+        .with(Impairment::ClusterNotStarted, true)
+        .with(Impairment::Stopping, true)
+        .with(Impairment::PortClosing, true);
 
     /// Adds a cause, if it is present.
     pub(crate) const fn with(self, cause: Impairment, is_present: bool) -> Self {
-        if is_present { Self(self.0 | (1 << cause as u16)) } else { self }
+        if is_present { Self(self.0 | (1 << cause as u32)) } else { self }
     }
 
     pub(crate) const fn has(self, cause: Impairment) -> bool {
-        self.0 & (1 << cause as u16) != 0
+        self.0 & (1 << cause as u32) != 0
     }
 
     /// Why the member is under this restriction. `None` if it is not.
@@ -147,6 +175,21 @@ impl Fitness {
     /// Whether the member has lost data, so that it counts in no quorum until the others restore it.
     pub(crate) const fn has_lost_vote(self) -> bool {
         self.has(Impairment::DataLost) || self.has(Impairment::DirectoryLost)
+    }
+
+    /// The member's phase. A member that awaits its promotion has caught up, but is still starting:
+    /// a rollout that took it for a voter could stop one member too many.
+    pub(crate) const fn phase(self) -> Phase {
+        if self.has(Impairment::Stopping) {
+            Phase::Draining { is_listening: !self.has(Impairment::PortClosing) }
+        } else if self.has(Impairment::CatchingUp) || self.has(Impairment::AwaitingPromotion) {
+            Phase::Starting {
+                is_stalled: self.has(Impairment::StartStalled),
+                awaits_other_starts: self.has(Impairment::ClusterNotStarted),
+            }
+        } else {
+            Phase::Serving
+        }
     }
 
     /// The part of the verdict that a view shows.

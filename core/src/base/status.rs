@@ -13,6 +13,7 @@ use super::log_summary::LogSummary;
 use super::migration::MigrationStatus;
 use super::repair::{OfferedEntries, StoredRecords};
 use super::transfer::{EtcdSnapshotOrder, Transfers};
+use super::url::Url;
 
 /// What a member reports about itself. `View` has an accessor for each field.
 #[derive(Clone, Default)]
@@ -27,10 +28,12 @@ pub(crate) struct MemberStatus {
     pub(crate) links: Option<Arc<LinkStatus>>,
     /// Whether this member has led so briefly that a running follower may not have responded yet.
     pub(crate) is_new_leader: bool,
-    /// Whether the member has no leader only because the last one is handing over.
-    pub(crate) is_handing_over: bool,
+    /// Whether the member has been without a leader for less than an election timeout.
+    pub(crate) is_electing: bool,
     /// `-leader-priority`; `None` until the member runs.
     pub(crate) leader_priority: Option<u64>,
+    /// `-advertise-client-urls`, while the member is starting and may not have published them.
+    pub(crate) client_urls: Vec<Url>,
     /// `-learner-serves`
     pub(crate) learner_serves: bool,
     /// `-election-timeout`; 0 until the member runs.

@@ -17,7 +17,7 @@
 //! | a forced start has found a quorum | the note for an ignored flag |
 //! | auth stays off despite `-root-password-file` | the note for a failed reset of root's password |
 //! | the memory limit is reached | the note for the quota, with another limit |
-//! | a call failed because of a certificate | a word in its message |
+//! | a call failed because of a certificate, or was refused | a word in its message |
 //! | which error a gRPC status is | its text, as in etcd's protocol |
 //! | why the node wakes | the nearest released timer |
 //!
@@ -172,7 +172,8 @@ impl From<internal::Input> for Input {
             | New::DamagedValue(_)
             | New::ForeignCall { .. }
             | New::Stream { .. }
-            | New::Abandoned { .. }) => {
+            | New::Abandoned { .. }
+            | New::ClientPort { .. }) => {
                 let opaque = CheckpointResult(Box::new(Disguised::Input(newer)));
                 // The IDs of tasks begin at 1.
                 Self::Computed { call: CallId(0), result: TaskResult::Checkpoint(opaque) }
@@ -302,6 +303,11 @@ impl Status {
     pub(crate) fn is(&self, error: RpcError) -> bool {
         self.message == error.text()
     }
+
+    /// Whether a member has refused the call unapplied, because of its phase.
+    pub(crate) fn is_not_serving(&self) -> bool {
+        self.message.starts_with(crate::api::not_serving::PREFIX)
+    }
 }
 
 impl View {
@@ -345,7 +351,7 @@ impl From<internal::Timer> for Timer {
             New::Flush => Self::Flush,
             New::Boot | New::RestartCheck | New::ValueRepair => Self::Ask,
             New::Proxy => Self::Refresh,
-            New::Election | New::LeaderSilence => Self::Election,
+            New::Election | New::LeaderSilence | New::StartStall => Self::Election,
             New::Heartbeat => Self::Heartbeat,
             New::CheckQuorum => Self::CheckQuorum,
             New::Request | New::CorruptionCheck | New::RootReset | New::Space => Self::Request,

@@ -11,6 +11,8 @@ use crate::base::http::call_error::{CallError, CallErrorKind};
 pub(super) fn from_message(message: String) -> CallError {
     if message.contains("certificate") {
         CallError::new(CallErrorKind::Certificate, message)
+    } else if message.to_ascii_lowercase().contains("connection refused") {
+        CallError::new(CallErrorKind::Refused, message)
     } else {
         CallError::new(CallErrorKind::Other, message)
     }

@@ -12,12 +12,13 @@ use super::v3::ApplyCounters;
 use crate::base::activity::Activity;
 use crate::base::applied::AppliedEntries;
 use crate::base::corruption::CorruptionStatus;
-use crate::base::fitness::Fitness;
+use crate::base::fitness::{Fitness, Impairment};
 use crate::base::id::{ClusterId, MemberId};
 use crate::base::links::LinkStatus;
 use crate::base::log_summary::LogSummary;
 use crate::base::member::Member;
 use crate::base::migration::MigrationStatus;
+use crate::base::phase::Phase;
 use crate::base::repair::StoredRecords;
 use crate::base::status::MemberStatus;
 use crate::base::time::ExpiryClock;
@@ -146,6 +147,14 @@ impl View {
     /// What this member may not do, and why.
     pub(crate) fn fitness(&self) -> Fitness {
         self.status().map(|status| status.fitness).unwrap_or_default()
+    }
+
+    /// Whether this member is starting, serving or draining.
+    #[doc(hidden)]
+    pub fn phase(&self) -> Phase {
+        // The verdict in a view omits this cause, because the view has a field for it.
+        let is_catching_up = !self.ready && !self.is_out_of_service();
+        self.fitness().with(Impairment::CatchingUp, is_catching_up).phase()
     }
 
     /// The links to the peers, once this member runs.

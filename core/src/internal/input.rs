@@ -114,7 +114,7 @@ pub enum Input {
         /// The result.
         result: Result<(), ListenError>,
     },
-    /// Shut down gracefully: transfer leadership, respond to pending requests, then halt.
+    /// Drain: transfer leadership, finish the pending requests, then halt.
     Stop,
     /// As [`Input::Unlisted`], with the sender's address. The node can then ask the sender whether
     /// it belongs to an earlier cluster with the same ID.
@@ -145,5 +145,11 @@ pub enum Input {
     Abandoned {
         /// The request.
         id: ClientId,
+    },
+    /// The client port has opened, or has closed its listeners and its last connection. A draining
+    /// member waits for that, because a call may still be on its way to the node.
+    ClientPort {
+        /// Whether it has opened.
+        is_open: bool,
     },
 }

@@ -45,7 +45,9 @@ pub enum Timer {
     RestartCheck,
 
     // May this member take part?
-    /// The leader begins to count as silent.
+    /// The start begins to count as stalled.
+    StartStall,
+    /// The leader begins to count as silent, or an election as overdue.
     LeaderSilence,
     /// The member writes its identity, or has waited long enough for its peers' records of it.
     DataLoss,

@@ -31,6 +31,7 @@ mod moved;
 mod new_cluster;
 mod original;
 mod outcome;
+pub(crate) mod peer_activity;
 pub(crate) mod peer_poll;
 mod probe;
 mod recovery;
@@ -323,6 +324,18 @@ impl Boot {
     /// may already be durable.
     pub(crate) const fn has_cluster(&self) -> bool {
         matches!(self.stage, BootStage::WritingJoinedMembers(..) | BootStage::CreatingLog(_))
+    }
+
+    /// Whether this member waits for the other founders, and has seen no sign of an existing cluster.
+    pub(crate) fn awaits_founders(&self) -> bool {
+        !self.has_found_cluster()
+            && match &self.stage {
+                BootStage::Forming(_, forming) => {
+                    !forming.is_late() && !forming.is_blocked_by_unlisted()
+                }
+                BootStage::Discovering(_) | BootStage::SearchingSrv(..) => true,
+                _ => false,
+            }
     }
 
     /// Whether this member is waiting for its peers to form a new cluster, which has no users yet.

@@ -6,6 +6,8 @@ use alloc::boxed::Box;
 use alloc::collections::{BTreeSet, VecDeque};
 use alloc::sync::Arc;
 
+use super::boot_progress::BootProgress;
+use crate::base::fitness::Fitness;
 use crate::base::id::{ClientId, LogOwner, MemberId};
 use crate::base::status::MemberStatus;
 use crate::base::thresholds::Thresholds;
@@ -28,6 +30,7 @@ pub(super) struct EarlyRequests {
     timeout: Duration,
     waiting: VecDeque<(Instant, ClientId, Request)>,
     published: Option<PublishedState>,
+    pub(super) progress: BootProgress,
 }
 
 /// The parts of the boot state that readers can see.
@@ -40,12 +43,14 @@ struct PublishedState {
     forcing: Option<LogOwner>,
     is_listening: bool,
     unlisted: BTreeSet<MemberId>,
+    fitness: Fitness,
 }
 
 impl EarlyRequests {
-    pub(super) fn new(config: &Config) -> Self {
+    pub(super) fn new(config: &Config, now: Instant) -> Self {
         let timeout = replica::request_timeout(config);
-        Self { timeout, waiting: VecDeque::new(), published: None }
+        let progress = BootProgress::new(config, now);
+        Self { timeout, waiting: VecDeque::new(), published: None, progress }
     }
 
     pub(super) fn add(
@@ -104,6 +109,7 @@ impl EarlyRequests {
     /// Publishes a new view if the boot state has changed. The readers include peers that poll this
     /// member during cluster formation.
     pub(super) fn publish(&mut self, boot: &Boot, fx: &mut Effects<'_>) {
+        let fitness = self.progress.fitness(boot);
         let published = Some(PublishedState {
             owner: boot.local_ids(),
             incarnation: boot.incarnation(),
@@ -112,16 +118,17 @@ impl EarlyRequests {
             forcing: boot.forcing(),
             is_listening: boot.is_listening(),
             unlisted: boot.unlisted_contacts(),
+            fitness,
         });
         if self.published != published {
             self.published = published;
-            fx.out.push(Output::Publish(Arc::new(view_before_start(boot))));
+            fx.out.push(Output::Publish(Arc::new(view_before_start(boot, fitness))));
         }
     }
 }
 
 /// The view of a member that is still booting.
-fn view_before_start(boot: &Boot) -> View {
+fn view_before_start(boot: &Boot, fitness: Fitness) -> View {
     let owner = boot.local_ids();
     let mut is_provisional = !boot.is_forming();
     if planted!(ServeBeforeLoading) {
@@ -151,6 +158,8 @@ fn view_before_start(boot: &Boot) -> View {
         offered_entries: boot.offered_entries(),
         forcing: boot.forcing(),
         is_listening: boot.is_listening(),
+        client_urls: boot.config().advertise_client_urls.clone(),
+        fitness,
         ..MemberStatus::default()
     })
 }

@@ -129,7 +129,7 @@ pub(crate) struct Replica {
     sessions: SessionExpiry,
     /// The quota, its alarm, and compaction.
     space: Space,
-    /// Readiness after the start, and shutdown.
+    /// The start and the drain.
     lifecycle: Lifecycle,
 }
 
@@ -160,7 +160,8 @@ impl Replica {
         let start = if fresh { Start::First } else { Start::Restart };
         let ack_baseline = AckPosition::from_log(hard.term, log.last());
         let wait_until = now.mono + config.election_timeout;
-        let mut lifecycle = Lifecycle::new(now.mono, start, &log, hard.commit.max(last.index));
+        let mut lifecycle =
+            Lifecycle::new(&config, now.mono, start, &log, hard.commit.max(last.index));
         let initial = InitialState { hard, log, conf, applied: last.index };
         let mut raft = Raft::new(settings, initial, Rng::new(seed, RngStream::Election), now.mono);
         raft.set_limits(config.bounds.raft);
@@ -261,6 +262,7 @@ impl Replica {
         self.write_files(fx);
         self.repair_files(fx);
         self.serve_clients(fx);
+        self.advance_phase();
         // After all phases that propose, so that their entries share one write and one message.
         self.flush_raft(fx);
         self.expiry.tick(&self.cx, &self.peers, now);
@@ -271,14 +273,33 @@ impl Replica {
         self.publish_view(fx);
         fx.out.append(&mut self.cx.replies);
         // Last, so that only requests that are still waiting get rejected.
-        if self.lifecycle.stop.advance(&mut self.cx) {
-            if self.lifecycle.stop.is_stopping() {
-                self.directory.record_stop(self.log.wal(), fx.ops);
-            }
-            self.clients.reject_all(&mut self.cx, self.leases.take_clients());
-            fx.out.append(&mut self.cx.replies);
-        }
+        self.exit_if_due(fx);
         self.check_invariants();
+    }
+
+    /// Records the progress of a start, or takes the next step of a drain.
+    fn advance_phase(&mut self) {
+        let Self { cx, lifecycle, clients, .. } = self;
+        lifecycle.start.advance(cx);
+        if lifecycle.stop.is_stopping() {
+            clients.watches.close_all(cx);
+            lifecycle.stop.drain(cx, clients.proposals.oldest());
+        }
+    }
+
+    /// Ends a drain that is complete. Fails the remaining requests before any exit.
+    fn exit_if_due(&mut self, fx: &mut Effects<'_>) {
+        let Self { cx, clients, leases, lifecycle: Lifecycle { stop, .. }, .. } = self;
+        if stop.is_stopping()
+            && stop.is_complete(cx, clients.has_requests(cx) || leases.request_count() > 0)
+        {
+            cx.exit.get_or_insert_with(|| stop.exit());
+            self.directory.record_stop(self.log.wal(), fx.ops);
+        }
+        if cx.exit.is_some() {
+            clients.reject_all(cx, leases.take_clients());
+            fx.out.append(&mut cx.replies);
+        }
     }
 
     /// Advances Raft's timers, and fails the requests that have timed out.
@@ -310,8 +331,10 @@ impl Replica {
             cx.state.store.expire(now.wall.unix_nanos());
         }
         cx.update_links();
+        self.peers.connections.dismiss_overdue(cx);
         self.learner_links.advance(cx, fx);
         self.log_comparison.advance(cx, &mut self.peers, self.data_loss.has_lost_data(), fx);
+        self.data_loss.finish_integrity_check(cx, self.log_comparison.is_waiting());
         if cx.is_established_leader() {
             self.expiry.expire_keys(cx, now);
             self.versions.monitor(cx, self.priorities.has_preferred_peer(cx), fx);
@@ -330,6 +353,7 @@ impl Replica {
         self.log.observe_room();
         // Before the proposals, so that they wait for the next leader if this one has no room.
         self.enforce_fitness();
+        self.log_comparison.campaign_if_first(&mut self.cx);
         self.space.check(&mut self.cx, self.snapshots.unsaved_bytes(), fx);
         self.dial_founders(fx);
     }
@@ -510,7 +534,8 @@ impl Replica {
             log: (!self.directory.is_lost()).then(|| log_comparison::summarize(cx, has_lost_data)),
             links: (!self.directory.is_lost()).then(|| cx.links.status.clone()),
             is_new_leader: cx.is_new_leader(),
-            is_handing_over: cx.leadership.is_handing_over,
+            is_electing: cx.leadership.is_electing,
+            client_urls: if ready { Vec::new() } else { cx.config.advertise_client_urls.clone() },
             leader_priority: Some(cx.flags.leader_priority),
             learner_serves: cx.flags.learner_serves,
             election_timeout_ms: cx.config.election_timeout.as_millis() as u64,
@@ -558,6 +583,7 @@ impl Replica {
                 fx.out.push(Output::SendSnapshot(Box::new(view.snapshot_for_etcd(order))));
             }
         }
+        self.lifecycle.start.announce(&view, fx);
     }
 
     /// Asserts the invariants that hold between wakes. No input can violate them.
@@ -601,7 +627,9 @@ impl Replica {
             ),
             (self.repair.scrubber.deadline(), Timer::Scrubber),
             (only_if(!is_leader_silent, cx.raft.leader_silent_at()), Timer::LeaderSilence),
-            (self.lifecycle.stop.deadline(), Timer::Stop),
+            (cx.election_overdue_at(), Timer::LeaderSilence),
+            (self.lifecycle.start.deadline(cx), Timer::StartStall),
+            (self.lifecycle.stop.deadline(cx), Timer::Stop),
             (self.lifecycle.publish_deadline(cx, &self.data_loss), Timer::Publish),
             (only_if(is_leader, self.expiry.deadline(cx)), Timer::KeyExpiry),
             (is_leader.then_some(self.versions.next_poll()), Timer::Version),
@@ -625,6 +653,11 @@ impl Replica {
     /// Records that peers could connect while this member was starting.
     pub(crate) const fn expect_early_handshakes(&mut self) {
         self.data_loss.expect_early_handshakes();
+    }
+
+    /// Records whether the client port is open.
+    pub(crate) const fn set_port_open(&mut self, is_open: bool) {
+        self.lifecycle.stop.is_port_open = is_open;
     }
 
     /// Whether this member knows that its files are on the disk.

@@ -81,7 +81,11 @@ impl Node {
             NodePhase::Booting(boot, early) => {
                 let boot_timer = boot.deadline().map(|at| (at, Timer::Boot));
                 let request_timer = early.deadline().map(|at| (at, Timer::Request));
-                boot_timer.into_iter().chain(request_timer).min_by_key(|(at, _)| *at)
+                let stall_timer = early.progress.deadline().map(|at| (at, Timer::StartStall));
+                [boot_timer, request_timer, stall_timer]
+                    .into_iter()
+                    .flatten()
+                    .min_by_key(|(at, _)| *at)
             }
             NodePhase::Running(replica) => replica.deadline(),
             NodePhase::Proxying(proxy) => proxy.deadline().map(|at| (at, Timer::Proxy)),
@@ -120,6 +124,8 @@ fn handle_booting(
     input: Input,
     fx: &mut Effects<'_>,
 ) -> Transition {
+    early.progress.record_input(now.mono, boot, &input);
+    let first_output = fx.out.len();
     let result = match input {
         Input::Wake => {
             early.expire(now.mono, fx);
@@ -160,6 +166,7 @@ fn handle_booting(
         Input::Stranger { .. }
         | Input::Link { .. }
         | Input::Stream { .. }
+        | Input::ClientPort { .. }
         | Input::EndpointFailed { .. }
         | Input::TaskFailed { .. }
         | Input::DamagedValue(_) => Ok(()),
@@ -168,6 +175,7 @@ fn handle_booting(
             return Transition::Exit(Exit::Stopped(StopCause::Requested));
         }
     };
+    early.progress.record_outputs(&fx.out[first_output..]);
     match result.map(|()| boot.take_result()) {
         Ok(None) => {
             early.publish(boot, fx);
@@ -196,6 +204,7 @@ fn handle_booting(
             if early.has_published_id() {
                 replica.expect_early_handshakes();
             }
+            replica.set_port_open(early.progress.is_port_open);
             for (id, request) in early.drain() {
                 replica.handle_request(now, id, request);
             }
@@ -243,6 +252,7 @@ fn handle_proxying(
         | Input::Unlisted { .. }
         | Input::UnlistedAt { .. }
         | Input::Stream { .. }
+        | Input::ClientPort { .. }
         | Input::ForeignCall { .. }
         | Input::Link { .. }
         | Input::Computed { .. }

@@ -111,4 +111,14 @@ impl Raft {
         }
         self.advance_commit();
     }
+
+    /// Removes a member from the configuration, but keeps sending it the log until
+    /// [`change_conf`](Self::change_conf) removes it again. Only voters count, so that is safe.
+    pub(crate) fn remove_but_replicate(&mut self, id: MemberId) {
+        self.conf.apply(MemberChange::Remove(id));
+        if let RaftRole::Leader(leader) = &mut self.role {
+            leader.transfer.take_if(|transfer| transfer.to == id);
+        }
+        self.advance_commit();
+    }
 }

@@ -1,8 +1,7 @@
 //! Notifies systemd, or a compatible service manager, with the `sd_notify(3)` protocol.
 //!
-//! `READY=1` is sent once the member serves clients or waits for another machine. This lets
-//! `systemctl start` start a new cluster one machine at a time. Otherwise it would block on the
-//! first member, which waits for its peers.
+//! `READY=1` is sent when the core [says](quorate_core::internal::has_started) that the start is
+//! complete. Until then, the status line says why it is not.
 
 use std::ffi::OsStr;
 use std::io;
@@ -13,6 +12,7 @@ use std::process;
 use std::sync::mpsc::{Receiver, RecvTimeoutError, Sender, SyncSender, channel, sync_channel};
 use std::time::{Duration, Instant};
 
+use quorate_shell::internal::ServiceStatus;
 use quorate_shell::{LivenessProbe, ReadinessListener};
 use rustix::time::{ClockId, clock_gettime};
 use tracing::warn;
@@ -35,8 +35,7 @@ pub(crate) struct ServiceManager(Sender<Notification>);
 
 #[derive(Debug)]
 enum Notification {
-    /// A status line: what the member waits for, or that it serves clients.
-    Status(String),
+    Status(ServiceStatus),
     Reloaded,
     /// The process is stopping. The channel is signalled once the message has been sent.
     Stopping(SyncSender<()>),
@@ -69,10 +68,16 @@ impl ServiceManager {
         Some(Self(sender))
     }
 
-    /// Returns a listener that reports the state of a node.
+    /// Returns a listener for a server without data, whose first report completes its start.
     pub(crate) fn listener(&self) -> ReadinessListener {
         let manager = self.clone();
-        Box::new(move |_, text| manager.send(Notification::Status(text.to_owned())))
+        Box::new(move |_, text| {
+            manager.report(ServiceStatus { has_started: true, text: text.into() })
+        })
+    }
+
+    pub(crate) fn report(&self, status: ServiceStatus) {
+        self.send(Notification::Status(status));
     }
 
     /// Reports that the process is reloading its files.
@@ -117,9 +122,9 @@ fn forward(
             Some(_) => receiver.recv_timeout(next_check.saturating_duration_since(Instant::now())),
         };
         match received {
-            Ok(Notification::Status(text)) => {
-                let prefix = if ready { "" } else { "READY=1\n" };
-                ready |= send(&format!("{prefix}STATUS={}", status_line(&text)));
+            Ok(Notification::Status(ServiceStatus { has_started, text })) => {
+                let prefix = if has_started && !ready { "READY=1\n" } else { "" };
+                ready |= send(&format!("{prefix}STATUS={}", status_line(&text))) && has_started;
             }
             Ok(Notification::Reloaded) if ready => {
                 send(&format!("RELOADING=1\nMONOTONIC_USEC={}", monotonic_usec()));
@@ -164,13 +169,17 @@ mod tests {
     use super::*;
 
     #[test]
-    fn ready_is_sent_only_with_the_first_status() {
+    fn ready_is_sent_once_when_the_start_is_complete() {
+        let status = |has_started, text: &str| {
+            Notification::Status(ServiceStatus { has_started, text: text.to_owned() })
+        };
         let (sender, receiver) = channel();
         let (ack, sent) = sync_channel(1);
         for notification in [
+            status(false, "starting"),
             Notification::Reloaded,
-            Notification::Status("waiting for a\nMAINPID=1".to_owned()),
-            Notification::Status("serving clients".to_owned()),
+            status(true, "waiting for a\nMAINPID=1"),
+            status(true, "serving clients"),
             Notification::Stopping(ack),
         ] {
             sender.send(notification).unwrap();
@@ -185,6 +194,7 @@ mod tests {
         assert_eq!(
             received.into_inner(),
             [
+                "STATUS=starting",
                 "READY=1\nSTATUS=waiting for a MAINPID=1",
                 "STATUS=serving clients",
                 "STOPPING=1\nSTATUS=stopping"

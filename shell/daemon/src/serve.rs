@@ -58,14 +58,10 @@ pub(crate) fn run(mut cli: CommandLine) -> Result<ExitCode, Refusal> {
     member.own_process(audit.as_ref());
     let manager = member.attach_service_manager();
     if cli.command == Command::Join {
-        let notify = manager.as_ref().map(ServiceManager::listener);
-        member.on_readiness(Box::new(move |readiness, text| {
+        member.on_readiness(Box::new(|readiness, _| {
             if readiness == Readiness::Serves {
                 // The status page must not query other members with the operator's certificate.
                 EndpointTls::uninstall();
-            }
-            if let Some(notify) = &notify {
-                notify(readiness, text);
             }
         }));
     }
@@ -266,7 +262,8 @@ impl MemberRunner {
     /// Reports the state of this member to the service manager, if there is one.
     pub(crate) fn attach_service_manager(&mut self) -> Option<ServiceManager> {
         let manager = ServiceManager::from_environment(Some(self.driver.liveness_probe()))?;
-        self.driver.on_readiness(manager.listener());
+        let reporter = manager.clone();
+        self.driver.on_service_status(Box::new(move |status| reporter.report(status)));
         Some(manager)
     }
 

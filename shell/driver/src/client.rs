@@ -14,6 +14,7 @@ mod migration;
 mod observe;
 mod page;
 mod pinned;
+mod readiness;
 mod reports;
 mod scans;
 mod trace;
@@ -186,7 +187,7 @@ impl<P: Platform> Service for ClientPort<P> {
             (Some(routes), Audience::Clients | Audience::Grpc) => {
                 Box::pin(self.forward_grpc(&routes, call, caller, connection.get())).await
             }
-            _ => self.handle_grpc(call, caller, self.audience).await,
+            _ => self.handle_grpc(call, caller, connection, self.audience).await,
         }
     }
 }

@@ -50,7 +50,7 @@ pub(crate) use forwarded::MAX_URI_BYTES;
 pub(crate) use http1::SMALL_BODY_BYTES;
 #[cfg(feature = "fuzzing")]
 pub(crate) use http2::rewrite_authorities;
-pub(crate) use http2::{Http2Request, RequestBody, ResponseBody};
+pub(crate) use http2::{GoAway, Http2Request, RefusedStream, RequestBody, ResponseBody};
 pub(crate) use incoming::{Incoming, ServerRequest};
 pub use io::Io;
 pub(crate) use response::{BodyStream, ServerResponse, StreamedBody};
@@ -86,12 +86,15 @@ pub(crate) trait Service: Clone + Send + Sync + 'static {
 
 /// State that a [`Service`] keeps for as long as an HTTP/2 connection or one of its streams lasts.
 #[derive(Default)]
-pub(crate) struct ConnectionState(OnceLock<Box<dyn Any + Send + Sync>>);
+pub(crate) struct ConnectionState {
+    value: OnceLock<Box<dyn Any + Send + Sync>>,
+    pub(crate) go_away: GoAway,
+}
 
 impl ConnectionState {
     /// Returns the state, which is created on first use.
     pub(crate) fn get<T: Default + Send + Sync + 'static>(&self) -> &T {
-        let state = self.0.get_or_init(|| Box::<T>::default());
+        let state = self.value.get_or_init(|| Box::<T>::default());
         state.downcast_ref().expect("a service must keep one type of state")
     }
 }
@@ -198,27 +201,33 @@ pub(crate) async fn listen<P: Platform, S: Service>(
     loop {
         let accepted = tokio::select! {
             biased;
-            () = tasks.draining() => return,
+            () = tasks.closing() => break,
             accepted = listener.accept() => accepted,
         };
-        let pending = match accepted {
-            Ok(pending) => pending,
-            Err(error) => {
-                admission.overflow.handle_accept_error(platform, &error).await;
-                continue;
-            }
-        };
-        let Ok(permit) = Arc::clone(&admission.permits).try_acquire_owned() else {
-            admission.overflow.reject(platform, tasks, pending, Shortage::Connections).await;
-            continue;
-        };
-        let Ok(overhead) = admission.budget.connect(CONNECTION_BYTES) else {
-            admission.overflow.reject(platform, tasks, pending, Shortage::Memory).await;
-            continue;
-        };
-        let serving = serve(Arc::clone(&server), pending, permit, overhead);
-        tasks.spawn(platform, serve_until_evicted(Arc::clone(&server), Box::pin(serving)));
+        match accepted {
+            Ok(pending) => admit(&server, pending).await,
+            Err(error) => admission.overflow.handle_accept_error(platform, &error).await,
+        }
     }
+    // Closing the listener would reset these connections, whose clients may have sent a write.
+    let queued = Vec::from_iter(std::iter::from_fn(|| listener.accept_queued()));
+    drop(listener);
+    for pending in queued {
+        admit(&server, pending).await;
+    }
+}
+
+/// Spawns the task of a connection, or rejects it if the port is full.
+async fn admit<P: Platform, S: Service>(server: &Arc<Server<P, S>>, pending: P::Pending) {
+    let Server { platform, tasks, admission, .. } = &**server;
+    let Ok(permit) = Arc::clone(&admission.permits).try_acquire_owned() else {
+        return admission.overflow.reject(platform, tasks, pending, Shortage::Connections).await;
+    };
+    let Ok(overhead) = admission.budget.connect(CONNECTION_BYTES) else {
+        return admission.overflow.reject(platform, tasks, pending, Shortage::Memory).await;
+    };
+    let serving = serve(Arc::clone(server), pending, permit, overhead);
+    tasks.spawn(platform, serve_until_evicted(Arc::clone(server), Box::pin(serving)));
 }
 
 /// Closes a connection if the store needs the memory that it has borrowed.
@@ -251,16 +260,20 @@ async fn establish<P: Platform, S: Service>(
 ) -> Option<(P::Stream, ConnectInfo)> {
     let Server { platform, tasks, admission, .. } = server;
     let origin = pending.origin().to_owned();
+    let closed = async || {
+        tasks.closing().await;
+        platform.sleep(tasks.last_request_timeout()).await;
+    };
     tokio::select! {
         biased;
         () = pending.begins() => {}
-        () = tasks.draining() => return None,
+        () = closed() => return None,
         () = platform.sleep(admission.limits.idle_timeout) => return None,
     }
     let established = tokio::select! {
         biased;
         established = pending.establish() => established,
-        () = tasks.draining() => return None,
+        () = closed() => return None,
         () = platform.sleep(admission.limits.head_timeout) => return None,
     };
     let log = |failure: &_| admission.log_handshake_failure(platform.mono(), &origin, failure);

@@ -6,4 +6,5 @@
 
 pub use crate::grpc_client::call::is_not_http2;
 pub use crate::http::client::client_error_kind;
+pub use crate::readiness::{ServiceListener, ServiceStatus};
 pub use crate::run::driver::{Machine, NodeDriver};

@@ -241,6 +241,12 @@ pub trait Listener: Send + 'static {
 
     /// Accepts the next connection, without waiting for a handshake or any data.
     fn accept(&mut self) -> impl Future<Output = io::Result<Self::Pending>> + Send;
+
+    /// Returns a connection that the system has established already, without waiting. The driver
+    /// serves these before it closes the listener.
+    fn accept_queued(&mut self) -> Option<Self::Pending> {
+        futures_util::FutureExt::now_or_never(self.accept())?.ok()
+    }
 }
 
 /// An accepted connection before its TLS handshake.

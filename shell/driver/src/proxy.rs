@@ -6,11 +6,14 @@
 
 mod grpc;
 mod pipe;
+mod replay;
 mod tunnel;
 
 use bytes::Bytes;
 use hyper::body::Body as _;
-use hyper::header::{CONNECTION, CONTENT_LENGTH, HOST, HeaderMap, HeaderValue, UPGRADE};
+use hyper::header::{
+    CONNECTION, CONTENT_LENGTH, HOST, HeaderMap, HeaderValue, RETRY_AFTER, UPGRADE,
+};
 use hyper::http::request::Parts;
 use hyper::http::response;
 use hyper::{Request, StatusCode};
@@ -21,7 +24,7 @@ use quorate_core::base::http::Reply;
 use quorate_core::base::tls::TlsRole;
 use quorate_core::base::url::Url;
 use quorate_core::interface::{RouteDecision, Routes};
-use quorate_core::internal::Input;
+use quorate_core::internal::{Input, is_unapplied_reply};
 use quorate_core::node::proxy::{FORWARDED_FOR, forwarded_for, is_end_to_end, is_retryable};
 use tracing::debug;
 
@@ -34,6 +37,7 @@ use crate::platform::{ConnectInfo, Endpoint, Platform};
 use crate::shutdown::TaskGroup;
 pub(crate) use grpc::{CallBody, Upstream};
 use pipe::{ForwardError, ProxyBody, forward_body};
+use replay::Replay;
 use tunnel::Tunnel;
 
 #[derive(Clone)]
@@ -49,11 +53,14 @@ struct Outgoing<'a> {
     head: Parts,
     /// Replaces the client's body, which has been read.
     checked_body: Option<Bytes>,
+    has_body: bool,
 }
 
 /// The result of trying one member.
 enum AttemptResult {
     Responded(ServerResponse),
+    /// The member does not serve, and has refused the request unapplied.
+    Refused(ServerResponse),
     /// The connection failed, so nothing was sent.
     NotSent,
     /// The connection broke or the response timed out. The request body is consumed.
@@ -85,25 +92,29 @@ impl<P: Platform> Forwarder<P> {
         if let Some(body) = &checked_body {
             head.headers.insert(CONTENT_LENGTH, body.len().into());
         }
-        let outgoing = Outgoing { plan, head, checked_body };
         let has_body = !request.body.is_end_stream();
+        let outgoing = Outgoing { plan, head, checked_body, has_body };
+        let mut replay = Replay::new(request.body.reservation.account());
+        let mut refusal = None;
         let can_retry = is_retryable(request.head.method, has_body);
         let mut attempts = 0;
         let mut sent = false;
         for url in urls {
-            if sent && !can_retry {
+            if sent && !can_retry || replay.received().is_none() {
                 break;
             }
             attempts += 1;
-            match self.attempt(routes, url, &outgoing, &mut request).await {
+            match self.attempt(routes, url, &outgoing, &mut request, &mut replay).await {
                 AttemptResult::Responded(response) => return response,
                 AttemptResult::Truncated => return limits::body_truncated().into(),
+                AttemptResult::Refused(response) => refusal = Some(response),
                 AttemptResult::NotSent => {}
                 AttemptResult::Lost => sent = true,
             }
             report_failure(&self.mailbox, url);
         }
-        routes.bad_gateway(attempts).into()
+        // A refusal would tell the client that a lost request has had no effect.
+        refusal.filter(|_| !sent).unwrap_or_else(|| routes.bad_gateway(attempts).into())
     }
 
     async fn attempt(
@@ -112,6 +123,7 @@ impl<P: Platform> Forwarder<P> {
         url: &Url,
         outgoing: &Outgoing<'_>,
         request: &mut http::ServerRequest<'_>,
+        replay: &mut Replay,
     ) -> AttemptResult {
         let timeouts = routes.proxying;
         let endpoint = Endpoint::of(url, TlsRole::Peer);
@@ -125,7 +137,7 @@ impl<P: Platform> Forwarder<P> {
         };
         let (sender, body) = if let Some(body) = &outgoing.checked_body {
             (None, ClientBody::Full(body.clone()))
-        } else if request.body.is_end_stream() {
+        } else if !outgoing.has_body {
             (None, ClientBody::empty())
         } else {
             let (sender, body) = ClientBody::channel();
@@ -136,8 +148,14 @@ impl<P: Platform> Forwarder<P> {
         let forwarding = async {
             if let Some(sender) = &sender {
                 let platform = &self.platform;
-                match forward_body(platform, &mut request.body, sender, timeouts.write_timeout)
-                    .await
+                match forward_body(
+                    platform,
+                    &mut request.body,
+                    replay,
+                    sender,
+                    timeouts.write_timeout,
+                )
+                .await
                 {
                     // If the member stops reading, its response explains why.
                     Ok(()) | Err(ForwardError::MemberClosed) => {}
@@ -180,7 +198,13 @@ impl<P: Platform> Forwarder<P> {
                 let body = TimeoutBody::new(body, self.platform.clone(), timeouts.read_timeout);
                 let body = ProxyBody { body, _connection: connection, _request: sender };
                 let long_poll = outgoing.plan.waits || keys::is_watch(&request.head);
-                AttemptResult::Responded(relay_response(&head, body, long_poll))
+                let response = relay_response(&head, body, long_poll);
+                if is_unapplied_reply(head.status.as_u16(), head.headers.contains_key(RETRY_AFTER))
+                {
+                    AttemptResult::Refused(response)
+                } else {
+                    AttemptResult::Responded(response)
+                }
             }
             Err(cause) => {
                 debug!(event = "upstream_failed", %url, cause, "request to a member failed");

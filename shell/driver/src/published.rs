@@ -9,11 +9,10 @@ use arc_swap::ArcSwapOption;
 use futures_util::FutureExt as _;
 use quorate_core::api::health::HealthVerdict;
 use quorate_core::api::v3::RpcMethod;
-use quorate_core::api::v3::admission::is_v3_support_undecided;
 use quorate_core::api::v3::caller::AuthVersion;
 use quorate_core::api::v3::compaction_hashes::CompactionHashes;
 use quorate_core::interface::{Routes, Task, TaskResult, View};
-use quorate_core::internal::is_defragmented;
+use quorate_core::internal::{CallNeeds, CallVerdict, Phase, is_defragmented};
 use tokio::sync::Semaphore;
 
 use crate::platform::Platform;
@@ -41,13 +40,15 @@ pub(crate) struct PublishedView {
 /// The properties of a member that tasks wait for.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 struct MemberState {
-    started: bool,
+    /// `None` before the first view.
+    phase: Option<Phase>,
     is_identified: bool,
     ready: bool,
     health: HealthVerdict,
     has_leader: bool,
     term: u64,
-    is_v3_support_undecided: bool,
+    /// The verdicts on a few calls. No other verdict changes without one of these.
+    verdicts: [Option<CallVerdict>; 4],
     is_proxy: bool,
     /// The compacted revision, and whether the history before it has been freed.
     compaction: (i64, bool),
@@ -71,13 +72,19 @@ impl PublishedView {
         let has_leader = view.leader.is_some();
         let is_out_of_service = view.is_out_of_service();
         let state = MemberState {
-            started: true,
+            phase: Some(view.phase()),
             is_identified,
             ready: view.ready,
             health: HealthVerdict::of(&view),
             has_leader,
             term: view.term,
-            is_v3_support_undecided: is_v3_support_undecided(RpcMethod::Put, &view),
+            verdicts: [
+                CallNeeds::v3(RpcMethod::Status, true, false),
+                CallNeeds::v3(RpcMethod::Snapshot, true, false),
+                CallNeeds::v3(RpcMethod::Range, true, false),
+                CallNeeds::v3(RpcMethod::Range, true, true),
+            ]
+            .map(|needs| Some(needs.verdict(&view))),
             is_proxy,
             compaction: (view.keys.compacted(), is_defragmented(&view, view.keys.compacted())),
         };

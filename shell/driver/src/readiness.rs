@@ -1,9 +1,11 @@
-//! Reports a node's readiness to the application, for example for systemd.
+//! Reports a node's readiness to the application, and to a service manager such as systemd.
 
 use quorate_core::base::note::{Note, Readiness};
-use quorate_core::internal::Notice;
+use quorate_core::interface::View;
+use quorate_core::internal::{LastReport, Notice, Phase, has_started, not_serving_cause};
 
 use crate::log;
+use crate::published::PublishedView;
 
 /// A callback that gets the node's readiness and a status text whenever a note (a log event)
 /// reports them. It runs in the driver loop, so it must not block.
@@ -12,17 +14,69 @@ pub type ReadinessListener = Box<dyn Fn(Readiness, &str) + Send + Sync>;
 /// The status text of a member that is ready.
 pub(crate) const SERVING_STATUS: &str = "serving clients";
 
-/// Calls `listener` if `note` reports a readiness.
-pub(crate) fn notify(listener: &ReadinessListener, note: &Note) {
-    if let Some(readiness) = note.readiness() {
-        let description = log::describe_wait(note);
-        listener(readiness, description.as_deref().unwrap_or(SERVING_STATUS));
-    }
+/// A callback that gets each new [`ServiceStatus`]. It runs in the driver loop, so it must not block.
+pub type ServiceListener = Box<dyn Fn(ServiceStatus) + Send + Sync>;
+
+/// What a service manager shows about a process.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct ServiceStatus {
+    /// Whether the start is complete, so that a rollout may continue.
+    pub has_started: bool,
+    /// What the process waits for, or that it serves clients.
+    pub text: String,
 }
 
-/// Calls `listener` if `notice` reports a readiness.
-pub(crate) fn notify_of_notice(listener: &ReadinessListener, notice: &Notice) {
-    if let Notice::FormingBlocked { missing } = notice {
-        listener(Readiness::Waits, &log::describe_forming(missing));
+#[derive(Default)]
+pub(crate) struct ReadinessReporter {
+    pub(crate) application: Option<ReadinessListener>,
+    pub(crate) manager: Option<ServiceListener>,
+    /// The last note that has reported a readiness, and its text.
+    last_note: Option<(Readiness, String)>,
+    /// The phase, and whether there was a leader and a current state, at the last report.
+    reported: Option<(Phase, bool, bool)>,
+}
+
+impl ReadinessReporter {
+    pub(crate) fn record_note(&mut self, note: &Note) {
+        if let Some(readiness) = note.readiness() {
+            let text = log::describe_wait(note).unwrap_or_else(|| SERVING_STATUS.to_owned());
+            self.record(readiness, text);
+        }
+    }
+
+    pub(crate) fn record_notice(&mut self, notice: &Notice) {
+        if let Notice::FormingBlocked { missing } = notice {
+            self.record(Readiness::Waits, log::describe_forming(missing));
+        }
+    }
+
+    fn record(&mut self, readiness: Readiness, text: String) {
+        if let Some(listener) = &self.application {
+            listener(readiness, &text);
+        }
+        (self.last_note, self.reported) = (Some((readiness, text)), None);
+    }
+
+    /// Tells the service manager of a new note or phase. A note may precede its view, so this follows
+    /// all outputs of an iteration.
+    pub(crate) fn report(&mut self, published: &PublishedView) {
+        let Some(manager) = &self.manager else { return };
+        let state = |view: &View| Some((view.phase(), view.leader.is_some(), view.ready));
+        let Some(view) = published.view_if(|view| state(view) != self.reported) else { return };
+        self.reported = state(&view);
+        let report = match self.last_note {
+            None => LastReport::None,
+            Some(_) if published.routes().is_some() => LastReport::Proxy,
+            Some(_) => LastReport::Member,
+        };
+        let text = match (&self.last_note, view.phase()) {
+            (Some((_, text)), _) if report == LastReport::Proxy => text.clone(),
+            (_, Phase::Draining { .. }) => not_serving_cause(&view),
+            // The log names each missing peer, with the cause.
+            (Some((Readiness::Waits, text)), _) if view.leader.is_none() => text.clone(),
+            (_, Phase::Serving) if view.ready => SERVING_STATUS.to_owned(),
+            _ => not_serving_cause(&view),
+        };
+        manager(ServiceStatus { has_started: has_started(&view, report), text });
     }
 }

@@ -7,6 +7,7 @@ pub(crate) mod driver;
 mod effects;
 mod inbox;
 mod peer_service;
+mod ports;
 mod replies;
 mod tasks;
 #[cfg(test)]

@@ -50,6 +50,20 @@ impl<T: Clone + PartialEq> WatchSender<T> {
         });
     }
 
+    /// Sets the value, unless it is greater already.
+    pub(crate) fn raise(&self, value: T)
+    where
+        T: PartialOrd,
+    {
+        self.0.modify(|state| {
+            let is_greater = value > state.value;
+            if is_greater {
+                state.value = value;
+            }
+            is_greater
+        });
+    }
+
     pub(crate) fn subscribe(&self) -> WatchReceiver<T> {
         WatchReceiver(Arc::clone(&self.0))
     }

@@ -11,6 +11,7 @@ use crate::base::corruption;
 use crate::base::fitness::Impairment;
 use crate::base::id::MemberId;
 use crate::base::links::LinkState;
+use crate::base::phase::Phase;
 use crate::base::time::WallTime;
 use crate::interface::View;
 use crate::interface::condition::CertificateSummary;
@@ -82,7 +83,7 @@ problems! {
     NoLeader = "no_leader",
         "has no leader, so its writes and linearizable reads fail",
         "check its log, its peer URLs (quorate member list), and firewalls between the members";
-    /// The member has not caught up since its start.
+    /// The member has not caught up since its start, or awaits its promotion after a plain addition.
     Starting = "starting",
         "is still starting, and serves no clients yet",
         "wait until it has caught up. Its log says what it waits for";
@@ -132,9 +133,7 @@ impl HealthVerdict {
     pub fn of(view: &View) -> Self {
         let has = |cause| view.fitness().has(cause);
         let is_disk_stalled = has(Impairment::DiskStalled) && !planted!(HealthyWhileStalled);
-        // A member that is still booting has no verdict yet, so the view itself must show that it
-        // is not ready, or waits for a repair.
-        let is_starting = !view.ready && !has(Impairment::OutOfService);
+        // A member that is still booting has no verdict on its files yet.
         let awaits_repair = view.stored_records().is_some();
         Self::default()
             .with(HealthProblem::OutOfService, has(Impairment::OutOfService))
@@ -144,7 +143,7 @@ impl HealthVerdict {
             .with(HealthProblem::AlarmCorrupt, view.alarms.has(AlarmType::Corrupt))
             .with(HealthProblem::AlarmNospace, view.alarms.has(AlarmType::Nospace))
             .with(HealthProblem::NoLeader, view.leader.is_none() || has(Impairment::LeaderSilent))
-            .with(HealthProblem::Starting, is_starting)
+            .with(HealthProblem::Starting, view.phase().is_starting())
             .with(HealthProblem::DataLost, has(Impairment::DataLost))
             .with(HealthProblem::DamagedFiles, has(Impairment::DamagedFiles) || awaits_repair)
     }
@@ -176,6 +175,16 @@ impl HealthVerdict {
         } else {
             ServingStatus::Serving
         }
+    }
+}
+
+/// The status of gRPC's health service for a member. Some manifests use that as a liveness probe, so
+/// a start fails it only once it has stalled beside a cluster that may be running.
+pub fn serving_status(view: &View) -> ServingStatus {
+    match view.phase() {
+        Phase::Starting { is_stalled: true, awaits_other_starts: false }
+        | Phase::Draining { .. } => ServingStatus::NotServing,
+        Phase::Starting { .. } | Phase::Serving => HealthVerdict::of(view).serving_status(),
     }
 }
 

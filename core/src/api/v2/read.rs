@@ -2,18 +2,14 @@
 
 use alloc::format;
 use alloc::string::String;
-use alloc::vec::Vec;
 
 use super::error::{V2Code, V2Error};
 use crate::api::corruption::out_of_service;
-use crate::api::forming;
+use crate::api::not_serving::not_serving_cause;
 use crate::base::http::Reply;
 pub use crate::compat::api::v2::read::*;
 use crate::interface::response::failure_message;
 use crate::interface::{RequestFailure, Response, View};
-
-/// The most peers that [`not_ready`] names. The log names all of them.
-const MAX_NAMED_MEMBERS: usize = 5;
 
 /// A possibly stale read that bypasses the log. Children are always listed in sorted order.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -68,19 +64,7 @@ pub fn not_ready(view: Option<&View>) -> Reply {
         return V2Error::new(V2Code::RaftInternal, timeout)
             .reply(view.and_then(|view| view.cluster_id));
     };
-    let others = view.cluster.members.values().filter(|member| Some(member.id) != view.member);
-    let names = others.map(|member| &*member.name).filter(|name| !name.is_empty());
-    let peers = match &*Vec::from_iter(names.take(MAX_NAMED_MEMBERS)).join(", ") {
-        "" => String::new(),
-        names => format!(" with {names}"),
-    };
-    let reason = if view.formed {
-        "this member has restarted and has not yet reached a quorum"
-    } else {
-        "this member is still waiting to form a cluster"
-    };
-    let remedy = forming::remedy(view).map(|remedy| format!("; {remedy}")).unwrap_or_default();
-    let cause = format!("{timeout}: {reason}{peers}; see its log for what is missing{remedy}");
+    let cause = format!("{timeout}: {}", not_serving_cause(view));
     V2Error::new(V2Code::RaftInternal, cause).reply(view.cluster_id)
 }
 
@@ -101,7 +85,7 @@ mod tests {
             other.name = "n2".into();
             cluster.members.insert(other.id, other);
         });
-        view.ready = false;
+        (view.ready, view.leader) = (false, None);
         let message = |view: &View| text(&not_ready(Some(view))).to_owned();
         assert!(
             message(&view).contains("has not yet reached a quorum with n2; see its log"),

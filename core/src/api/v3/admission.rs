@@ -12,7 +12,7 @@ use crate::interface::response::failure_message;
 use crate::interface::{RequestFailure, View};
 
 /// These methods describe the member itself, so they are served in any cluster state.
-const fn is_always_served(method: RpcMethod) -> bool {
+pub(crate) const fn is_always_served(method: RpcMethod) -> bool {
     matches!(method, RpcMethod::Status | RpcMethod::HealthCheck | RpcMethod::MemberList)
 }
 

@@ -13,6 +13,7 @@ use super::method::{RpcMethod, Streaming};
 use super::request::RpcRequest;
 use super::response::RpcResponse;
 use super::status::Status;
+use crate::api::not_serving::mark_unapplied;
 use crate::base::http::{self, Reply, RequestHead, reply, websocket};
 use crate::base::json::JsonWriter;
 pub use crate::compat::api::v3::gateway::*;
@@ -95,7 +96,7 @@ pub fn refusal(status: &Status) -> Reply {
         fields.string("message", status.message.as_bytes());
         fields.uint("code", status.code as u64);
     });
-    reply::json(status.http_status(), body.finish())
+    mark_unapplied(status, reply::json(status.http_status(), body.finish()))
 }
 
 /// The head of a streamed reply.

@@ -18,6 +18,7 @@ impl Status {
         match method {
             // etcd has no such errors, so no client relies on another code.
             _ if self.is(RpcError::DeniedByV2) || self.is(RpcError::NeedsV2Root) => self,
+            _ if self.is_not_serving() => self,
             RpcMethod::Lock
             | RpcMethod::Unlock
             | RpcMethod::Campaign

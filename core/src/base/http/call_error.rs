@@ -24,6 +24,8 @@ pub enum CallErrorKind {
     Certificate,
     /// Any other cause.
     Other,
+    /// The host has refused the connection, so no process listens there.
+    Refused,
 }
 
 impl CallError {

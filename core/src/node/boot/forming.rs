@@ -344,7 +344,7 @@ impl ClusterFormation {
     }
 
     /// Whether peers have already formed the cluster.
-    fn is_late(&self) -> bool {
+    pub(super) fn is_late(&self) -> bool {
         self.poll.peers().values().any(|peer| peer.state == PeerState::Formed)
     }
 

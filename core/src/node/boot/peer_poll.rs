@@ -107,6 +107,13 @@ impl<K: Ord + Clone, S, Q> PeerPoll<K, S, Q> {
         }
     }
 
+    /// Asks a peer at once if it is pausing between two calls.
+    pub(crate) fn hasten(&mut self, peer: &K, now: Instant) {
+        if let Some(due) = self.due.get_mut(peer) {
+            *due = now;
+        }
+    }
+
     /// Lets the next round begin after the interval.
     pub(crate) fn schedule_round(&mut self, now: Instant) {
         self.round.schedule(now);

@@ -180,7 +180,7 @@ impl Replica {
             Applied::ConfChange { id, result: Ok(applied), .. } => {
                 clients.watches.notify(&applied.writes, &mut cx.replies);
                 if let Some(change) = applied.raft {
-                    cx.raft.change_conf(change);
+                    self.peers.connections.apply_change(cx, change);
                 }
                 clients.conf_changes.complete(cx, id, Ok(()));
                 if cx.is_removed() {

@@ -7,7 +7,6 @@ use super::Replica;
 use super::disk::snapshots;
 use super::membership::migration;
 use super::membership::peers::Admission;
-use super::membership::peers::connections::Connections;
 use super::membership::promote;
 use super::participation::data_loss;
 use super::serving::clients::conf_changes::admit_forwarded;
@@ -62,6 +61,11 @@ impl Replica {
             Input::Link { peer, event } => self.handle_link_event(peer, event),
             Input::Stream { peer, direction, is_open } => {
                 cx.links.record(cx.now, peer, direction, is_open);
+                if is_open {
+                    self.log_comparison.handle_connection(cx, peer);
+                } else {
+                    self.peers.connections.handle_closed_stream(cx, peer);
+                }
             }
             Input::Client { id, request: Request::Transfer(request) } => {
                 fx.with_owner(Owner::Snapshots, |fx| self.handle_transfer(id, *request, fx));
@@ -70,6 +74,9 @@ impl Replica {
             Input::Gone { id } => self.clients.cancel(id),
             Input::Abandoned { id } => self.clients.abandon(cx, id),
             Input::Disk(done) => self.handle_disk(owner, &done, fx),
+            Input::Http { call, result } if owner == Some(Owner::LogComparison) => {
+                self.log_comparison.handle_response(cx, call, result);
+            }
             Input::Http { call, result } => {
                 self.handle_response(owner, call, result.map_err(|error| error.message), fx);
             }
@@ -81,7 +88,8 @@ impl Replica {
                 }
             }
             Input::DamagedValue(value) => cx.damage.report_value(value),
-            Input::Stop => self.lifecycle.stop.request(cx),
+            Input::Stop => self.lifecycle.stop.request(cx.now),
+            Input::ClientPort { is_open } => self.set_port_open(is_open),
             Input::Dns { call, answer } => self.founders.handle_dns(cx.now, call, answer, fx),
             // A running member has no listener pending, and proxies nothing.
             Input::Listening { .. } | Input::EndpointFailed { .. } => {}
@@ -252,7 +260,7 @@ impl Replica {
         for peer in Vec::from_iter(cx.other_members().map(|member| member.id)) {
             cx.raft.snapshot_ended(peer, false);
         }
-        self.peers.connections = Connections::default();
+        self.peers.connections.close(cx);
         fx.out.push(Output::Peers(Vec::new()));
     }
 
@@ -335,7 +343,6 @@ impl Replica {
                 }
             }
             Some(Owner::LearnerLinks) => self.learner_links.handle_response(cx, call, &result),
-            Some(Owner::LogComparison) => self.log_comparison.handle_response(cx, call, &result),
             Some(Owner::Snapshots) => fx.with_owner(Owner::Snapshots, |fx| {
                 self.snapshots.handle_response(cx, &mut self.log, call, &result, fx);
             }),

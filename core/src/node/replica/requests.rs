@@ -40,7 +40,6 @@ impl Replica {
             Request::Confirm if !cx.mode().is_pure() && self.peers.is_mixed(cx) => {
                 cx.reply(client, Response::Confirmed(MembershipConfirmation::Mixed));
             }
-            _ if self.lifecycle.stop.is_stopping() => cx.fail(client, RequestFailure::Stopping),
             Request::Members(request) => clients.add_change(cx, now, client, request),
             _ if !clients.has_capacity(
                 &cx.config.bounds,

@@ -3,6 +3,7 @@
 
 use std::io;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
+use std::os::fd::AsFd as _;
 use std::sync::{Arc, Mutex, PoisonError, Weak};
 use std::time::Duration;
 
@@ -65,6 +66,25 @@ impl Listener for BoundListener {
             }
         };
         Ok(IncomingConnection { stream, origin, tls: self.tls.clone() })
+    }
+
+    /// Asks the system itself, because tokio learns of a connection only at its next poll.
+    fn accept_queued(&mut self) -> Option<IncomingConnection> {
+        let (stream, origin) = match &self.socket {
+            ListeningSocket::Tcp(listener) => {
+                let socket = listener.as_fd().try_clone_to_owned().ok()?;
+                let (stream, from) = std::net::TcpListener::from(socket).accept().ok()?;
+                stream.set_nonblocking(true).ok()?;
+                (configure(stream.try_into().ok()?).ok()?, canonical(from).to_string())
+            }
+            ListeningSocket::Unix(file) => {
+                let socket = file.listener.as_fd().try_clone_to_owned().ok()?;
+                let (stream, _) = std::os::unix::net::UnixListener::from(socket).accept().ok()?;
+                stream.set_nonblocking(true).ok()?;
+                (Socket::Unix(stream.try_into().ok()?), format!("unix:{}", file.path))
+            }
+        };
+        Some(IncomingConnection { stream, origin, tls: self.tls.clone() })
     }
 }
 

@@ -11,6 +11,7 @@ use quorate_core::api::v2::auth::{self, AuthAction, AuthTarget};
 use quorate_core::api::v2::read::admit;
 use quorate_core::base::http::{Reply, RequestHead};
 use quorate_core::interface::{Request, Task, TaskResult, View};
+use quorate_core::internal::{CallNeeds, CallVerdict};
 use quorate_core::state::v2::auth::{
     Access, AuthVerdict, PasswordCache, PasswordClaim, authorize_both_apis, authorize_v3_root,
 };
@@ -82,16 +83,17 @@ fn password_and_hash(task: &Task) -> Option<(String, String)> {
 }
 
 impl<P: Platform> ClientPort<P> {
-    /// Whether this member is ready and grants `access` without verifying a password.
+    /// Whether this member meets the `needs`, and grants `access` without verifying a password.
     pub(super) fn is_allowed_without_password(
         &self,
         head: &RequestHead,
         caller: &ConnectInfo,
         access: Access<'_>,
+        needs: CallNeeds,
     ) -> bool {
         let granted = |view: &View| {
             let access = self.shared.exposure.required_access(view, access);
-            admit(view)
+            needs.verdict(view) == CallVerdict::Serve
                 && authorize_both_apis(&view.auth, &view.users, head, common_name(caller), access)
                     == AuthVerdict::Granted
         };
@@ -258,6 +260,7 @@ impl<P: Platform> ClientPort<P> {
         target: &AuthTarget,
         body: &mut Incoming<'_>,
     ) -> Result<Reply, Reply> {
+        self.await_v2(CallNeeds::V2_STATE).await?;
         if target.access(head.method) == Some(Access::Root) {
             self.require_root(head, caller, admit).await?;
         }

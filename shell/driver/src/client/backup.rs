@@ -11,6 +11,7 @@ use quorate_core::api::v3::cost::PinnedHistory;
 use quorate_core::base::http::{Reply, RequestHead};
 use quorate_core::interface::v3::{NodeRequest, NodeResponse};
 use quorate_core::interface::{self, Request, View};
+use quorate_core::internal::CallNeeds;
 use quorate_core::state::cluster::record::MEMBERS_DIR;
 use quorate_core::state::v2::store::{Command, Verb};
 use quorate_core::tools::backup::continuous::ChangesRequest;
@@ -66,6 +67,7 @@ impl<P: Platform> ClientPort<P> {
         head: &RequestHead,
         caller: &ConnectInfo,
     ) -> Result<Reply, Reply> {
+        self.await_v2(CallNeeds::V2_STATE).await?;
         self.require_root(head, caller, admit).await?;
         let started = self.platform.wall();
         let is_confirmed = self.confirm_state().await;

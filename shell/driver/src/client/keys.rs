@@ -15,6 +15,7 @@ use quorate_core::base::http::{Reply, RequestHead};
 use quorate_core::base::id::ClusterId;
 use quorate_core::base::time::Instant;
 use quorate_core::interface::{Request, Response, View};
+use quorate_core::internal::CallNeeds;
 use quorate_core::state::v2::auth::Access;
 use quorate_core::state::v2::store::Verb;
 
@@ -85,10 +86,14 @@ impl<P: Platform> ClientPort<P> {
         body.release();
         let access = target.access(head.method, &parsed);
         let mut client = body.reservation.account().client_key();
+        let needs = match parsed {
+            KeyAction::Read(_) => CallNeeds::V2_STATE,
+            KeyAction::Command { .. } | KeyAction::Watch(_) => CallNeeds::V2_CLUSTER,
+        };
         // The fast path needs no password, and avoids cloning the shared view.
-        if !self.is_allowed_without_password(head, caller, access) {
+        if !self.is_allowed_without_password(head, caller, access, needs) {
             trace.update(|record| record.begin_wait(ready_at));
-            let view = self.wait_for_view(admit).await?;
+            let view = self.await_v2(needs).await?;
             trace.stamp(RequestRecord::end_wait);
             let needed = self.shared.exposure.required_access(&view, access);
             if !self.has_access(head, caller, &view, needed).await? {
@@ -123,7 +128,7 @@ impl<P: Platform> ClientPort<P> {
                     self.shared.published.with_view(|view| admit(view).then(|| read_from(view)));
                 let (found, cluster) = match found.flatten() {
                     Some(found) => found,
-                    None => read_from(&*self.wait_for_view(admit).await?),
+                    None => read_from(&*self.await_v2(needs).await?),
                 }?;
                 let no_value_on_success = false;
                 Ok(self.keys_response(&found, cluster, no_value_on_success))
@@ -193,6 +198,7 @@ impl<P: Platform> ClientPort<P> {
         target: &change::MemberTarget,
         body: &mut Incoming<'_>,
     ) -> Result<Reply, Reply> {
+        self.await_v2(CallNeeds::V2_STATE).await?;
         self.require_root(head, caller, admit).await?;
         let text = if target.reads_body() {
             self.read_body(body, change::BODY_LIMIT).await?

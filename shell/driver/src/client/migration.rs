@@ -1,8 +1,8 @@
 //! Serves the request that finishes a migration from etcd.
 
 use quorate_core::api::migration::{self, BODY_LIMIT};
-use quorate_core::api::v2::read::admit;
 use quorate_core::base::http::{Reply, RequestHead};
+use quorate_core::internal::CallNeeds;
 use quorate_core::state::v2::auth::Access;
 
 use super::ClientPort;
@@ -18,7 +18,7 @@ impl<P: Platform> ClientPort<P> {
         body: &mut Incoming<'_>,
     ) -> Result<Reply, Reply> {
         migration::admit_finish(head)?;
-        let view = self.wait_for_view(admit).await?;
+        let view = self.await_v2(CallNeeds::V2_STATE).await?;
         if !self.has_access(head, caller, &view, Access::Root).await?
             || !self.is_v3_root(head, caller, &view).await?
         {

@@ -38,7 +38,7 @@ use quorate_core::api::v3::{
     Caller, GrpcCode, RpcMethod, RpcRequest, RpcResponse, Status, timeout,
 };
 use quorate_core::base::time::Instant;
-use quorate_core::internal::{MessageFormat, SlicedRead};
+use quorate_core::internal::{CallNeeds, MessageFormat, SlicedRead};
 use quorate_core::state::v3::keyspace::watch::DeferredEvents;
 
 use super::trace::RequestTrace;
@@ -121,7 +121,8 @@ impl<P: Platform> ClientPort<P> {
             let now = self.platform.mono();
             self.trace_call(method, metadata, now).finish(now, RequestOutcome::Success, 0);
         }
-        self.await_ready(method).await?;
+        let needs = CallNeeds::v3(method, false, metadata.needs_leader);
+        self.await_v3(needs, metadata.deadline).await?;
         self.with_context(metadata, |context| {
             admit(method, false, context.view, context.needs_leader)
         })??;

@@ -36,13 +36,15 @@ impl GrpcError {
     }
 
     fn from_transport(error: &h2::Error) -> Self {
-        // RFC 9113, 8.7: the server has not processed a stream that it refuses.
-        if error.reason() == Some(Reason::REFUSED_STREAM) {
-            Self::unsent(error)
-        } else {
-            Self::Broken(error.to_string())
-        }
+        if is_unprocessed(error) { Self::unsent(error) } else { Self::Broken(error.to_string()) }
     }
+}
+
+/// Whether the server has not processed a stream: it has refused it, or has announced an orderly end
+/// of the connection with an earlier last stream (RFC 9113, 8.7).
+pub(crate) fn is_unprocessed(error: &h2::Error) -> bool {
+    error.reason() == Some(Reason::REFUSED_STREAM)
+        || error.is_go_away() && error.is_remote() && error.reason() == Some(Reason::NO_ERROR)
 }
 
 impl Display for GrpcError {

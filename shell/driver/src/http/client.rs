@@ -55,6 +55,9 @@ impl From<HttpClientError> for CallError {
 /// The kind of failure of a request.
 pub fn client_error_kind(error: &HttpClientError) -> CallErrorKind {
     match error {
+        HttpClientError::Connect(error) if error.kind() == io::ErrorKind::ConnectionRefused => {
+            CallErrorKind::Refused
+        }
         HttpClientError::Connect(error) => error_kind(error),
         HttpClientError::Http(error) => error_kind(error),
     }

@@ -68,6 +68,14 @@ impl Framing {
     }
 }
 
+/// What a connection waits for between two requests. Each has its own timeout.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Awaited {
+    Request,
+    LastRequest,
+    RestOfHead,
+}
+
 /// What happens to the connection after a response.
 #[derive(Clone, Copy)]
 enum AfterResponse {
@@ -92,7 +100,7 @@ pub(super) async fn serve_http1<P: Platform, S: Service>(
     let date = DateCache::default();
     let mut conn =
         Connection { server, io, buffer: account.charge(0), timer: DeadlineTimer::new(), date };
-    let mut draining = server.tasks.draining();
+    let mut draining = server.tasks.ending_connection();
     loop {
         let after = match conn.next_request(&mut draining).await {
             NextRequest::Closed => return None,
@@ -154,15 +162,15 @@ impl<P: Platform, S: Service> Connection<'_, P, S> {
     /// Waits for the next request. The idle timeout applies until its first byte, and the head
     /// timeout after that.
     async fn next_request(&mut self, draining: &mut Draining<'_>) -> NextRequest {
-        let mut timer_for_head = None;
-        poll_fn(|cx| self.poll_request(cx, draining, &mut timer_for_head)).await
+        let mut awaited = None;
+        poll_fn(|cx| self.poll_request(cx, draining, &mut awaited)).await
     }
 
     fn poll_request(
         &mut self,
         cx: &mut Context<'_>,
         draining: &mut Draining<'_>,
-        timer_for_head: &mut Option<bool>,
+        timed: &mut Option<Awaited>,
     ) -> Poll<NextRequest> {
         let platform = &self.server.platform;
         let port_limits = &self.server.admission.limits;
@@ -182,21 +190,19 @@ impl<P: Platform, S: Service> Connection<'_, P, S> {
                 None => {}
             }
             let has_partial_head = self.io.has_buffered();
-            if !has_partial_head && Pin::new(&mut *draining).poll(cx).is_ready() {
-                return Poll::Ready(NextRequest::Closed);
-            }
             match self.io.poll_read(cx) {
                 Poll::Ready(true) => continue,
                 Poll::Ready(false) => return Poll::Ready(NextRequest::Closed),
                 Poll::Pending => {}
             }
-            if *timer_for_head != Some(has_partial_head) {
-                *timer_for_head = Some(has_partial_head);
-                let limit = if has_partial_head {
-                    port_limits.head_timeout
-                } else {
-                    port_limits.idle_timeout
-                };
+            let (awaited, limit) = if has_partial_head {
+                (Awaited::RestOfHead, port_limits.head_timeout)
+            } else if Pin::new(&mut *draining).poll(cx).is_ready() {
+                (Awaited::LastRequest, self.server.tasks.last_request_timeout())
+            } else {
+                (Awaited::Request, port_limits.idle_timeout)
+            };
+            if timed.replace(awaited) != Some(awaited) {
                 self.timer.set(Some(platform.mono() + limit));
             }
             ready!(self.timer.poll(platform, cx));

@@ -9,6 +9,7 @@
 mod authority;
 mod coalesce;
 mod frame;
+mod go_away;
 mod huffman;
 mod liveness;
 mod metered;
@@ -19,7 +20,7 @@ mod stream;
 mod tasks;
 
 use std::future::poll_fn;
-use std::pin::Pin;
+use std::pin::pin;
 use std::sync::Arc;
 use std::task::{Context, Poll, ready};
 
@@ -34,6 +35,7 @@ use authority::AuthorityRewriter;
 #[cfg(feature = "fuzzing")]
 pub(crate) use authority::rewrite_authorities;
 use coalesce::CoalescingStream;
+pub(crate) use go_away::{GoAway, RefusedStream};
 use liveness::{Liveness, TimeoutAction};
 use metered::{Meter, MeteredStream, Traffic};
 use outgoing::ReservedChunk;
@@ -91,7 +93,6 @@ pub(super) async fn serve_http2<P: Platform, S: Service>(
     let handshake = tokio::select! {
         biased;
         handshake = builder(&admission.limits).handshake(socket) => handshake.map_err(BodyError::from),
-        () = tasks.draining() => Err(BodyError::stopping()),
         () = platform.sleep(admission.limits.head_timeout) => Err(BodyError::timed_out()),
     };
     let served = async {
@@ -109,12 +110,22 @@ pub(super) async fn serve_http2<P: Platform, S: Service>(
             queued: account.responses().charge(0),
             account,
         };
-        let mut draining = tasks.draining();
-        let mut is_draining = false;
+        let client = Arc::clone(&conn.client);
+        let (.., ConnectionState { go_away, .. }) = &*client;
+        let mut ending = pin!(async {
+            tokio::select! {
+                biased;
+                () = tasks.ending_connection() => {}
+                () = go_away.requested() => {}
+            }
+        });
+        let mut is_ending = false;
         poll_fn(|cx| {
-            if !is_draining && Pin::new(&mut draining).poll(cx).is_ready() {
-                is_draining = true;
+            if !is_ending && ending.as_mut().poll(cx).is_ready() {
+                is_ending = true;
                 conn.connection.graceful_shutdown();
+                conn.liveness.record_go_away(platform.mono());
+                go_away.record_queued();
             }
             conn.poll(cx)
         })

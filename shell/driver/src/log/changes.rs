@@ -9,6 +9,7 @@ use quorate_core::base::member::display_name;
 use quorate_core::base::url::Url;
 use quorate_core::interface::View;
 use quorate_core::interface::condition::OpenAccess;
+use quorate_core::internal::not_serving_cause;
 use quorate_core::state::cluster::Cluster;
 use tracing::{error, info, warn};
 
@@ -27,6 +28,10 @@ pub(crate) fn view_changes(before: &View, after: &View) {
     }
     if old.has(HealthProblem::DiskStalled) && !new.has(HealthProblem::DiskStalled) {
         info!(event = "disk_stall_ended", "the disk is no longer stalled");
+    }
+    // Without a leader, a note names the missing members.
+    if after.phase().is_stalled() && !before.phase().is_stalled() && after.leader.is_some() {
+        warn!(event = "start_stalled", "refusing calls: {}", not_serving_cause(after));
     }
     // A start loads the membership, which is no change.
     if before.applied > 0 && !Arc::ptr_eq(&before.cluster, &after.cluster) {

@@ -14,22 +14,26 @@ use h2::{Reason, RecvStream, SendStream};
 use hyper::header::{CONTENT_LENGTH, HOST, HeaderValue, TE};
 use hyper::http::request::Parts;
 use hyper::{HeaderMap, Request, Response};
-use quorate_core::api::budget::Reservation;
+use quorate_core::api::budget::{Account, Reservation};
 use quorate_core::api::v3::status::trailers;
 use quorate_core::api::v3::{RpcMethod, Status, forward};
 use quorate_core::base::tls::TlsRole;
 use quorate_core::base::url::Url;
 use quorate_core::interface::Routes;
+use quorate_core::internal::is_unapplied_call;
 use tokio::sync::Mutex;
 use tracing::debug;
 
+use super::replay::Replay;
 use super::{Forwarder, forwarded_headers, report_failure, upstream_headers};
+use crate::grpc_client::call::is_unprocessed;
 use crate::grpc_client::{ChannelOptions, GrpcChannel};
 use crate::http::{BodyError, BodyStream, RequestBody, ResponseBody};
 use crate::mailbox::Mailbox;
 use crate::platform::{ConnectInfo, Endpoint, Platform};
 
 const STATUS_HEADER: &str = "grpc-status";
+const MESSAGE_HEADER: &str = "grpc-message";
 
 /// The interval between pings to a member, and how long it may take to acknowledge one. etcd allows
 /// a ping every 5 s.
@@ -56,23 +60,35 @@ struct MemberConnection {
 
 /// The request messages of a call.
 pub(crate) struct CallBody {
-    /// `None` once all data has been read from the client.
+    /// `None` if the proxy has read the request itself.
     source: Option<RequestBody>,
     /// Data that waits for the member's flow control.
     pending: Bytes,
     /// Covers `pending`.
     reservation: Reservation,
+    replay: Replay,
 }
 
 impl CallBody {
     /// Passes on whatever the client sends.
     pub(crate) fn streamed(body: RequestBody) -> Self {
-        Self { reservation: body.account().charge(0), source: Some(body), pending: Bytes::new() }
+        let (reservation, replay) = (body.account().charge(0), Replay::new(&body.account()));
+        Self { source: Some(body), pending: Bytes::new(), reservation, replay }
     }
 
     /// Sends only `frame`.
-    pub(crate) const fn whole(frame: Bytes, reservation: Reservation) -> Self {
-        Self { source: None, pending: frame, reservation }
+    pub(crate) fn whole(frame: Bytes, reservation: Reservation) -> Self {
+        let mut replay = Replay::new(reservation.account());
+        replay.record(&frame);
+        Self { source: None, pending: frame, reservation, replay }
+    }
+
+    /// Starts over for another member. Returns false if the data was not kept.
+    fn rewind(&mut self) -> bool {
+        let Some(received) = self.replay.received() else { return false };
+        self.reservation.charge(received.len());
+        self.pending = received;
+        true
     }
 
     /// Sends the data as fast as the member takes it. Resolves at the end of the body.
@@ -101,7 +117,11 @@ impl CallBody {
                 return Poll::Ready(Ok(member.send_data(Bytes::new(), true)?));
             };
             // The member must not take a truncated body for a complete one.
-            self.pending = data.inspect_err(|_| member.send_reset(Reason::CANCEL))?;
+            self.pending = data.inspect_err(|_| {
+                member.send_reset(Reason::CANCEL);
+                self.replay.discard();
+            })?;
+            self.replay.record(&self.pending);
             self.reservation.charge(self.pending.len());
         }
     }
@@ -112,14 +132,15 @@ struct SentCall {
     member: Url,
     mailbox: Mailbox,
     requests: SendStream<Bytes>,
-    /// `None` once it has been sent, or the member has stopped reading.
-    body: Option<CallBody>,
+    body: CallBody,
+    /// Whether the body has been sent, or the member has stopped reading.
+    is_sent: bool,
 }
 
 impl SentCall {
     fn send_requests(&mut self, cx: &mut Context<'_>) {
         // If sending fails, the response says why.
-        self.body.take_if(|body| body.poll_send(cx, &mut self.requests).is_ready());
+        self.is_sent = self.is_sent || self.body.poll_send(cx, &mut self.requests).is_ready();
     }
 
     /// Looks at the headers or trailers that end the call.
@@ -152,15 +173,9 @@ impl<P: Platform> Forwarder<P> {
         let overhead = body.reservation.account().reserve(CALL_BYTES)?;
         let is_watch = head.uri.path() == RpcMethod::Watch.path();
         let request = upstream_request(head, caller);
-        let (member, (mut response, requests)) =
-            self.start_call(routes, upstream, request, &overhead).await?;
-        let mut call =
-            SentCall { member, mailbox: self.mailbox.clone(), requests, body: Some(body) };
-        let responded = poll_fn(|cx| {
-            call.send_requests(cx);
-            Pin::new(&mut response).poll(cx)
-        });
-        let (mut head, data) = responded.await.map_err(|it| call.interrupted(&it))?.into_parts();
+        let (mut call, response) = self.send_call(routes, upstream, &request, body).await?;
+        call.body.replay.discard();
+        let (mut head, data) = response.map_err(|it| call.interrupted(&it))?.into_parts();
         head.headers = forwarded_headers(&head.headers);
         if head.headers.contains_key(STATUS_HEADER) {
             call.observe_status(&head.headers);
@@ -172,25 +187,66 @@ impl<P: Platform> Forwarder<P> {
         Ok(Response::from_parts(head, ResponseBody::Stream(Box::new(body))))
     }
 
-    /// Sends the head of a call to the first member that takes it. No other member has then seen it.
+    /// Sends a call to one member after another, for as long as they refuse it unapplied. Returns the
+    /// last attempt, and the head of its response.
+    async fn send_call(
+        &self,
+        routes: &Routes,
+        upstream: &Upstream,
+        request: &Request<()>,
+        body: CallBody,
+    ) -> Result<(SentCall, Result<Response<RecvStream>, h2::Error>), Status> {
+        let account = body.reservation.account().clone();
+        let (member, (mut response, requests)) =
+            self.start_call(routes, upstream, request, &account, &[]).await?;
+        let mailbox = self.mailbox.clone();
+        let mut call = SentCall { member, mailbox, requests, body, is_sent: false };
+        let mut refusing = Vec::new();
+        loop {
+            let responded = poll_fn(|cx| {
+                call.send_requests(cx);
+                Pin::new(&mut response).poll(cx)
+            });
+            let result = responded.await;
+            let is_refused = result.as_ref().map_or_else(is_unprocessed, |head| {
+                head.headers()
+                    .get(MESSAGE_HEADER)
+                    .is_some_and(|it| is_unapplied_call(it.as_bytes()))
+            });
+            if !is_refused || !call.body.rewind() {
+                return Ok((call, result));
+            }
+            report_failure(&self.mailbox, &call.member);
+            refusing.push(call.member.clone());
+            let Ok(next) = self.start_call(routes, upstream, request, &account, &refusing).await
+            else {
+                return Ok((call, result));
+            };
+            (call.member, (response, call.requests)) = next;
+            call.is_sent = false;
+        }
+    }
+
+    /// Sends the head of a call to the first member that takes it, except the `refusing` ones.
     async fn start_call(
         &self,
         routes: &Routes,
         upstream: &Upstream,
-        request: Request<()>,
-        overhead: &Reservation,
+        request: &Request<()>,
+        account: &Account,
+        refusing: &[Url],
     ) -> Result<(Url, (ResponseFuture, SendStream<Bytes>)), Status> {
         // Concurrent calls wait here, and then share the new connection.
         let mut current = upstream.0.lock().await;
         let urls = forward::grpc_endpoints(routes, current.as_ref().map(|it| &it.url))?;
-        for url in &urls {
+        for url in urls.iter().filter(|url| !refusing.contains(url)) {
             // The member may have closed this connection because it was idle.
             if let Some(connection) = current.as_ref().filter(|it| it.url == *url)
                 && let Ok(started) = connection.channel.request(request.clone()).await
             {
                 return Ok((url.clone(), started));
             }
-            let _reservation = overhead.account().reserve(CONNECTION_BYTES)?;
+            let _reservation = account.reserve(CONNECTION_BYTES)?;
             if let Some(channel) = self.connect(routes, url).await
                 && let Ok(started) = channel.request(request.clone()).await
             {

@@ -8,6 +8,7 @@ use bytes::Bytes;
 use http_body_util::BodyExt as _;
 use hyper::body::{Body as _, Incoming};
 
+use super::replay::Replay;
 use crate::http::{self, BodyError, BodySender, BodyStream, ClientConnection, TimeoutBody};
 use crate::platform::Platform;
 
@@ -47,29 +48,34 @@ pub(super) enum ForwardError {
     MemberClosed,
 }
 
-/// Forwards a request body to `sender`. Each chunk must be received and sent within `timeout`,
-/// unless that is zero.
+/// Forwards a request body to `sender`, beginning with the part that an earlier attempt has read.
+/// Each chunk must be received and sent within `timeout`, unless that is zero.
 pub(super) async fn forward_body<P: Platform>(
     platform: &P,
     body: &mut http::Incoming<'_>,
+    replay: &mut Replay,
     sender: &BodySender,
     timeout: Duration,
 ) -> Result<(), ForwardError> {
-    let forward_chunk = async |body: &mut http::Incoming<'_>| match body.frame().await {
-        Some(Ok(frame)) => {
-            let data = frame.into_data().unwrap_or_default();
-            if sender.send(data).await { Ok(true) } else { Err(ForwardError::MemberClosed) }
-        }
-        Some(Err(_)) => Err(ForwardError::ClientAborted),
-        None => {
-            sender.finish().await;
-            Ok(false)
-        }
-    };
+    let mut earlier = replay.received().filter(|data| !data.is_empty());
     loop {
+        let forward_chunk = async {
+            let data = if let Some(data) = earlier.take() {
+                data
+            } else if let Some(frame) = body.frame().await {
+                let frame = frame.map_err(|_| ForwardError::ClientAborted)?;
+                let data = frame.into_data().unwrap_or_default();
+                replay.record(&data);
+                data
+            } else {
+                sender.finish().await;
+                return Ok(false);
+            };
+            if sender.send(data).await { Ok(true) } else { Err(ForwardError::MemberClosed) }
+        };
         let has_more = tokio::select! {
             biased;
-            has_more = forward_chunk(body) => has_more?,
+            has_more = forward_chunk => has_more?,
             () = platform.sleep(timeout), if !timeout.is_zero() => return Err(ForwardError::Stalled),
         };
         if !has_more {

@@ -23,7 +23,7 @@ use crate::metrics::NodeMetrics;
 use crate::node_client::NodeClient;
 use crate::platform::{Disk as _, DiskReporter, Platform};
 use crate::published::PublishedView;
-use crate::readiness::ReadinessListener;
+use crate::readiness::{ReadinessListener, ReadinessReporter, ServiceListener};
 use crate::shared::{DriverOptions, Shared};
 use crate::shutdown::TaskGroup;
 use crate::timer::DeadlineTimer;
@@ -62,7 +62,7 @@ pub struct NodeDriver<P: Platform, M> {
     inbox: Inbox,
     mailbox: Mailbox,
     probe: LivenessProbe,
-    listener: Option<ReadinessListener>,
+    readiness: ReadinessReporter,
     audit: Option<Arc<AuditQueue>>,
     feed_limits: Option<FeedLimits>,
 }
@@ -100,7 +100,7 @@ impl<P: Platform, M: Machine> NodeDriver<P, M> {
         let resources = Resources::default();
         let peer_links = PeerLinkConfig::default();
         let monitoring = Monitoring::default();
-        let listener = None;
+        let readiness = ReadinessReporter::default();
         Self {
             platform,
             machine,
@@ -115,7 +115,7 @@ impl<P: Platform, M: Machine> NodeDriver<P, M> {
             inbox,
             mailbox,
             probe,
-            listener,
+            readiness,
             audit: None,
             feed_limits: None,
         }
@@ -134,7 +134,12 @@ impl<P: Platform, M: Machine> NodeDriver<P, M> {
 
     /// Reports the readiness of the node to `listener`.
     pub fn on_readiness(&mut self, listener: ReadinessListener) {
-        self.listener = Some(listener);
+        self.readiness.application = Some(listener);
+    }
+
+    /// Reports to a service manager whether the start is complete, and the status line.
+    pub fn on_service_status(&mut self, listener: ServiceListener) {
+        self.readiness.manager = Some(listener);
     }
 
     /// Returns a handle that detects a hung loop. It can be used from any thread.
@@ -174,7 +179,7 @@ impl<P: Platform, M: Machine> NodeDriver<P, M> {
             mut inbox,
             mailbox,
             probe,
-            listener,
+            readiness,
             audit,
             feed_limits,
         } = self;
@@ -204,7 +209,7 @@ impl<P: Platform, M: Machine> NodeDriver<P, M> {
             changes: Arc::new(Mutex::new(ChangeFeed::with_limits(feed_limits))),
             audit,
         };
-        let mut effects = Effects::new(platform.clone(), tasks, shared, disk, listener);
+        let mut effects = Effects::new(platform.clone(), tasks, shared, disk, readiness);
         let exit = run_loop(&platform, &mut machine, &mut inbox, &mut effects, &probe).await;
         let disk = effects.into_disk();
         // Close the channels, so that tasks blocked on a full one do not wait forever.

@@ -3,33 +3,31 @@
 use std::sync::Arc;
 
 use quorate_core::api::audit::{access_lines, lease_lines};
-use quorate_core::api::budget::Budget;
 use quorate_core::base::disk::Op;
 use quorate_core::base::dns::DnsQuery;
 use quorate_core::base::http::Call;
 use quorate_core::base::id::CallId;
 use quorate_core::base::note::Note;
 use quorate_core::base::time::Now;
-use quorate_core::base::tls::TlsRole;
 use quorate_core::base::url::Url;
-use quorate_core::interface::{LinkEvent, ListenError, View};
+use quorate_core::interface::{LinkEvent, View};
 use quorate_core::internal::{AuditClass, Exit, Input, Output, Threshold, Thresholds};
 
 use super::inbox::InputBatch;
 use super::peer_service::PeerService;
+use super::ports::Ports;
 use super::replies::ReplyRouter;
 use super::tasks::TaskRunner;
-use crate::bind::bind;
 use crate::client::{self, Audience};
 use crate::discovery_service::{DiscoveryHandler, DiscoveryPort};
-use crate::http::{self, Admission, Service};
+use crate::http::Service;
 use crate::log::{self, MemberNames};
 use crate::mailbox::ClientRequest;
 use crate::metrics::NodeMetrics;
 use crate::outbound::HttpClient;
-use crate::peer::{self, Links};
+use crate::peer::Links;
 use crate::platform::{Disk as _, Platform};
-use crate::readiness::{self, ReadinessListener};
+use crate::readiness::ReadinessReporter;
 use crate::shared::Shared;
 use crate::shutdown::TaskGroup;
 use crate::sync::lock;
@@ -46,7 +44,7 @@ pub(super) struct Effects<P: Platform> {
     disk: P::Disk,
     ops: Vec<Op>,
     feedback: Vec<Input>,
-    listener: Option<ReadinessListener>,
+    readiness: ReadinessReporter,
     /// Whether the log has said that the peer port is a way around auth.
     has_reported_peer_access: bool,
 }
@@ -57,7 +55,7 @@ impl<P: Platform> Effects<P> {
         tasks: TaskGroup,
         shared: Shared,
         disk: P::Disk,
-        listener: Option<ReadinessListener>,
+        readiness: ReadinessReporter,
     ) -> Self {
         let replies = ReplyRouter::new(shared.thresholds.clone());
         let http = Arc::new(HttpClient::in_group(platform.clone(), tasks.clone()));
@@ -77,7 +75,7 @@ impl<P: Platform> Effects<P> {
             disk,
             ops,
             feedback,
-            listener,
+            readiness,
             has_reported_peer_access: false,
         }
     }
@@ -149,6 +147,7 @@ impl<P: Platform> Effects<P> {
             }
             self.execute(now, output);
         }
+        self.readiness.report(&self.shared.published);
         if !self.ops.is_empty() {
             self.disk.submit(std::mem::take(&mut self.ops));
         }
@@ -213,9 +212,7 @@ impl<P: Platform> Effects<P> {
                 if let Note::Applied { .. } = note {
                     self.shared.metrics.record_apply(now.mono, self.platform.mono());
                 }
-                if let Some(listener) = &self.listener {
-                    readiness::notify(listener, &note);
-                }
+                self.readiness.record_note(&note);
             }
             Output::Notice(notice) => {
                 self.shared.metrics.capacity.record_notice(&notice, &self.shared.published);
@@ -223,9 +220,7 @@ impl<P: Platform> Effects<P> {
                     self.shared.metrics.record_note(now, &wait);
                 }
                 log::notices::log_notice(&notice);
-                if let Some(listener) = &self.listener {
-                    readiness::notify_of_notice(listener, &notice);
-                }
+                self.readiness.record_notice(&notice);
             }
             Output::Restart(cause) => {
                 self.platform.restart(cause);
@@ -359,86 +354,5 @@ fn record_input(metrics: &NodeMetrics, now: Now, input: &Input) {
         Input::Disk(done) => metrics.record_disk_done(now, done),
         Input::Link { peer, event: LinkEvent::Unreachable } => metrics.record_lost(*peer),
         _ => {}
-    }
-}
-
-/// All ports of a node.
-struct Ports<P: Platform, S> {
-    platform: P,
-    tasks: TaskGroup,
-    shared: Shared,
-    peers: (Vec<Url>, PeerService<P>),
-    clients: (Vec<Url>, S),
-    http_port: S,
-    metrics_port: S,
-}
-
-impl<P: Platform, S: Service> Ports<P, S> {
-    /// Binds all ports before serving any, so that an address in use is noticed first.
-    async fn open(self) -> Result<(), ListenError> {
-        let limits = self.shared.options.limits;
-        let (peer_urls, peer_port) = &self.peers;
-        let (client_urls, client_port) = &self.clients;
-        let metrics_urls = &self.shared.options.metrics_urls;
-        let peers = bind(&self.platform, peer_urls, TlsRole::Peer).await?;
-        let clients = bind(&self.platform, client_urls, TlsRole::Client).await?;
-        let http = bind(&self.platform, self.shared.exposure.http_urls(), TlsRole::Client).await?;
-        let metrics_listeners = bind(&self.platform, metrics_urls, TlsRole::Client).await?;
-
-        let admission = Admission::new(peer::port_limits(&limits));
-        for listener in peers {
-            let serve = self.listen(&self.platform.for_peers(), listener, &admission, peer_port);
-            let published = Arc::clone(&self.shared.published);
-            // A proxy has no peers, so it releases the addresses.
-            self.tasks.spawn(&self.platform, async move {
-                tokio::select! {
-                    biased;
-                    () = serve => {}
-                    () = published.wait_for_proxy() => {}
-                }
-            });
-        }
-        let port_limits = client::port_limits(&limits, self.shared.resources);
-        // The metrics port has its own budget: it matters most when the clients' is exhausted.
-        let metrics_budget = Budget::new(self.shared.budget.limit() / 8);
-        let platform = self.platform.for_clients();
-        for (ports, budget, eviction) in [
-            (vec![(metrics_listeners, &self.metrics_port)], metrics_budget, Arc::default()),
-            (
-                vec![(clients, client_port), (http, &self.http_port)],
-                self.shared.budget.clone(),
-                Arc::clone(&self.shared.eviction),
-            ),
-        ] {
-            let mut admission = Admission::with_budget(port_limits, budget);
-            admission.eviction = eviction;
-            for (listeners, port) in ports {
-                for listener in listeners {
-                    self.tasks.spawn(&platform, self.listen(&platform, listener, &admission, port));
-                }
-            }
-            let published = Arc::clone(&self.shared.published);
-            self.tasks.spawn_cancelable(&self.platform, async move {
-                published.wait_for_proxy().await;
-                admission.lower_limit(limits.forwarded);
-            });
-        }
-        Ok(())
-    }
-
-    fn listen<T: Service>(
-        &self,
-        platform: &P,
-        listener: P::Listener,
-        admission: &Admission,
-        port: &T,
-    ) -> impl Future<Output = ()> + Send + 'static {
-        http::listen(
-            platform.clone(),
-            self.tasks.clone(),
-            listener,
-            admission.clone(),
-            port.clone(),
-        )
     }
 }

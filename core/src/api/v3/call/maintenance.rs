@@ -6,7 +6,7 @@ use alloc::string::{String, ToString as _};
 
 use super::{Awaiting, CallContext, CallStep, Continuation, header};
 use crate::api::corruption::out_of_service;
-use crate::api::health::HealthVerdict;
+use crate::api::health::verdict::serving_status;
 use crate::api::is_learner;
 use crate::api::v3::{GrpcCode, RpcError, RpcResponse, Status};
 use crate::api::versions::{ClientVersions, STORAGE_VERSION};
@@ -113,7 +113,7 @@ pub(super) fn health(
     view: &View,
 ) -> Result<HealthCheckResponse, Status> {
     if request.service.is_empty() {
-        let status = HealthVerdict::of(view).serving_status();
+        let status = serving_status(view);
         Ok(HealthCheckResponse { status: status.into() })
     } else {
         Err(Status::new(GrpcCode::NotFound, "unknown service"))

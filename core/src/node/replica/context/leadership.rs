@@ -11,6 +11,7 @@ use serde::{Deserialize, Serialize};
 use super::Context;
 use crate::base::fitness::Impairment;
 use crate::base::id::MemberId;
+use crate::base::links::has_linked_majority;
 use crate::base::member::Member;
 use crate::base::note::Note;
 use crate::base::time::{Duration, Instant};
@@ -81,8 +82,8 @@ pub(crate) struct Leadership {
     outage: MissingVoters,
     /// The last term whose leader this member has known.
     term: u64,
-    /// Whether the election of a leadership transfer is under way, and is not overdue.
-    pub(crate) is_handing_over: bool,
+    /// Whether there has been no leader for less than an election timeout.
+    pub(crate) is_electing: bool,
     /// See [`Context::revocations_wait_until`].
     overlap_until: Instant,
 }
@@ -94,7 +95,7 @@ impl Leadership {
             since: now,
             outage: MissingVoters::default(),
             term: 0,
-            is_handing_over: false,
+            is_electing: false,
             overlap_until: now,
         }
     }
@@ -148,11 +149,10 @@ impl Context {
                 leadership.overlap_until = now + window;
             }
         }
-        let is_handing_over = raft.is_transfer_term()
-            && leadership.term < raft.term()
-            && now < leadership.since + self.config.election_timeout;
-        self.view_dirty |= is_handing_over != leadership.is_handing_over;
-        leadership.is_handing_over = is_handing_over;
+        let is_electing =
+            raft.leader().is_none() && now < leadership.since + self.config.election_timeout;
+        self.view_dirty |= is_electing != leadership.is_electing;
+        leadership.is_electing = is_electing;
         // An earlier leader knows no lease that is granted from now on.
         if now < leadership.overlap_until
             && self.state.term == raft.term()
@@ -184,7 +184,8 @@ impl Context {
     /// another when there is a leader again.
     pub(crate) fn check_quorum(&mut self) -> Option<Note> {
         if self.leadership.leader.is_some() {
-            return (self.leadership.outage.reset() && self.ready).then_some(Note::QuorumBack);
+            let is_serving = !self.fitness.phase().is_starting();
+            return (self.leadership.outage.reset() && is_serving).then_some(Note::QuorumBack);
         }
         let cluster = self.members().clone();
         let voters = || cluster.iter().filter(|member| !member.learner);
@@ -195,6 +196,24 @@ impl Context {
         let missing = self.leadership.outage.report(self.now, others, voters, elapsed, timeout)?;
         self.view_dirty |= self.is_survivor();
         Some(Note::NoQuorum { missing, voters, served: self.ready })
+    }
+
+    /// When the current election is overdue, so that clients are told that there is no leader.
+    pub(crate) fn election_overdue_at(&self) -> Option<Instant> {
+        self.leadership.is_electing.then(|| self.leadership.since + self.config.election_timeout)
+    }
+
+    /// Whether this member has logged that it finds no quorum, and still has no leader.
+    pub(crate) const fn has_reported_outage(&self) -> bool {
+        self.leadership.outage.reported.is_some()
+    }
+
+    /// Whether there is no leader, but enough voters are connected to elect one soon.
+    pub(crate) fn expects_election(&self) -> bool {
+        let voters = &self.raft.conf().voters;
+        self.raft.leader().is_none()
+            && !self.has_reported_outage()
+            && has_linked_majority(self.owner.member, voters, |it| self.links.is_connected(it))
     }
 
     /// Whether this member has restarted, finds no quorum, and can authorize a backup by itself.

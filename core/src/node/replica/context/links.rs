@@ -65,6 +65,11 @@ impl Links {
         }
     }
 
+    /// Whether there are streams in both directions.
+    pub(crate) fn is_connected(&self, peer: MemberId) -> bool {
+        self.peers.get(&peer).is_some_and(|streams| streams.outgoing > 0 && streams.incoming > 0)
+    }
+
     pub(crate) fn record(
         &mut self,
         now: Instant,

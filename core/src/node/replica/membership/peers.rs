@@ -387,6 +387,8 @@ impl KnownPeers {
             Admission::Refused(format!("its message is addressed to {to}"))
         } else if from == cx.owner.member {
             Admission::Refused("it uses the ID of this member".into())
+        } else if self.connections.is_leaving(from) {
+            Admission::Accepted
         } else if cx.state.cluster.removed.contains(&from) {
             Admission::Refused("it was removed from the cluster".into())
         } else if is_from_earlier_cluster(cx, intro) {

@@ -35,6 +35,14 @@ pub(crate) fn promotion_request(id: u64, learner: MemberId) -> ConfChange {
     ConfChange { id, kind: ConfChangeKind::AddNode, node: UNAPPROVED, context }
 }
 
+/// Whether this member is a learner that the leader will promote without a client's request.
+pub(crate) fn awaits_promotion(cx: &Context) -> bool {
+    let local = cx.owner.member;
+    cx.raft.conf().learners.contains(&local)
+        && cx.mode().is_pure()
+        && !needs_manual_promotion(cx.state.store.as_image(), local)
+}
+
 /// Proposes to promote the first learner that is ready and needs no client request.
 pub(crate) fn promote_learner(cx: &mut Context) {
     if cx.is_migrating() {

@@ -1,13 +1,14 @@
-//! Takes a member from its start to readiness, and finally to shutdown.
+//! Takes a member through its [phases](crate::base::phase), from its start to its exit.
 //!
 //! A member publishes its name and client URLs through the log. Once it has applied that entry, it
-//! has applied everything that was committed before its start, and is *ready*.
+//! has applied everything that was committed before its start, and has *caught up*.
 
 mod advertised;
 mod auth_index;
 mod auth_setup;
 mod root_reset;
 mod stale_flags;
+mod start;
 mod stop;
 pub(crate) mod swapped_directory;
 
@@ -16,6 +17,7 @@ use serde::{Deserialize, Serialize};
 use super::data_loss::DataLossDetector;
 use crate::base::note::Note;
 use crate::base::time::Instant;
+use crate::config::Config;
 use crate::internal::Effects;
 use crate::node::replica::context::{Context, Start};
 use crate::raft::{Integrity, Log};
@@ -25,6 +27,7 @@ use crate::state::machine::Record;
 use auth_setup::AuthSetup;
 use root_reset::RootReset;
 use stale_flags::FlagCheck;
+use start::StartProgress;
 use stop::StopState;
 use swapped_directory::refuse_swapped_directory;
 
@@ -41,11 +44,12 @@ pub(crate) struct Lifecycle {
     flag_check: FlagCheck,
     pub(crate) auth_setup: AuthSetup,
     pub(crate) root_reset: RootReset,
+    pub(crate) start: StartProgress,
     pub(crate) stop: StopState,
 }
 
 impl Lifecycle {
-    pub(crate) fn new(now: Instant, start: Start, log: &Log, commit: u64) -> Self {
+    pub(crate) fn new(config: &Config, now: Instant, start: Start, log: &Log, commit: u64) -> Self {
         let (replayed_index, flag_check) = match start {
             Start::First => (0, FlagCheck::Done),
             Start::Restart => (log.last().index, FlagCheck::Pending),
@@ -58,7 +62,8 @@ impl Lifecycle {
             flag_check,
             auth_setup: AuthSetup::default(),
             root_reset: RootReset::default(),
-            stop: StopState::Running,
+            start: StartProgress::new(config, now),
+            stop: StopState::default(),
         }
     }
 
@@ -136,7 +141,7 @@ impl Lifecycle {
         self.publish_due = Some(cx.now);
     }
 
-    /// Handles a record that request `id` has written. The latest publication makes a member ready.
+    /// Handles a record that request `id` has written. The latest publication ends the catch-up.
     pub(crate) fn handle_record(
         &mut self,
         cx: &mut Context,
@@ -164,7 +169,6 @@ impl Lifecycle {
         }
         self.publish_due = None;
         if !core::mem::replace(&mut cx.ready, true) {
-            fx.log(Note::Ready);
             advertised::check(cx, fx);
             self.flag_check.run_with_quorum(cx, fx);
         }

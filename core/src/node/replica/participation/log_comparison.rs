@@ -14,6 +14,7 @@ mod rules;
 use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::format;
 use alloc::string::String;
+use alloc::vec::Vec;
 
 use serde::{Deserialize, Serialize};
 
@@ -25,13 +26,15 @@ use crate::base::owner::Owner;
 use crate::base::time::{Duration, Instant};
 use crate::base::tls::TlsRole;
 use crate::base::url::Url;
-use crate::internal::{Effects, Notice, Output};
+use crate::internal::{CallError, Effects, Notice, Output};
 use crate::node::boot::members_response::ClusterInfo;
+use crate::node::boot::peer_activity::{self, PeerActivity};
 use crate::node::boot::peer_poll::PeerPoll;
 use crate::node::replica::context::{Context, Start};
 use crate::node::replica::membership::peers::KnownPeers;
 use crate::peer::members::{LOG_HEADER, STATE_HEADER};
 use crate::peer::records::STATE_REPAIRING;
+use crate::raft::Integrity;
 use crate::state::cluster::identity::Introduction;
 use rules::{MemberLog, Outcome};
 
@@ -65,6 +68,18 @@ pub(crate) struct LogComparison {
     overrides_loss: bool,
     /// The summary in the last view, while there is no leader.
     published: Option<LogSummary>,
+    /// What the last call to each URL has shown.
+    activity: BTreeMap<Url, PeerActivity>,
+    first_campaign: FirstCampaign,
+}
+
+/// The campaign that spares a restarted cluster its first election timeout.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+enum FirstCampaign {
+    NotDue,
+    Due,
+    /// It has begun, or there has been a leader. Raft's timers decide from now on.
+    Over,
 }
 
 #[derive(Clone, Debug, Serialize, Deserialize)]
@@ -104,6 +119,8 @@ impl LogComparison {
             vote_floor: LogId::default(),
             overrides_loss: false,
             published: None,
+            activity: BTreeMap::new(),
+            first_campaign: FirstCampaign::NotDue,
         }
     }
 
@@ -129,6 +146,42 @@ impl LogComparison {
     /// what may be their last copy by its snapshot.
     pub(crate) fn conflicts_with(&self, peer: MemberId) -> bool {
         self.conflicting.contains(&peer)
+    }
+
+    /// Whether this member finds no quorum, and its peers have shown that none can be running.
+    pub(crate) fn rules_out_majority(&self, cx: &Context) -> bool {
+        if self.poll.is_none() || !cx.has_reported_outage() {
+            return false;
+        }
+        let activity = |peer: &Member| {
+            let at_url = |url| self.activity.get(url).copied().unwrap_or(PeerActivity::MayServe);
+            peer.peer_urls.iter().map(at_url).max().unwrap_or(PeerActivity::MayServe)
+        };
+        let voters = || cx.members().iter().filter(|member| !member.learner);
+        let peers = Vec::from_iter(voters().filter(|it| it.id != cx.owner.member).map(activity));
+        peer_activity::rules_out_majority(voters().count(), &peers)
+    }
+
+    /// Asks a peer that has just connected without a pause, if its log is still unknown.
+    pub(crate) fn handle_connection(&mut self, cx: &Context, peer: MemberId) {
+        let (Some(poll), Some(peer)) = (&mut self.poll, cx.members().members.get(&peer)) else {
+            return;
+        };
+        for url in &peer.peer_urls {
+            if matches!(poll.peers().get(url), Some(LastCall::Failed)) {
+                poll.hasten(url, cx.now);
+            }
+        }
+    }
+
+    /// Campaigns once without waiting, if [`rules::first_candidate`] has chosen this member.
+    pub(crate) fn campaign_if_first(&mut self, cx: &mut Context) {
+        if self.first_campaign == FirstCampaign::Due && cx.raft.integrity() == Integrity::Sound {
+            self.first_campaign = FirstCampaign::Over;
+            if cx.flags.leader_priority > 0 && !cx.raft.campaigns() {
+                cx.raft.campaign(cx.now);
+            }
+        }
     }
 
     /// Asks an unknown caller too. It may have been added after this copy was made.
@@ -216,6 +269,11 @@ impl LogComparison {
                 peers.refuse(cx, peer, cause, fx);
             }
             Outcome::Prefer(last) => {
+                if self.first_campaign == FirstCampaign::NotDue
+                    && rules::first_candidate(&logs) == Some(cx.owner.member)
+                {
+                    self.first_campaign = FirstCampaign::Due;
+                }
                 if may_prefer() {
                     self.vote_floor = last;
                 }
@@ -248,6 +306,7 @@ impl LogComparison {
 
     fn end_election(&mut self, has_lost_data: bool) {
         (self.complete_since, self.is_waiting, self.may_fork) = (None, false, false);
+        self.first_campaign = FirstCampaign::Over;
         // The new leader needs the acknowledgements of this member to restore it.
         self.overrides_loss &= has_lost_data;
         if !self.overrides_loss {
@@ -259,10 +318,12 @@ impl LogComparison {
         &mut self,
         cx: &Context,
         call: CallId,
-        result: &Result<CallResponse, String>,
+        result: Result<CallResponse, CallError>,
     ) {
         let Some(poll) = &mut self.poll else { return };
         let Some((url, ())) = poll.finish(call) else { return };
+        self.activity.insert(url.clone(), PeerActivity::of(&result));
+        let result = &result.map_err(|error| error.message);
         if let Some(last) = parse_repairing(cx, result) {
             let repair_time = REPAIR_TIME + cx.config.peer_slack() * 2;
             let until = cx.now + repair_time + cx.config.election_timeout * PREFERENCE_TIMEOUTS;

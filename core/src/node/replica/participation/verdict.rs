@@ -5,6 +5,7 @@
 
 use crate::base::fitness::{Fitness, Impairment, Restriction};
 use crate::node::replica::Replica;
+use crate::node::replica::membership::promote::awaits_promotion;
 use crate::raft::Integrity;
 
 impl Replica {
@@ -29,6 +30,11 @@ impl Replica {
             .with(Impairment::DiskFull, log.lacks_space(cx))
             .with(Impairment::LeaderSilent, is_leader_silent)
             .with(Impairment::DamagedFiles, !cx.damage.files.is_empty())
+            .with(Impairment::AwaitingPromotion, awaits_promotion(cx))
+            .with(Impairment::StartStalled, self.lifecycle.start.is_stalled())
+            .with(Impairment::ClusterNotStarted, self.log_comparison.rules_out_majority(cx))
+            .with(Impairment::Stopping, self.lifecycle.stop.is_stopping())
+            .with(Impairment::PortClosing, self.lifecycle.stop.is_port_closing())
     }
 
     /// Renews the verdict, and makes Raft obey it. Without new facts, a second call changes nothing.

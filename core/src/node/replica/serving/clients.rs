@@ -238,6 +238,11 @@ impl Clients {
         }
     }
 
+    /// Whether any request waits for its response. Each has a deadline.
+    pub(crate) fn has_requests(&self, cx: &Context) -> bool {
+        self.deadline(cx).is_some() || self.v3_deadline().is_some()
+    }
+
     /// Fails all waiting requests, including those of `lease_clients`, because the member stops.
     pub(crate) fn reject_all(&mut self, cx: &mut Context, lease_clients: Vec<ClientId>) {
         let waiting = (self.proposals.take_clients())

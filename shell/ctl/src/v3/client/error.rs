@@ -221,7 +221,8 @@ impl From<GrpcError> for CallError {
                     _ => Kind::Final,
                 };
                 let hint = (message == RpcError::NotForLearners.text()).then(|| {
-                    "this member is not promoted yet; wait, or add a voter to --endpoints"
+                    "this member is still starting, or is not promoted yet; quorate status says why. \
+                     Wait, or add a voter to --endpoints"
                         .to_owned()
                 });
                 Self { origin: Origin::Server, ..Self::new(kind, Some(code), message) }

@@ -8,8 +8,10 @@ use quorate_core::api::budget::Account;
 use quorate_core::api::v3::caller::{Credentials, Identification, StreamGuard};
 use quorate_core::api::v3::renewals::SessionRenewals;
 use quorate_core::api::v3::{Caller, RpcError, RpcMethod, Status};
+use quorate_core::base::time::Instant;
 use quorate_core::interface::v3::{NodeRequest, NodeResponse};
 use quorate_core::interface::{Request, Response, View};
+use quorate_core::internal::CallNeeds;
 use quorate_core::proto::watch::WatchCreateRequest;
 use quorate_core::state::v3::auth::jwt::{Claims, JwtCache, UnverifiedJwt};
 
@@ -30,20 +32,22 @@ pub(in crate::client) struct ActiveSessions(Mutex<SessionRenewals>);
 pub(in crate::client) struct TokenCache(Mutex<JwtCache>);
 
 impl<P: Platform> ClientPort<P> {
-    /// Identifies the client of a call. `needs_leader` and `deadline` are left unset.
+    /// Identifies the client of a call. `needs_leader` is left unset.
     pub(super) async fn call_metadata(
         &self,
         method: RpcMethod,
         address: Option<IpAddr>,
         credentials: Credentials<'_>,
         account: Account,
+        deadline: Option<Instant>,
     ) -> Result<CallMetadata, Status> {
         let caller = if credentials.is_empty() {
             Caller::default()
         } else {
             let claims = credentials.token.and_then(|token| self.verify_token(token));
             let credentials = Credentials { signed: claims.as_deref(), ..credentials };
-            Box::pin(self.identify(method, address, credentials)).await?
+            self.await_v3(CallNeeds::v3(method, true, false), deadline).await?;
+            Box::pin(self.identify(address, credentials)).await?
         };
         let rights = |view: &View| {
             (
@@ -67,7 +71,7 @@ impl<P: Platform> ClientPort<P> {
         let caller = caller.with_account(account.responses()).with_pulled_responses(P::prefetch);
         Ok(CallMetadata {
             needs_leader: false,
-            deadline: None,
+            deadline,
             address,
             caller,
             account,
@@ -80,11 +84,9 @@ impl<P: Platform> ClientPort<P> {
 
     async fn identify(
         &self,
-        method: RpcMethod,
         address: Option<IpAddr>,
         credentials: Credentials<'_>,
     ) -> Result<Caller, Status> {
-        self.await_ready(method).await?;
         let mut identified = self.lookup_caller(credentials)?;
         if identified.is_early {
             // The login may be newer than the view, if it went through another member. Catch up.

@@ -14,6 +14,7 @@ use quorate_core::api::v3::method::Streaming;
 use quorate_core::api::v3::{GrpcCode, RpcMethod, RpcRequest, Status, check, cost, timeout};
 use quorate_core::base::http::{Reply, RequestHead, websocket};
 use quorate_core::internal::MessageFormat;
+use quorate_core::internal::mark_unapplied;
 use quorate_core::state::v2::auth::V2Credentials;
 
 use super::gateway_limit::StreamPermit;
@@ -153,7 +154,10 @@ impl<P: Platform> ClientPort<P> {
             },
         };
         let account = body.reservation.account().clone();
-        let metadata = self.call_metadata(method, caller.address, credentials, account).await;
+        let metadata = match self.parse_deadline(head.header(timeout::HEADER)) {
+            Ok(end) => self.call_metadata(method, caller.address, credentials, account, end).await,
+            Err(status) => Err(status),
+        };
         match &metadata {
             Ok(metadata) if metadata.is_anonymous => body.move_to(&metadata.account)?,
             Ok(_) => {}
@@ -161,7 +165,6 @@ impl<P: Platform> ClientPort<P> {
         }
         Ok(CallMetadata {
             needs_leader: head.header(REQUIRE_LEADER_HEADER) == Some("true"),
-            deadline: self.parse_deadline(head.header(timeout::HEADER))?,
             ..metadata?
         })
     }
@@ -280,7 +283,8 @@ pub(super) fn upgrade_refusal() -> Reply {
 
 /// Returns the response for a stream that failed before its first message.
 fn stream_error_reply(status: &Status) -> Reply {
-    Reply { status: status.http_status(), body: error_line(status), ..stream() }
+    let reply = Reply { status: status.http_status(), body: error_line(status), ..stream() };
+    mark_unapplied(status, reply)
 }
 
 /// A streamed response body with one JSON line per chunk, because some clients parse chunk by chunk.

@@ -5,7 +5,7 @@ use std::task::{Context, Poll};
 
 use bytes::{Bytes, BytesMut};
 use hyper::header::{CONTENT_TYPE, HeaderName, HeaderValue};
-use hyper::{HeaderMap, Response};
+use hyper::{HeaderMap, Response, Uri};
 use quorate_core::api::usage::RequestOutcome;
 use quorate_core::api::v3::caller::{Credentials, strip_bearer};
 use quorate_core::api::v3::client_version::ClientApiVersion;
@@ -13,7 +13,8 @@ use quorate_core::api::v3::method::Streaming;
 use quorate_core::api::v3::status::trailers;
 use quorate_core::api::v3::{GrpcCode, RpcMethod, Status, cost, frame, gzip};
 use quorate_core::base::time::Instant;
-use quorate_core::internal::{MessageFormat, Threshold};
+use quorate_core::interface::View;
+use quorate_core::internal::{GrpcRefusal, MessageFormat, Phase, Threshold};
 use quorate_core::proto::health;
 use quorate_core::state::v2::auth::V2Credentials;
 
@@ -24,7 +25,9 @@ use super::{CallMetadata, Outbox, RequestStream};
 use crate::client::auth::common_name;
 use crate::client::trace::RequestTrace;
 use crate::client::{Audience, ClientPort};
-use crate::http::{BodyError, BodyStream, Http2Request, RequestBody, ResponseBody};
+use crate::http::{
+    BodyError, BodyStream, ConnectionState, Http2Request, RefusedStream, RequestBody, ResponseBody,
+};
 use crate::metrics::CallTracker;
 use crate::platform::{ConnectInfo, Platform};
 
@@ -35,6 +38,7 @@ impl<P: Platform> ClientPort<P> {
         &self,
         call: Http2Request,
         caller: &ConnectInfo,
+        connection: &ConnectionState,
         audience: Audience,
     ) -> Response<ResponseBody> {
         let (path, body) = (call.uri().path(), call.body().clone());
@@ -47,6 +51,8 @@ impl<P: Platform> ClientPort<P> {
         };
         let is_gzip = headers.announces_gzip();
         // Free the headers now, not when the call completes.
+        let is_serving = self.shared.published.with_view(View::phase) == Some(Phase::Serving);
+        let target = (!is_serving || parsed.is_err()).then(|| Box::new(call.uri().clone()));
         drop(call);
         let result = match parsed {
             Ok((method, metadata)) => {
@@ -83,7 +89,37 @@ impl<P: Platform> ClientPort<P> {
             }
             Err(status) => Err(status),
         };
-        result.map_or_else(|status| refusal(&status.for_client(version)), response)
+        match (result, target) {
+            (Ok(body), _) => response(body),
+            (Err(status), None) => refusal(&status.for_client(version)),
+            (Err(status), Some(target)) => {
+                Box::pin(self.refuse_call(status, &target, version, connection)).await
+            }
+        }
+    }
+
+    /// Fails a call. If the member's phase is the cause, the client is sent to another member.
+    async fn refuse_call(
+        &self,
+        status: Status,
+        target: &Uri,
+        version: ClientApiVersion,
+        connection: &ConnectionState,
+    ) -> Response<ResponseBody> {
+        let authority = target.authority().map_or("", |authority| authority.as_str());
+        let form = self.shared.published.with_view(|view| {
+            GrpcRefusal::of(&status, RpcMethod::of_grpc(target.path()).ok()?, authority, view)
+        });
+        let Some(form) = form.flatten() else { return refusal(&status.for_client(version)) };
+        if form.goes_away {
+            connection.go_away.send().await;
+        }
+        let Some(status) = form.status else {
+            let mut reset = response(ResponseBody::EMPTY);
+            reset.extensions_mut().insert(RefusedStream);
+            return reset;
+        };
+        refusal(&status.for_client(version))
     }
 
     /// Parses the method and metadata of a call, and identifies its client.
@@ -113,12 +149,13 @@ impl<P: Platform> ClientPort<P> {
             common_name,
             v2: V2Credentials { authorization: headers.authorization(), common_name },
         };
-        let metadata =
-            self.call_metadata(method, caller.address, credentials, body.account()).await?;
+        let metadata = self
+            .call_metadata(method, caller.address, credentials, body.account(), deadline)
+            .await?;
         if metadata.is_anonymous {
             body.move_to(&metadata.account)?;
         }
-        Ok((method, CallMetadata { needs_leader: headers.needs_leader(), deadline, ..metadata }))
+        Ok((method, CallMetadata { needs_leader: headers.needs_leader(), ..metadata }))
     }
 
     async fn grpc_stream(

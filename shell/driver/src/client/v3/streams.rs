@@ -4,13 +4,12 @@ use std::pin::Pin;
 use std::sync::Arc;
 use std::task::{Context, Poll};
 
-use quorate_core::api::health::HealthVerdict;
 use quorate_core::api::v3::admission::check_in_service;
 use quorate_core::api::v3::caller::StreamGuard;
 use quorate_core::api::v3::observe::ElectionObserver;
 use quorate_core::api::v3::{GrpcCode, RpcError, RpcRequest, RpcResponse, Status};
 use quorate_core::interface::View;
-use quorate_core::internal::SlicedRead;
+use quorate_core::internal::{SlicedRead, serving_status};
 use quorate_core::proto::health::{HealthCheckResponse, ServingStatus};
 
 use super::{CallMetadata, ResponseStream};
@@ -18,7 +17,7 @@ use crate::client::ClientPort;
 use crate::platform::Platform;
 use crate::published::{KeyListener, PublishedView};
 
-/// Resolves when a stream must be closed: on shutdown, after too long without a leader, or when
+/// Resolves when a stream must be closed: at a drain, after too long without a leader, or when
 /// this member goes out of service.
 pub(super) struct StreamCloser(Pin<Box<dyn Future<Output = Status> + Send>>);
 
@@ -30,7 +29,7 @@ impl StreamCloser {
             let published = &port.shared.published;
             tokio::select! {
                 biased;
-                () = port.tasks.draining() => RpcError::Stopped.into(),
+                () = port.stopping() => RpcError::Stopped.into(),
                 view = published.wait_for(View::is_out_of_service) => {
                     check_in_service(&view).err().unwrap_or_else(|| RpcError::Stopped.into())
                 }
@@ -73,9 +72,9 @@ impl<P: Platform> ClientPort<P> {
 
 /// Waits until the status differs from `last`. An unknown service stays unknown.
 async fn next_status(published: Arc<PublishedView>, last: ServingStatus) -> ServingStatus {
-    let status = |view: &View| HealthVerdict::of(view).serving_status();
-    let has_changed = |view: &View| last != ServingStatus::ServiceUnknown && status(view) != last;
-    status(&*published.wait_for(has_changed).await)
+    let has_changed =
+        |view: &View| last != ServingStatus::ServiceUnknown && serving_status(view) != last;
+    serving_status(&*published.wait_for(has_changed).await)
 }
 
 impl ResponseStream for HealthWatch {

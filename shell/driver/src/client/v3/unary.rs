@@ -7,14 +7,11 @@ use std::task::Poll;
 use bytes::Bytes;
 use quorate_core::api::audit::{AuditOutcome, AuditedRequest};
 use quorate_core::api::usage::RequestRecord;
-use quorate_core::api::v3::admission::{
-    check_in_service, is_ready, is_v3_support_undecided, not_ready,
-};
 use quorate_core::api::v3::call::{CallContext, CallStep, Continuation, PasswordClaim, begin};
 use quorate_core::api::v3::{GrpcCode, RpcError, RpcMethod, RpcRequest, RpcResponse, Status, cost};
 use quorate_core::interface::v3::NodeRequest;
 use quorate_core::interface::{Request, Response, View};
-use quorate_core::internal::{DamagedValue, SlicedRead, is_defragmented};
+use quorate_core::internal::{CallNeeds, DamagedValue, SlicedRead, is_defragmented};
 use quorate_core::proto::watch::WatchCreateRequest;
 
 use super::CallMetadata;
@@ -25,7 +22,6 @@ use crate::client::trace::RequestTrace;
 use crate::client::turns::WriteDemand;
 use crate::platform::Platform;
 use crate::published::KeyListener;
-use crate::timer::with_timeout;
 
 pub(super) enum UnaryResponse {
     Complete(RpcResponse),
@@ -94,9 +90,11 @@ impl<P: Platform> ClientPort<P> {
         metadata: &CallMetadata,
         trace: &mut RequestTrace<'_, P>,
     ) -> Result<UnaryResponse, Status> {
-        if !self.can_serve(request.method()) {
+        let is_local = matches!(&request, RpcRequest::Range(range) if range.serializable);
+        let needs = CallNeeds::v3(request.method(), is_local, metadata.needs_leader);
+        if !self.can_serve(needs) {
             trace.stamp(RequestRecord::begin_wait);
-            self.await_ready(request.method()).await?;
+            self.await_v3(needs, metadata.deadline).await?;
             trace.stamp(RequestRecord::end_wait);
         }
         if request.method() == RpcMethod::Defragment {
@@ -244,22 +242,6 @@ impl<P: Platform> ClientPort<P> {
         self.shared.published.with_view(f).ok_or_else(|| RpcError::TimedOut.into())
     }
 
-    fn can_serve(&self, method: RpcMethod) -> bool {
-        self.shared.published.with_view(|view| serves(view, method)) == Some(true)
-    }
-
-    /// Waits until this member can serve `method`, at most for the request timeout.
-    pub(super) async fn await_ready(&self, method: RpcMethod) -> Result<(), Status> {
-        if self.can_serve(method) {
-            return Ok(());
-        }
-        let timeout = self.shared.options.request_timeout;
-        let ready = self.shared.published.wait_while_in_service(move |view| serves(view, method));
-        let view = Box::pin(with_timeout(&self.platform, timeout, ready)).await;
-        let Some(view) = view else { return Err(self.with_view(not_ready)?) };
-        if serves(&view, method) { Ok(()) } else { check_in_service(&view) }
-    }
-
     /// Waits until a change of the watched key lets the call continue.
     async fn wait_for_key(
         &self,
@@ -290,7 +272,7 @@ impl<P: Platform> ClientPort<P> {
         tokio::select! {
             biased;
             step = changed => step,
-            () = self.tasks.draining() => Err(RpcError::Stopped.into()),
+            () = self.stopping() => Err(RpcError::Stopped.into()),
         }
     }
 
@@ -298,11 +280,6 @@ impl<P: Platform> ClientPort<P> {
         let watched = WatchCreateRequest { key: key.clone(), ..WatchCreateRequest::default() };
         self.shared.published.with_view(|view| listener.listen(0, &watched, &view.keys));
     }
-}
-
-fn serves(view: &View, method: RpcMethod) -> bool {
-    let is_backup = method == RpcMethod::Snapshot && view.serves_local_backup();
-    (is_ready(method, view) || is_backup) && !is_v3_support_undecided(method, view)
 }
 
 /// Cleans up through the node if the client abandons a call that waits for a key.

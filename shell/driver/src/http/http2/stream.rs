@@ -17,7 +17,7 @@ use tracing::debug;
 
 use super::outgoing::{Backlog, BufferMemory, ReservedChunk};
 use super::tasks::StreamFuture;
-use super::{Http2Request, RequestBody, ResponseBody, non_grpc};
+use super::{Http2Request, RefusedStream, RequestBody, ResponseBody, non_grpc};
 use crate::http::stall::StallTimer;
 use crate::http::{BodyError, BodyStream, ConnectionState, Server, Service};
 use crate::platform::{ConnectInfo, Platform};
@@ -128,6 +128,10 @@ async fn serve<P: Platform, S: Service>(
         })
         .await?
     };
+    if response.extensions().get::<RefusedStream>().is_some() {
+        respond.send_reset(Reason::REFUSED_STREAM);
+        return Ok(());
+    }
     let (head, body) = response.into_parts();
     let is_empty = matches!(&body, ResponseBody::Full(data, None) if data.is_empty());
     let stream = respond.send_response(Response::from_parts(head, ()), is_empty)?;

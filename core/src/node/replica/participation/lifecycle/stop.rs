@@ -1,4 +1,12 @@
-//! Shuts a member down, when it is asked to stop or after its removal from the cluster.
+//! Drains a member, when it is asked to stop or after its removal from the cluster.
+//!
+//! 1. A leader hands over. The driver sends the clients away, and ends their streams.
+//! 2. Once the handover and the earlier writes are complete, the client port stops listening. Until
+//!    then, it tells probes that the member is alive, but not ready.
+//! 3. The member exits when the last connection has closed, and the last request has its response.
+//!
+//! The member takes part in Raft throughout, because its clients' writes need that. A client or a
+//! peer may never respond, so the drain ends after an election timeout in any case.
 
 use serde::{Deserialize, Serialize};
 
@@ -6,71 +14,69 @@ use crate::base::time::{Duration, Instant};
 use crate::internal::{Exit, StopCause};
 use crate::node::replica::context::Context;
 
-/// How long a removed member keeps running, so that its peers can learn of the commit.
+/// How long a removed member keeps running at least, so that its peers can learn of the commit.
 const REMOVAL_GRACE: Duration = Duration::from_secs(1);
 
-#[derive(Clone, Debug, Serialize, Deserialize)]
-pub(crate) enum StopState {
-    Running,
-    /// Shutdown was requested. A leader first transfers leadership, until the deadline.
-    Requested {
-        deadline: Instant,
-    },
-    /// The member was removed from the cluster, and exits at this time.
-    Removed {
-        at: Instant,
-    },
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+pub(crate) struct StopState {
+    /// When the member began to drain.
+    since: Option<Instant>,
+    /// When the member learned of its removal.
+    removed_at: Option<Instant>,
+    is_handing_over: bool,
+    is_port_closing: bool,
+    /// Whether calls may still reach the node. A driver of the released interface never says so.
+    pub(crate) is_port_open: bool,
 }
 
 impl StopState {
     pub(crate) const fn is_stopping(&self) -> bool {
-        !matches!(self, Self::Running)
+        self.since.is_some()
     }
 
-    pub(crate) const fn deadline(&self) -> Option<Instant> {
-        match self {
-            Self::Running => None,
-            Self::Requested { deadline: at } | Self::Removed { at } => Some(*at),
-        }
+    pub(crate) const fn is_port_closing(&self) -> bool {
+        self.is_port_closing
+    }
+
+    pub(crate) fn deadline(&self, cx: &Context) -> Option<Instant> {
+        let (since, timeout) = (self.since?, cx.config.election_timeout);
+        let closing = (!self.is_port_closing).then(|| since + timeout / 2);
+        let times = [closing, Some(since + timeout), self.removed_at.map(|at| at + REMOVAL_GRACE)];
+        times.into_iter().flatten().filter(|at| *at > cx.now).min()
     }
 
     /// Records that the log or a peer has reported this member's removal.
     pub(crate) fn mark_removed(&mut self, now: Instant) {
-        if !matches!(self, Self::Removed { .. }) {
-            *self = Self::Removed { at: now + REMOVAL_GRACE };
-        }
+        self.removed_at.get_or_insert(now);
+        self.request(now);
     }
 
-    pub(crate) fn request(&mut self, cx: &mut Context) {
-        if !self.is_stopping() {
-            cx.raft.transfer(cx.now);
-            *self = Self::Requested { deadline: cx.now + cx.config.election_timeout };
-        }
+    pub(crate) fn request(&mut self, now: Instant) {
+        self.since.get_or_insert(now);
     }
 
-    /// Sets the exit once shutdown is due. Returns whether to reject the waiting clients now.
-    pub(crate) fn advance(&self, cx: &mut Context) -> bool {
-        match *self {
-            Self::Running => return cx.exit.is_some(),
-            Self::Requested { deadline } => {
-                let transferring = cx.raft.leads() && cx.raft.transfer(cx.now);
-                if transferring && cx.now < deadline {
-                    return false;
-                }
-            }
-            Self::Removed { at } if cx.now < at => {
-                // A transfer spares the peers an election timeout.
-                cx.raft.transfer(cx.now);
-                return false;
-            }
-            Self::Removed { .. } => {}
+    /// Takes the first two steps. `oldest_write` is when the oldest pending write has arrived.
+    pub(crate) fn drain(&mut self, cx: &mut Context, oldest_write: Option<Instant>) {
+        let Some(since) = self.since else { return };
+        self.is_handing_over = cx.raft.transfer(cx.now);
+        let is_busy = self.is_handing_over || oldest_write.is_some_and(|at| at <= since);
+        // The calls of the last connections need the other half.
+        self.is_port_closing |= !is_busy || cx.now >= since + cx.config.election_timeout / 2;
+    }
+
+    /// Whether the member exits now. `has_clients` says whether a request waits for its response.
+    pub(crate) fn is_complete(&self, cx: &Context, has_clients: bool) -> bool {
+        let Some(since) = self.since else { return false };
+        if self.removed_at.is_some_and(|at| cx.now < at + REMOVAL_GRACE) {
+            return false;
         }
-        cx.exit.get_or_insert_with(|| self.exit());
-        true
+        // A member that has not caught up has accepted nothing that it could finish.
+        let is_serving = cx.ready && (self.is_port_open || has_clients);
+        !self.is_handing_over && !is_serving || cx.now >= since + cx.config.election_timeout
     }
 
     pub(crate) const fn exit(&self) -> Exit {
-        let is_removed = matches!(self, Self::Removed { .. });
+        let is_removed = self.removed_at.is_some();
         Exit::Stopped(if is_removed { StopCause::Removed } else { StopCause::Requested })
     }
 }

@@ -72,6 +72,20 @@ pub(super) fn has_ready_member(logs: &Logs<'_>) -> bool {
     logs.values().any(|log| log.summary.is_ready)
 }
 
+/// The voter that campaigns at once, after all voters have shown their logs.
+///
+/// The election timeout gives a leader time to make itself heard. But if all members have just
+/// restarted, there is none. Every voter grants its vote to the newest log, and the ID breaks a tie.
+/// Stale responses can choose two members or none, which costs only the usual timeout.
+pub(super) fn first_candidate(logs: &Logs<'_>) -> Option<MemberId> {
+    if logs.values().any(|log| log.summary.is_ready || log.summary.is_leader) {
+        return None;
+    }
+    let voters = logs.iter().filter(|(id, log)| log.voters.contains(id));
+    let intact = voters.filter(|(_, log)| !log.summary.has_lost_data);
+    intact.max_by_key(|(id, log)| (log.summary.last, **id)).map(|(id, _)| *id)
+}
+
 pub(super) fn compare(logs: &Logs<'_>) -> Outcome {
     let newest = logs
         .iter()

@@ -134,6 +134,11 @@ impl PendingRequests {
         self.reused_bytes
     }
 
+    /// When the oldest request has arrived.
+    pub(crate) fn oldest(&self) -> Option<Instant> {
+        self.by_id.values().next().map(|request| request.since)
+    }
+
     pub(crate) fn contains(&self, id: u64) -> bool {
         self.by_id.contains_key(&id)
     }
@@ -269,7 +274,7 @@ impl PendingRequests {
     }
 
     pub(crate) fn deadline(&self, cx: &Context) -> Option<Instant> {
-        let timeout = self.deadlines.front().map(|(deadline, _)| *deadline);
+        let timeout = Some(self.deadlines.front()?.0);
         let revocations = self.unproposed.front().and_then(|_| cx.revocations_wait_until());
         [timeout, self.lost_at, revocations].into_iter().flatten().min()
     }

@@ -64,7 +64,7 @@ impl Watches {
         self.0.cancel(client);
     }
 
-    pub(super) fn close_all(&mut self, cx: &mut Context) {
+    pub(crate) fn close_all(&mut self, cx: &mut Context) {
         self.0.clear(|client| cx.reply(client, Response::WatchEnded));
     }
 

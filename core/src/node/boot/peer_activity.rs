@@ -1,0 +1,115 @@
+//! Tells from the responses to `GET /members` whether a majority can be running.
+//!
+//! If none can, this member reports its start as complete, so that a script starts the next one. A
+//! mistake would let a rollout stop the next member, so only positive evidence counts.
+
+use alloc::collections::BTreeMap;
+use alloc::string::String;
+
+use serde::{Deserialize, Serialize};
+
+use crate::base::http::CallResponse;
+use crate::base::id::CallId;
+use crate::base::log_summary::LogSummary;
+use crate::internal::{CallError, CallErrorKind, Output};
+use crate::peer::members::{LOG_HEADER, STATE_FORMING, STATE_HEADER};
+use crate::peer::records::STATE_REPAIRING;
+use crate::raft::quorum::majority;
+
+/// What a call has shown about a peer. Among the URLs of one peer, the greatest value counts.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub(crate) enum PeerActivity {
+    /// It refuses the connection, or says that it waits too.
+    Idle,
+    /// It serves, or has not said otherwise. A timeout also comes from a firewall.
+    MayServe,
+    /// It runs, but one side rejects the other's certificate.
+    HandshakeFailed,
+}
+
+impl PeerActivity {
+    pub(crate) fn of(result: &Result<CallResponse, CallError>) -> Self {
+        match result.as_ref().map_err(|error| error.kind) {
+            Err(CallErrorKind::Refused) => Self::Idle,
+            Err(CallErrorKind::Certificate) => Self::HandshakeFailed,
+            Ok(response) if is_waiting(response) => Self::Idle,
+            Ok(_) | Err(CallErrorKind::Other) => Self::MayServe,
+        }
+    }
+}
+
+fn is_waiting(response: &CallResponse) -> bool {
+    let log = response.header(LOG_HEADER).and_then(|it| serde_json::from_str(it).ok());
+    matches!(response.header(STATE_HEADER), Some(STATE_FORMING | STATE_REPAIRING))
+        || log.is_some_and(|log: LogSummary| !log.is_ready && !log.is_leader)
+}
+
+/// Whether too many of the `voters` are idle for a majority. `peers` are the voters besides this
+/// member, which is waiting itself.
+///
+/// This member is no evidence by itself, or one of two voters would always pass. Nor does it count
+/// after a failed handshake: it may then be the very member whose bad certificate costs the quorum.
+pub(crate) fn rules_out_majority(voters: usize, peers: &[PeerActivity]) -> bool {
+    let idle = peers.iter().filter(|peer| **peer == PeerActivity::Idle).count();
+    let may_be_at_fault = peers.contains(&PeerActivity::HandshakeFailed);
+    let candidates = if may_be_at_fault { voters } else { peers.len() };
+    idle > 0 && candidates - idle < majority(voters)
+}
+
+/// The activity of the peers that a booting member has asked, whichever stage has asked them.
+#[derive(Debug, Default)]
+pub(crate) struct AskedPeers {
+    calls: BTreeMap<CallId, String>,
+    by_url: BTreeMap<String, PeerActivity>,
+}
+
+impl AskedPeers {
+    pub(crate) fn record_calls(&mut self, outputs: &[Output]) {
+        for output in outputs {
+            if let Output::Http { call, request } = output
+                && let Some((url, _query)) = request.url.rsplit_once("/members")
+            {
+                self.calls.insert(*call, url.into());
+            }
+        }
+    }
+
+    pub(crate) fn record_result(&mut self, call: CallId, result: &Result<CallResponse, CallError>) {
+        let Some(url) = self.calls.remove(&call) else { return };
+        match result {
+            // A process without an identity says nothing, and may be this one.
+            Ok(response) if response.status == 503 && !is_waiting(response) => {
+                self.by_url.remove(&url)
+            }
+            _ => self.by_url.insert(url, PeerActivity::of(result)),
+        };
+    }
+
+    /// Whether all of them are idle. Fewer prove nothing, because the voters are not known yet.
+    pub(crate) fn are_all_idle(&self) -> bool {
+        !self.by_url.is_empty() && self.by_url.values().all(|peer| *peer == PeerActivity::Idle)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::PeerActivity::*;
+    use super::*;
+
+    #[test]
+    fn only_idle_peers_rule_out_a_majority() {
+        for (voters, peers, expected) in [
+            (3, &[Idle, Idle][..], true),
+            (3, &[Idle, MayServe], true),
+            (3, &[MayServe, MayServe], false),
+            (3, &[Idle, HandshakeFailed], false),
+            (2, &[MayServe], false),
+            (5, &[Idle, MayServe, MayServe, MayServe], false),
+            (5, &[Idle, Idle, Idle, HandshakeFailed], true),
+            // This member is a learner.
+            (3, &[Idle, MayServe, MayServe], false),
+        ] {
+            assert_eq!(rules_out_majority(voters, peers), expected, "{peers:?} of {voters}");
+        }
+    }
+}

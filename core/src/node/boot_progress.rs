@@ -1,0 +1,52 @@
+//! The facts that decide the [phase](crate::base::phase) of a node while it boots.
+
+use crate::base::fitness::{Fitness, Impairment};
+use crate::base::phase::StallTimer;
+use crate::base::time::Instant;
+use crate::config::Config;
+use crate::internal::{Input, Output};
+use crate::node::boot::Boot;
+use crate::node::boot::peer_activity::AskedPeers;
+
+#[derive(Debug)]
+pub(super) struct BootProgress {
+    timer: StallTimer,
+    peers: AskedPeers,
+    /// The replica will need to know this when it drains.
+    pub(super) is_port_open: bool,
+}
+
+impl BootProgress {
+    pub(super) fn new(config: &Config, now: Instant) -> Self {
+        let timer = StallTimer::new(now, config.peer_slack());
+        Self { timer, peers: AskedPeers::default(), is_port_open: false }
+    }
+
+    /// Work on the files is progress, and so is a founder's listening time, which ends by itself.
+    /// Polling other servers is not.
+    pub(super) fn record_input(&mut self, now: Instant, boot: &Boot, input: &Input) {
+        let is_working = matches!(input, Input::Disk(_) | Input::Computed { .. });
+        self.timer.advance(now, is_working || boot.is_listening());
+        match input {
+            Input::Http { call, result } => self.peers.record_result(*call, result),
+            Input::ClientPort { is_open } => self.is_port_open = *is_open,
+            _ => {}
+        }
+    }
+
+    pub(super) fn record_outputs(&mut self, outputs: &[Output]) {
+        self.peers.record_calls(outputs);
+    }
+
+    pub(super) fn fitness(&self, boot: &Boot) -> Fitness {
+        // Before the stall, the slower peers may not have responded yet.
+        let are_peers_idle = self.timer.is_stalled() && self.peers.are_all_idle();
+        Fitness::default()
+            .with(Impairment::StartStalled, self.timer.is_stalled())
+            .with(Impairment::ClusterNotStarted, boot.awaits_founders() || are_peers_idle)
+    }
+
+    pub(super) const fn deadline(&self) -> Option<Instant> {
+        self.timer.deadline()
+    }
+}
