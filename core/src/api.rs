@@ -54,7 +54,7 @@ fn refuses_as_learner(view: &View) -> bool {
     is_learner(view) && !view.status().is_some_and(|status| status.learner_serves)
 }
 
-/// Returns whether the local member has known no leader for an election timeout.
+/// Returns whether the local member knows no leader, and its election is overdue.
 fn lacks_leader(view: &View) -> bool {
     view.leader.is_none() && !view.status().is_some_and(|status| status.is_electing)
 }

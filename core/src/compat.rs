@@ -703,7 +703,8 @@ pub mod interface {
 pub mod internal {
     pub use crate::api::health::verdict::serving_status;
     pub use crate::api::not_serving::{
-        GrpcRefusal, is_unapplied_call, is_unapplied_reply, mark_unapplied, not_serving_cause,
+        GrpcRefusal, handshake_delay, is_unapplied_call, is_unapplied_reply, mark_unapplied,
+        not_serving_cause,
     };
     pub use crate::api::readiness::{CallNeeds, CallVerdict, LastReport, has_started};
     pub use crate::api::peer::refusal::{refusal_event, refusal_inputs};

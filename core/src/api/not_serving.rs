@@ -8,11 +8,14 @@ use alloc::string::String;
 use alloc::vec::Vec;
 
 use super::forming;
+use super::v3::client_version::ClientApiVersion;
 use super::v3::method::Streaming;
 use super::v3::status::decode_message;
 use super::v3::{GrpcCode, RpcError, RpcMethod, Status};
 use crate::base::fitness::Impairment;
 use crate::base::http::Reply;
+use crate::base::phase::Phase;
+use crate::base::time::Duration;
 use crate::base::url::Url;
 use crate::interface::View;
 
@@ -81,6 +84,14 @@ pub fn is_unapplied_call(message: &[u8]) -> bool {
     status.is_not_serving() || status.is(RpcError::NotForLearners)
 }
 
+/// How long a new HTTP/2 connection waits for its handshake. gRPC uses the connections that are ready
+/// first, and retries a refused stream only once. So a stalled member lets the others win that race.
+pub fn handshake_delay(view: &View) -> Option<Duration> {
+    let is_cut_off =
+        view.phase() == Phase::Starting { is_stalled: true, awaits_other_starts: false };
+    is_cut_off.then_some(Duration::from_millis(250))
+}
+
 /// How a gRPC call is refused.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct GrpcRefusal {
@@ -95,20 +106,29 @@ impl GrpcRefusal {
     /// address that the client has dialled.
     ///
     /// etcd's Go client repeats a range and resumes a stream after any `Unavailable`, so those name
-    /// the cause. It repeats a write only after the exact error of a learner, and only if it has
-    /// several endpoints. Behind the gateway or a load balancer it has one, so there only a new
-    /// connection leads to another member.
-    pub fn of(status: &Status, method: RpcMethod, authority: &str, view: &View) -> Option<Self> {
+    /// the cause. It repeats a write only after the exact error of a learner: since 3.5, and if it has
+    /// several endpoints. Behind the gateway or a load balancer it has one. There, and for all other
+    /// clients, only gRPC's own retry on another connection is left.
+    pub fn of(
+        status: &Status,
+        method: RpcMethod,
+        client: ClientApiVersion,
+        authority: &str,
+        view: &View,
+    ) -> Option<Self> {
         if !status.is_not_serving() {
             return None;
         }
-        let goes_away = is_relayed(authority, view);
+        let goes_away = !client.retries_after_learner() || is_relayed(authority, view);
         let status = if method == RpcMethod::Range || method.streams() != Streaming::None {
             Some(status.clone())
         } else if goes_away && !view.fitness().has(Impairment::ClusterNotStarted) {
             None
-        } else {
+        } else if client.retries_after_learner() {
             Some(RpcError::NotForLearners.into())
+        } else {
+            // No other member serves either, so the cause is of more use than a single retry.
+            Some(status.clone())
         };
         Some(Self { status, goes_away })
     }

@@ -28,7 +28,7 @@ pub(crate) struct MemberStatus {
     pub(crate) links: Option<Arc<LinkStatus>>,
     /// Whether this member has led so briefly that a running follower may not have responded yet.
     pub(crate) is_new_leader: bool,
-    /// Whether the member has been without a leader for less than an election timeout.
+    /// Whether the member has no leader, but its election is not overdue.
     pub(crate) is_electing: bool,
     /// `-leader-priority`; `None` until the member runs.
     pub(crate) leader_priority: Option<u64>,

@@ -28,6 +28,7 @@ use std::ops::Deref;
 use std::pin::{Pin, pin};
 use std::sync::Arc;
 use std::task::Poll;
+use std::time::Duration;
 
 use bytes::Bytes;
 use hyper::Response;
@@ -48,7 +49,7 @@ use quorate_core::base::id::ClusterId;
 use quorate_core::base::time::{Instant, WallTime};
 use quorate_core::config::{ClientLimits, Resources};
 use quorate_core::interface::{self, Request, Task, TaskResult, View};
-use quorate_core::internal::{PeerReport, RELAY_PATH, Threshold, Thresholds};
+use quorate_core::internal::{PeerReport, RELAY_PATH, Threshold, Thresholds, handshake_delay};
 use quorate_core::tools::backup::continuous::ChangesRequest;
 use tokio::sync::{Semaphore, oneshot};
 
@@ -175,6 +176,12 @@ impl<P: Platform> Service for ClientPort<P> {
         };
         response.reply.headers.extend(cors.headers());
         Some(response)
+    }
+
+    fn handshake_delay(&self) -> Option<Duration> {
+        // A proxy keeps the last view of its boot.
+        let published = &self.shared.published;
+        published.with_view(handshake_delay)?.filter(|_| published.routes().is_none())
     }
 
     async fn handle_grpc(

@@ -71,6 +71,11 @@ pub(crate) trait Service: Clone + Send + Sync + 'static {
         caller: &ConnectInfo,
     ) -> impl Future<Output = Option<ServerResponse>> + Send;
 
+    /// How long a new HTTP/2 connection waits for its handshake.
+    fn handshake_delay(&self) -> Option<Duration> {
+        None
+    }
+
     /// Handles one gRPC call. The default refuses it.
     fn handle_grpc(
         &self,

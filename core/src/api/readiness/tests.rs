@@ -1,12 +1,11 @@
 //! Tests what each phase means for calls, probes and the service manager.
 
-use alloc::string::ToString as _;
-
 use super::CallVerdict::{RefuseAfter, Serve, Wait};
 use super::*;
 use crate::api::health::{HealthQuery, Probe};
 use crate::api::not_serving::{GrpcRefusal, is_unapplied_call};
 use crate::api::v2::fixture::{self, with_cluster};
+use crate::api::v3::client_version::ClientApiVersion;
 use crate::base::fitness::Impairment::{self, *};
 use crate::base::url::Url;
 use crate::state::cluster::identity::Nonce;
@@ -79,18 +78,20 @@ fn grpc_refusal_has_the_form_that_the_client_retries() {
     let view = view(&[CatchingUp, StartStalled]);
     let cause = put().refusal(&view);
     let learner = Status::from(RpcError::NotForLearners);
-    for (method, authority, status, goes_away) in [
-        (RpcMethod::Put, "10.0.0.1:2379", Some(&learner), false),
-        (RpcMethod::Put, "etcd-endpoints", Some(&learner), false),
-        (RpcMethod::Watch, "10.0.0.1:2379", Some(&cause), false),
-        (RpcMethod::Put, "127.0.0.1:23790", None, true),
-        (RpcMethod::Range, "127.0.0.1:23790", Some(&cause), true),
+    let [old, new] = [b"3.4", b"3.5"].map(|it| ClientApiVersion::parse(Some(it)).unwrap());
+    for (method, client, authority, status, goes_away) in [
+        (RpcMethod::Put, new, "10.0.0.1:2379", Some(&learner), false),
+        (RpcMethod::Put, new, "etcd-endpoints", Some(&learner), false),
+        (RpcMethod::Watch, new, "10.0.0.1:2379", Some(&cause), false),
+        (RpcMethod::Put, old, "10.0.0.1:2379", None, true),
+        (RpcMethod::Put, new, "127.0.0.1:23790", None, true),
+        (RpcMethod::Range, new, "127.0.0.1:23790", Some(&cause), true),
     ] {
         let expected = GrpcRefusal { status: status.cloned(), goes_away };
-        assert_eq!(GrpcRefusal::of(&cause, method, authority, &view), Some(expected));
+        assert_eq!(GrpcRefusal::of(&cause, method, client, authority, &view), Some(expected));
     }
     let timeout = Status::from(RpcError::TimedOut);
-    assert_eq!(GrpcRefusal::of(&timeout, RpcMethod::Put, "", &view), None);
-    let is_unapplied = |status: Status| is_unapplied_call(status.message.to_string().as_bytes());
+    assert_eq!(GrpcRefusal::of(&timeout, RpcMethod::Put, new, "", &view), None);
+    let is_unapplied = |status: Status| is_unapplied_call(status.message.as_bytes());
     assert_eq!([cause, learner, timeout].map(is_unapplied), [true, true, false]);
 }

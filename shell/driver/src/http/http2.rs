@@ -87,6 +87,9 @@ pub(super) async fn serve_http2<P: Platform, S: Service>(
     account: Account,
 ) {
     let Server { platform, tasks, admission, .. } = &*server;
+    if let Some(delay) = server.service.handshake_delay() {
+        platform.sleep(delay).await;
+    }
     let (stream, meter) = MeteredStream::new(stream, &buffered);
     let socket = CoalescingStream::new(AuthorityRewriter::new(stream, &buffered));
     drop(buffered);

@@ -82,7 +82,7 @@ pub(crate) struct Leadership {
     outage: MissingVoters,
     /// The last term whose leader this member has known.
     term: u64,
-    /// Whether there has been no leader for less than an election timeout.
+    /// Whether there is no leader, and its election is not overdue.
     pub(crate) is_electing: bool,
     /// See [`Context::revocations_wait_until`].
     overlap_until: Instant,
@@ -149,10 +149,6 @@ impl Context {
                 leadership.overlap_until = now + window;
             }
         }
-        let is_electing =
-            raft.leader().is_none() && now < leadership.since + self.config.election_timeout;
-        self.view_dirty |= is_electing != leadership.is_electing;
-        leadership.is_electing = is_electing;
         // An earlier leader knows no lease that is granted from now on.
         if now < leadership.overlap_until
             && self.state.term == raft.term()
@@ -160,6 +156,19 @@ impl Context {
         {
             leadership.overlap_until = now;
         }
+        let is_electing = raft.leader().is_none() && now < self.election_deadline();
+        self.view_dirty |= is_electing != self.leadership.is_electing;
+        self.leadership.is_electing = is_electing;
+    }
+
+    /// An election gets one timeout. If a majority takes part in it, it also gets the time for a second
+    /// round, because the first one may split the vote.
+    fn election_deadline(&self) -> Instant {
+        let responds = |voter| self.leadership.outage.last_contact.contains_key(&voter);
+        let has_majority =
+            has_linked_majority(self.owner.member, &self.raft.conf().voters, responds);
+        let timeouts = if has_majority { REPORT_TIMEOUTS } else { 1 };
+        self.leadership.since + self.config.election_timeout * timeouts
     }
 
     /// For how long after a round of heartbeats a leader of 0.5 or 0.6 renews leases by itself.
@@ -200,7 +209,7 @@ impl Context {
 
     /// When the current election is overdue, so that clients are told that there is no leader.
     pub(crate) fn election_overdue_at(&self) -> Option<Instant> {
-        self.leadership.is_electing.then(|| self.leadership.since + self.config.election_timeout)
+        self.leadership.is_electing.then(|| self.election_deadline())
     }
 
     /// Whether this member has logged that it finds no quorum, and still has no leader.

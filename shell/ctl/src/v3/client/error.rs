@@ -6,6 +6,7 @@
 use std::fmt::{self, Display};
 
 use quorate_core::api::v3::{GrpcCode, RpcError};
+use quorate_core::internal::is_unapplied_call;
 use quorate_shell::grpc_client::GrpcError;
 
 use crate::failure::{CliError, hint_line};
@@ -213,16 +214,15 @@ impl From<GrpcError> for CallError {
         match error {
             GrpcError::Unsent(cause) => Self::new(Kind::Unapplied, Some(UNAVAILABLE), cause),
             GrpcError::Status { code, message } => {
-                let refusals = [RpcError::NotForLearners, RpcError::NotCapable];
                 let kind = match code {
-                    _ if refusals.iter().any(|it| it.text() == message) => Kind::Unapplied,
+                    _ if is_unapplied_call(message.as_bytes()) => Kind::Unapplied,
+                    _ if message == RpcError::NotCapable.text() => Kind::Unapplied,
                     // A member that stops cancels its calls.
                     UNAVAILABLE | CANCELED => Kind::Uncertain,
                     _ => Kind::Final,
                 };
                 let hint = (message == RpcError::NotForLearners.text()).then(|| {
-                    "this member is still starting, or is not promoted yet; quorate status says why. \
-                     Wait, or add a voter to --endpoints"
+                    "this member is not promoted yet; wait, or add a voter to --endpoints"
                         .to_owned()
                 });
                 Self { origin: Origin::Server, ..Self::new(kind, Some(code), message) }

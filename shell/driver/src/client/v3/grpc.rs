@@ -108,7 +108,13 @@ impl<P: Platform> ClientPort<P> {
     ) -> Response<ResponseBody> {
         let authority = target.authority().map_or("", |authority| authority.as_str());
         let form = self.shared.published.with_view(|view| {
-            GrpcRefusal::of(&status, RpcMethod::of_grpc(target.path()).ok()?, authority, view)
+            GrpcRefusal::of(
+                &status,
+                RpcMethod::of_grpc(target.path()).ok()?,
+                version,
+                authority,
+                view,
+            )
         });
         let Some(form) = form.flatten() else { return refusal(&status.for_client(version)) };
         if form.goes_away {
