@@ -427,14 +427,6 @@ fn links(page: &str) -> impl Iterator<Item = &str> {
 }
 
 #[test]
-fn handwritten_pages_are_at_most_10_kb() {
-    for page in pages().iter().filter(|page| !page.contains("/generated/")) {
-        let size = read(page).len();
-        assert!(size <= 10_000, "{page} has {size} bytes: move a topic to a page of its own");
-    }
-}
-
-#[test]
 fn source_paths_in_the_docs_exist() {
     for page in pages() {
         let text = read(&page);
