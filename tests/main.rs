@@ -109,6 +109,7 @@ mod operations {
     pub(crate) mod metrics;
     mod monitoring;
     pub(crate) mod packaging;
+    mod phases;
     mod planted;
     mod recording;
     pub(crate) mod status;

@@ -70,6 +70,11 @@ fn data_of_0_6_2_opens() {
     assert_opens("0.6.2");
 }
 
+#[test]
+fn data_of_0_7_0_opens() {
+    assert_opens("0.7.0");
+}
+
 fn assert_opens(release: &str) {
     let mut restarted = Cluster::new(1);
     let files = restarted.dir().to_owned();

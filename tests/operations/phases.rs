@@ -1,0 +1,150 @@
+//! A starting member sends clients elsewhere, and a draining member finishes their calls, over every
+//! transport. `routines.rs` tests whole operations.
+
+use std::process::Command;
+use std::thread;
+
+use quorate_core::api::v3::{RpcMethod, RpcRequest};
+use serde_json::json;
+
+use crate::support::address::unique_address;
+use crate::support::binary;
+use crate::support::certificates::TestCa;
+use crate::support::cluster::{Cluster, clean_command};
+use crate::support::grpc::GrpcClient;
+use crate::support::membership::{add, join};
+use crate::support::process::{Process, Signal};
+use crate::support::wait::{wait_for, wait_until};
+
+const PUT: &str = r#"{"key":"aw==","value":"dg=="}"#;
+const CUT_OFF: usize = 2;
+
+/// Three members. One has restarted with a certificate that its peers reject, and refuses calls.
+fn cluster_with_cut_off_member() -> Cluster {
+    let mut cluster = Cluster::new(3).with_peer_https();
+    for name in ["good", "bad"] {
+        let ca = TestCa::new(name);
+        ca.write(&cluster.dir().join(format!("{name}.ca")));
+        ca.issue(&[cluster.host()]).write(cluster.dir(), name);
+    }
+    let start = |cluster: &mut Cluster, member, issuer: &str| {
+        let mut command = cluster.command(member);
+        command.current_dir(cluster.dir()).args(["-initial-cluster", &cluster.initial_cluster()]);
+        command.args(["-peer-client-cert-auth", "-peer-trusted-ca-file=good.ca"]);
+        command.arg(format!("-peer-cert-file={issuer}.pem"));
+        command.arg(format!("-peer-key-file={issuer}.key"));
+        cluster.start_with(member, command);
+    };
+    (0..3).for_each(|member| start(&mut cluster, member, "good"));
+    cluster.await_ready();
+    assert!(cluster.terminate(CUT_OFF).success());
+    start(&mut cluster, CUT_OFF, "bad");
+    cluster.await_log(CUT_OFF, "no quorum: ");
+    cluster
+}
+
+/// The command of a gateway or a proxy for the cut-off member and a healthy one, and its URL.
+fn relay(cluster: &Cluster, kind: &str) -> (Command, String) {
+    let address = format!("{}:23790", unique_address());
+    let endpoints = [CUT_OFF, 0].map(|member| cluster.url(member, "")).join(",");
+    let mut command = clean_command(binary());
+    command.args([kind, "start", "--listen-addr", &address, "--endpoints", &endpoints]);
+    (command, format!("http://{address}"))
+}
+
+/// A proxy that tries the cut-off member first. Each proxy draws its own order.
+fn unlucky_proxy(cluster: &Cluster) -> (Process, String) {
+    wait_for("a proxy prefers the cut-off member", || {
+        let (command, url) = relay(cluster, "grpc-proxy");
+        let proxy = Process::start(command, &cluster.dir().join("proxy.log"));
+        let routes = wait_for("the proxy has endpoints", || {
+            let routes = cluster.client.get(&format!("{url}/v2/config/local/proxy")).ok();
+            routes.filter(|routes| routes.status == 200 && routes.at("/endpoints/0").is_string())
+        });
+        (routes.at("/endpoints/0") == cluster.url(CUT_OFF, "")).then_some((proxy, url))
+    })
+}
+
+async fn grpc_put(url: &str, json: &str) -> Result<(), String> {
+    let request = RpcRequest::from_json(RpcMethod::Put, json.as_bytes()).expect("a valid request");
+    GrpcClient::connect(url, "").await?.call(&request).await.map(drop)
+}
+
+#[tokio::test]
+async fn cut_off_member_sends_clients_to_the_others() {
+    let cluster = cluster_with_cut_off_member();
+    let (client, url) = (&cluster.client, cluster.url(CUT_OFF, ""));
+    let json = client.post_json(&format!("{url}/v3/kv/put"), PUT).unwrap();
+    let v2 = client.put(&format!("{url}/v2/keys/k"), "value=v").unwrap();
+    for (response, status) in [(json, 503), (v2, 500)] {
+        assert_eq!((response.status, response.header("retry-after")), (status, Some("1")));
+        assert!(response.body.contains("has not yet reached a quorum"), "{response:?}");
+    }
+    let refusal = grpc_put(&url, PUT).await.unwrap_err();
+    assert!(refusal.contains("refused stream"), "{refusal}");
+    let statuses = ["/livez", "/metrics", "/health"].map(|it| cluster.get(CUT_OFF, it).status);
+    assert_eq!(statuses, [200, 200, 503]);
+
+    // The gateway takes its endpoints in turn.
+    let (command, url) = relay(&cluster, "gateway");
+    let mut gateway = Process::start(command, &cluster.dir().join("gateway.log"));
+    gateway.await_log("ready to proxy client requests");
+    let reset = grpc_put(&url, PUT).await.unwrap_err();
+    assert!(reset.contains("refused stream"), "{reset}");
+    grpc_put(&url, PUT).await.unwrap();
+
+    // These bodies span many frames and reads.
+    let value = "AAAA".repeat(100_000);
+    let large = json!({"key": "aw==", "value": value}).to_string();
+    let (_proxy, url) = unlucky_proxy(&cluster);
+    grpc_put(&url, &large).await.unwrap();
+    let (_proxy, url) = unlucky_proxy(&cluster);
+    client.post_json(&format!("{url}/v3/kv/put"), &large).unwrap().ok();
+    let (_proxy, url) = unlucky_proxy(&cluster);
+    assert_eq!(client.put(&format!("{url}/v2/keys/k"), "value=v").unwrap().status, 201);
+
+    let stored = cluster.post_v3(0, "kv/range", &json!({"key": "aw=="})).at("/kvs/0");
+    assert!(stored["value"] == value, "the proxy has changed the value");
+    assert_eq!(stored["version"], "3", "only the acknowledged puts are applied");
+}
+
+#[test]
+fn first_write_at_an_added_member_waits_for_its_promotion() {
+    let mut cluster = Cluster::new(2);
+    cluster.start_with_args(0, &["-initial-cluster", &cluster.peer_list(&[0])]);
+    cluster.await_member(0);
+    add(&cluster, 0, 1);
+    join(&mut cluster, 1, &[0, 1]);
+    let url = cluster.url(1, "/v3/kv/put");
+    wait_for("the port is open", || cluster.client.post_json(&url, PUT).ok()).ok();
+}
+
+#[test]
+fn draining_member_fails_its_probes_and_finishes_its_writes() {
+    let mut cluster = Cluster::new(2).with_flags(&["-election-timeout=10000"]).launch();
+    let leader = cluster.leader();
+    let follower = 1 - leader;
+    cluster.post_v3(follower, "kv/put", &json!({"key": "aw=="})).ok();
+    cluster.process(leader).signal(Signal::STOP);
+    let (client, url) = (cluster.client.clone(), cluster.url(follower, ""));
+    thread::scope(|scope| {
+        let writes = [
+            scope.spawn(|| client.post_json(&format!("{url}/v3/kv/put"), PUT)),
+            scope.spawn(|| client.put(&format!("{url}/v2/keys/k"), "value=v")),
+        ];
+        wait_until("both writes wait for the leader", || {
+            cluster.metric(follower, "etcd_server_proposals_pending") == Some(2.0)
+        });
+        cluster.process(follower).signal(Signal::TERM);
+        wait_until("the member drains", || {
+            cluster.get(follower, "/readyz/serializable_read").status == 503
+        });
+        let statuses = ["/health", "/readyz", "/livez"].map(|it| cluster.get(follower, it).status);
+        cluster.process(leader).signal(Signal::CONT);
+        assert_eq!(statuses, [503, 503, 200]);
+        for write in writes {
+            write.join().unwrap().unwrap().ok();
+        }
+    });
+    assert!(cluster.process(follower).wait().success());
+}
