@@ -36,7 +36,11 @@ impl GrpcError {
     }
 
     fn from_transport(error: &h2::Error) -> Self {
-        if is_unprocessed(error) { Self::unsent(error) } else { Self::Broken(error.to_string()) }
+        if is_unprocessed(error) {
+            Self::Unsent("the member has refused the call: it may be starting or stopping".into())
+        } else {
+            Self::Broken(error.to_string())
+        }
     }
 }
 
