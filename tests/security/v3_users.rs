@@ -89,12 +89,13 @@ fn token_survives_restarts_but_not_a_password_change() {
     assert!(next().contains("created"));
     let change = json!({"name": "u1", "password": "new"});
     cluster.post_v3_as(2, &root, "auth/user/changepw", &change).ok();
-    let canceled = next();
-    assert!(
-        canceled.contains("canceled") && canceled.contains("revision of auth store is old"),
-        "{canceled}"
-    );
     assert_eq!(cluster.post_v3_as(2, &user, "kv/range", &read).status, 401);
+    cluster.post_v3_as(2, &root, "kv/put", &read).ok();
+    assert!(next().contains("events"), "the open watch continues");
+    // No key changes, but the lost permission cancels the watch at once.
+    cluster.post_v3_as(2, &root, "auth/user/revoke", &json!({"name": "u1", "role": "r"})).ok();
+    let canceled = next();
+    assert!(canceled.contains("canceled") && canceled.contains("permission denied"), "{canceled}");
 }
 
 /// A backup has all keys, and the hashes of all passwords.

@@ -155,11 +155,14 @@ fn follower_returns_the_ttl_of_each_lease_in_a_batch() {
 
 #[test]
 fn leader_renews_no_lease_without_a_quorum() {
-    let mut cluster = cluster_with_lease(600);
-    // Regular heartbeats have confirmed the leader by then, which must not be enough.
-    wait_until("the lease ages", || remaining_ttl(&cluster, 0) < 599);
+    let cluster = Cluster::new(2).with_flags(&["-election-timeout", "2000"]).launch();
+    let mut cluster = with_lease(cluster, 600);
+    // By then the leader has polled its peer, and has recent heartbeats. That must not be enough.
+    wait_until("the lease ages", || remaining_ttl(&cluster, 0) < 595);
+    // An overdue renewal would wait for the log.
+    cluster.post_v3(0, "lease/keepalive", &json!({"ID": 1})).ok();
     let leader = cluster.leader();
-    (1..3).for_each(|offset| cluster.kill((leader + offset) % 3));
+    cluster.kill(1 - leader);
     let client = cluster.client.with_other_timeout(Duration::from_millis(500));
     let response = client.post_json(&cluster.url(leader, "/v3/lease/keepalive"), r#"{"ID": 1}"#);
     assert!(!response.is_ok_and(|response| response.body.contains("TTL")));

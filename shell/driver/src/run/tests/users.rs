@@ -65,16 +65,18 @@ async fn token_in_metadata_identifies_the_user() {
         other => panic!("{other:?}"),
     };
     assert!(next().await.created);
-    // No key changes, but the new password cancels the watch at once.
+    // A new password leaves the open watch, so the next message is the refusal of another.
     let change = UserChangePasswordRequest {
         name: "root".into(),
         password: "new".into(),
         ..Default::default()
     };
     call_with(&mut client, &headers, RpcRequest::UserChangePassword(change)).await.unwrap();
-    let ended = next().await;
-    assert!(ended.canceled);
-    assert!(ended.cancel_reason.ends_with("revision of auth store is old"));
+    assert!(requests.send(framed(&watch("b"))).await);
+    let refused = next().await;
+    assert!(refused.created && refused.canceled);
+    assert!(refused.cancel_reason.ends_with("invalid auth token"));
+    assert!(timeout(HASH_TIME, next()).await.is_err());
 }
 
 /// Verifying the password takes longer than the client's timeout, so the client retries.
