@@ -98,7 +98,7 @@ mod network {
     mod sites;
 }
 
-/// Packages, installers, embedding, logs, metrics and status.
+/// Planned operations, packages, installers, embedding, logs, metrics and status.
 mod operations {
     mod containers;
     mod embedding;
@@ -112,6 +112,7 @@ mod operations {
     mod phases;
     mod planted;
     mod recording;
+    mod routines;
     pub(crate) mod status;
     mod status_page;
 }

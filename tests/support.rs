@@ -18,6 +18,7 @@ pub(crate) mod dataset;
 pub(crate) mod dns;
 pub(crate) mod etcd;
 pub(crate) mod generated;
+pub(crate) mod go_client;
 pub(crate) mod grpc;
 pub(crate) mod history;
 pub(crate) mod identity;

@@ -31,6 +31,7 @@ pub(crate) struct Cluster {
     members: Vec<Option<Process>>,
     dir: TempDir,
     scheme: &'static str,
+    peer_scheme: &'static str,
     host: String,
     flags: Vec<String>,
     /// The members in `-initial-cluster`.
@@ -48,6 +49,7 @@ impl Cluster {
             client: Client::new(),
             dir: tempfile::tempdir().expect("a directory for the test"),
             scheme: "http",
+            peer_scheme: "http",
             host: unique_address().to_string(),
             flags: Vec::new(),
             initial_members: (0..size).collect(),
@@ -78,6 +80,12 @@ impl Cluster {
     pub(crate) fn with_https(mut self, client: Client) -> Self {
         self.scheme = "https";
         self.client = client;
+        self.with_peer_https()
+    }
+
+    /// Uses `https` in the peer URLs.
+    pub(crate) fn with_peer_https(mut self) -> Self {
+        self.peer_scheme = "https";
         self
     }
 
@@ -174,7 +182,7 @@ impl Cluster {
     }
 
     pub(crate) fn peer_url(&self, member: usize) -> String {
-        format!("{}://{}", self.scheme, self.peer_address(member))
+        format!("{}://{}", self.peer_scheme, self.peer_address(member))
     }
 
     /// The `HOST:PORT` that a member advertises to its peers.
@@ -205,7 +213,7 @@ impl Cluster {
     /// Like [`Self::command`], for another binary that takes etcd's flags.
     pub(crate) fn command_for(&self, executable: &Path, member: usize) -> Command {
         let client_url = self.url(member, "");
-        let listen_url = format!("{}://{}", self.scheme, self.peer_listen_address(member));
+        let listen_url = format!("{}://{}", self.peer_scheme, self.peer_listen_address(member));
         let mut command = Command::new(executable);
         command
             .args(["-name", &name(member), "-data-dir"])

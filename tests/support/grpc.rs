@@ -1,14 +1,18 @@
 //! A low-level gRPC client. It reads and sends only when called, so tests can act as a slow client.
 
+use std::fmt;
 use std::future::poll_fn;
 
 use bytes::Bytes;
 use h2::client::{Builder, ResponseFuture, SendRequest};
-use h2::{RecvStream, SendStream};
+use h2::{Ping, PingPong, Reason, RecvStream, SendStream};
 use hyper::HeaderMap;
 use quorate_core::api::v3::frame::FrameReader;
 use quorate_core::api::v3::{RpcMethod, RpcRequest, RpcResponse};
 use tokio::net::TcpStream;
+
+/// The names and values of additional request headers.
+pub(crate) type Metadata = &'static [(&'static str, &'static str)];
 
 /// One connection. Clones share it.
 #[derive(Clone)]
@@ -16,6 +20,7 @@ pub(crate) struct GrpcClient {
     sender: SendRequest<Bytes>,
     url: String,
     token: String,
+    metadata: Metadata,
 }
 
 /// One call. Its errors are the gRPC status with its message, or the transport error.
@@ -28,6 +33,19 @@ pub(crate) struct GrpcCall {
     data: Bytes,
 }
 
+/// Why a call has ended.
+#[derive(Debug)]
+pub(crate) enum CallError {
+    /// The server has sent a gRPC status.
+    Status { code: u8, message: String },
+    /// GOAWAY or `REFUSED_STREAM` shows that the server has not processed the call.
+    Unprocessed(h2::Error),
+    /// The stream or its connection broke, so the outcome is unknown.
+    Transport(h2::Error),
+    /// The response is not valid gRPC.
+    Malformed(String),
+}
+
 /// A message in its gRPC frame.
 pub(crate) fn frame(message: &[u8]) -> Bytes {
     let len = u32::try_from(message.len()).expect("a message is short");
@@ -37,14 +55,32 @@ pub(crate) fn frame(message: &[u8]) -> Bytes {
 impl GrpcClient {
     /// Connects to an `http` URL. `token` is empty for a client without a login.
     pub(crate) async fn connect(url: &str, token: &str) -> Result<Self, String> {
+        Ok(Self::handshake(url, token).await?.0)
+    }
+
+    /// Connects without a login, and waits until the server has accepted the connection.
+    pub(crate) async fn connect_and_ping(url: &str) -> Result<Self, String> {
+        let (client, mut pings) = Self::handshake(url, "").await?;
+        pings.ping(Ping::opaque()).await.map_err(to_message)?;
+        Ok(client)
+    }
+
+    async fn handshake(url: &str, token: &str) -> Result<(Self, PingPong), String> {
         let stream =
             TcpStream::connect(url.trim_start_matches("http://")).await.map_err(to_message)?;
         stream.set_nodelay(true).map_err(to_message)?;
         let mut builder = Builder::new();
         builder.initial_connection_window_size(1 << 30).data_frame_budget(1 << 30);
-        let (sender, connection) = builder.handshake(stream).await.map_err(to_message)?;
+        let (sender, mut connection) = builder.handshake(stream).await.map_err(to_message)?;
+        let pings = connection.ping_pong().expect("the connection is new");
         tokio::spawn(connection);
-        Ok(Self { sender, url: url.to_owned(), token: token.to_owned() })
+        let (url, token) = (url.to_owned(), token.to_owned());
+        Ok((Self { sender, url, token, metadata: &[] }, pings))
+    }
+
+    /// Sets the metadata of every later call.
+    pub(crate) fn with_metadata(self, metadata: Metadata) -> Self {
+        Self { metadata, ..self }
     }
 
     /// Begins a call.
@@ -53,6 +89,9 @@ impl GrpcClient {
             .header("content-type", "application/grpc");
         if !self.token.is_empty() {
             head = head.header("token", &self.token);
+        }
+        for (name, value) in self.metadata {
+            head = head.header(*name, *value);
         }
         let mut sender = self.sender.clone().ready().await.map_err(to_message)?;
         let (response, requests) =
@@ -98,8 +137,12 @@ impl GrpcCall {
 
     /// Waits until the call has a response head, or has failed.
     pub(crate) async fn head(&mut self) -> Result<(), String> {
+        self.receive_head().await.map_err(to_message)
+    }
+
+    async fn receive_head(&mut self) -> Result<(), CallError> {
         if let Some(response) = self.response.take() {
-            let (head, body) = response.await.map_err(to_message)?.into_parts();
+            let (head, body) = response.await?.into_parts();
             if head.headers.contains_key("grpc-status") {
                 return Err(status(&head.headers));
             }
@@ -110,26 +153,58 @@ impl GrpcCall {
 
     /// The next response.
     pub(crate) async fn next(&mut self) -> Result<RpcResponse, String> {
-        self.head().await?;
-        let body = self.body.as_mut().ok_or("the call has failed")?;
+        self.receive().await.map_err(to_message)
+    }
+
+    /// Like [`Self::next`], with a typed error.
+    pub(crate) async fn receive(&mut self) -> Result<RpcResponse, CallError> {
+        self.receive_head().await?;
+        let body = self.body.as_mut().ok_or_else(|| malformed("the call has failed"))?;
         loop {
-            if let Some(message) = self.reader.read(&mut self.data).map_err(to_message)? {
-                return RpcResponse::decode(self.method, message).map_err(to_message);
+            if let Some(message) = self.reader.read(&mut self.data).map_err(malformed)? {
+                return RpcResponse::decode(self.method, message).map_err(malformed);
             }
             let Some(data) = poll_fn(|cx| body.poll_data(cx)).await else {
-                return Err(status(
-                    &body.trailers().await.map_err(to_message)?.unwrap_or_default(),
-                ));
+                return Err(status(&body.trailers().await?.unwrap_or_default()));
             };
-            self.data = data.map_err(to_message)?;
-            body.flow_control().release_capacity(self.data.len()).map_err(to_message)?;
+            self.data = data?;
+            body.flow_control().release_capacity(self.data.len())?;
         }
     }
 }
 
-fn status(headers: &HeaderMap) -> String {
+impl From<h2::Error> for CallError {
+    fn from(error: h2::Error) -> Self {
+        // h2 reports a GOAWAY only to the streams after the last one that the server has accepted.
+        let is_refused = error.is_go_away() || error.reason() == Some(Reason::REFUSED_STREAM);
+        if error.is_remote() && is_refused {
+            Self::Unprocessed(error)
+        } else {
+            Self::Transport(error)
+        }
+    }
+}
+
+impl fmt::Display for CallError {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Status { code, message } => write!(f, "{code} {message}"),
+            Self::Unprocessed(error) | Self::Transport(error) => write!(f, "{error}"),
+            Self::Malformed(message) => f.write_str(message),
+        }
+    }
+}
+
+fn status(headers: &HeaderMap) -> CallError {
     let value = |name| headers.get(name).and_then(|value| value.to_str().ok()).unwrap_or_default();
-    format!("{} {}", value("grpc-status"), value("grpc-message"))
+    match value("grpc-status").parse() {
+        Ok(code) => CallError::Status { code, message: value("grpc-message").to_owned() },
+        Err(_) => malformed("the call has ended without a status"),
+    }
+}
+
+fn malformed(error: impl ToString) -> CallError {
+    CallError::Malformed(to_message(error))
 }
 
 #[allow(clippy::needless_pass_by_value, reason = "it is passed to `map_err`")]

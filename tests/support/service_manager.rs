@@ -6,6 +6,8 @@ use std::os::unix::net::{SocketAddr, UnixDatagram};
 use std::path::Path;
 use std::process::Command;
 
+use rustix::net::{RecvFlags, recv};
+
 use super::wait::WAIT_TIMEOUT;
 
 /// The notification socket.
@@ -43,6 +45,13 @@ impl MockSystemd {
         let mut message = [0; 4096];
         let len = self.socket.recv(&mut message).expect("no notification arrived");
         String::from_utf8_lossy(&message[..len]).into_owned()
+    }
+
+    /// The next message, if one has arrived.
+    pub(crate) fn try_recv(&self) -> Option<String> {
+        let mut message = [0; 4096];
+        let (len, _) = recv(&self.socket, &mut message, RecvFlags::DONTWAIT).ok()?;
+        Some(String::from_utf8_lossy(&message[..len]).into_owned())
     }
 
     /// The next message that contains `text`.
