@@ -62,6 +62,10 @@ const CONNECTION_BYTES: usize = 8 << 10;
 /// Memory charged for the TLS buffers of a connection.
 const TLS_BYTES: usize = 32 << 10;
 
+/// A close that follows its request within this time may be a half-close. It allows for one
+/// retransmission.
+pub(crate) const MAX_HALF_CLOSE_DELAY: Duration = Duration::from_millis(250);
+
 /// Handles the requests to one port.
 pub(crate) trait Service: Clone + Send + Sync + 'static {
     /// Handles one HTTP request. Returns `None` if the client has disconnected.

@@ -29,8 +29,8 @@ use quorate_core::node::proxy::{FORWARDED_FOR, forwarded_for, is_end_to_end, is_
 use tracing::debug;
 
 use crate::http::{
-    self, BodyStream, ClientBody, ClientConnection, MAX_URI_BYTES, ServerResponse, StreamedBody,
-    TimeoutBody, authority,
+    self, BodyStream, ClientBody, ClientConnection, MAX_HALF_CLOSE_DELAY, MAX_URI_BYTES,
+    ServerResponse, StreamedBody, TimeoutBody, authority,
 };
 use crate::mailbox::Mailbox;
 use crate::platform::{ConnectInfo, Endpoint, Platform};
@@ -162,9 +162,14 @@ impl<P: Platform> Forwarder<P> {
                     Err(stopped) => return stopped,
                 }
             }
-            if outgoing.plan.waits && request.body.is_end_stream() {
+            if request.body.is_end_stream() {
+                let sent_at = self.platform.mono();
                 request.body.closed().await;
-                return ForwardError::ClientAborted;
+                // The member must see the hang-up too, or it would repeat a write at the next leader.
+                let has_hung_up = self.platform.mono().since(sent_at) > MAX_HALF_CLOSE_DELAY;
+                if outgoing.plan.waits || has_hung_up && !request.head.method.is_safe() {
+                    return ForwardError::ClientAborted;
+                }
             }
             std::future::pending().await
         };

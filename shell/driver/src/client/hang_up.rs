@@ -4,17 +4,11 @@
 //! after the request, and still read the response. Both look the same to the server, apart from
 //! their timing. HTTP/2 needs none of this, because a reset drops the call.
 
-use std::time::Duration;
-
 use quorate_core::interface::{RequestFailure, Response, View};
 
 use super::ClientPort;
-use crate::http::Incoming;
+use crate::http::{Incoming, MAX_HALF_CLOSE_DELAY};
 use crate::platform::Platform;
-
-/// A close that follows its request within this time may be a half-close. It allows for one
-/// retransmission.
-const MAX_HALF_CLOSE_DELAY: Duration = Duration::from_millis(250);
 
 impl<P: Platform> ClientPort<P> {
     /// Resolves when the write that has just arrived in `request` must be given up.
