@@ -11,7 +11,7 @@ use crate::support::cluster::copy_dir;
 use crate::support::cluster::{Cluster, clean_command, dir_contents};
 use crate::support::membership::{id_of, list_members, remove};
 use crate::support::process::Process;
-use crate::support::refusal::{explained_refusal, refusal_lines, run_explain};
+use crate::support::refusal::{await_decision, explained_refusal, refusal_lines, run_explain};
 use crate::support::rng::SplitMix64;
 use crate::support::wait::{wait_for, wait_until};
 
@@ -173,7 +173,7 @@ fn explain_describes_the_peers() {
     }
     let mut command = cluster.command(2);
     command.args(["-initial-cluster", &cluster.initial_cluster()]);
-    let report = run_explain(&command).expect("explain prints a report");
+    let report = await_decision(&command);
     let peers = report["peers"].as_array().expect("a list");
     assert_eq!(peers.len(), 2);
     for peer in peers {
