@@ -7,6 +7,7 @@
 mod adapter;
 mod call_error;
 mod failure;
+mod readiness;
 mod recorded;
 
 use alloc::{collections::BTreeMap, collections::BTreeSet, string::String, vec::Vec};
@@ -573,6 +574,7 @@ pub mod api {
             RpcMethod as Method, RpcRequest as Request, V3Settings as Settings};
         pub mod admission {
             pub use crate::api::v3::admission::is_v3_support_undecided as is_undecided;
+            pub use crate::compat::readiness::{is_ready, not_ready};
         }
         pub mod answer { pub use crate::api::v3::RpcResponse as Answer; }
         pub mod call {

@@ -52,7 +52,9 @@ pub fn not_serving_cause(view: &View) -> String {
         (true, None) => "has not yet reached a quorum",
         (true, Some(_)) => "is catching up",
     };
-    let remedy = forming::remedy(view).map(|remedy| format!("; {remedy}")).unwrap_or_default();
+    // Before the stall, the peers may yet report that the cluster exists.
+    let remedy = forming::remedy(view).filter(|_| view.phase().is_stalled());
+    let remedy = remedy.map(|remedy| format!("; {remedy}")).unwrap_or_default();
     format!("this member {wait}{peers}; see its log for what is missing{remedy}")
 }
 
@@ -85,11 +87,12 @@ pub fn is_unapplied_call(message: &[u8]) -> bool {
 }
 
 /// How long a new HTTP/2 connection waits for its handshake. gRPC uses the connections that are ready
-/// first, and retries a refused stream only once. So a stalled member lets the others win that race.
+/// first, and retries a refused stream only once. So a refusing member lets the others win that race.
 pub fn handshake_delay(view: &View) -> Option<Duration> {
     let is_cut_off =
         view.phase() == Phase::Starting { is_stalled: true, awaits_other_starts: false };
-    is_cut_off.then_some(Duration::from_millis(250))
+    (is_cut_off || view.fitness().has(Impairment::LongCatchUp))
+        .then_some(Duration::from_millis(250))
 }
 
 /// How a gRPC call is refused.

@@ -4,6 +4,7 @@ use super::v2::error::{V2Code, V2Error};
 use super::v3::admission::{check_in_service, is_always_served, is_v3_support_undecided};
 use super::v3::{RpcError, RpcMethod, Status};
 use super::{lacks_leader, not_serving};
+use crate::base::fitness::Impairment;
 use crate::base::http::Reply;
 use crate::base::phase::Phase;
 use crate::base::time::Duration;
@@ -12,9 +13,10 @@ use crate::interface::View;
 #[cfg(test)]
 mod tests;
 
-/// How long a call waits although the start has stalled, if no other member serves either. etcd's Go
-/// client gives up after 100 refusals, so instant ones would end its call within two seconds.
-const BRIEF_WAIT: Duration = Duration::from_millis(250);
+/// How long a call waits although the start has stalled, if no other member serves either. A script
+/// may just have started the missing member. And etcd's Go client gives up after 100 refusals, so
+/// instant ones would end its call long before its deadline.
+const BRIEF_WAIT: Duration = Duration::from_secs(2);
 
 /// The least time that a refusal leaves a client for trying another member.
 const MIN_RETRY_TIME: Duration = Duration::from_millis(500);
@@ -53,6 +55,9 @@ pub enum CallVerdict {
     Serve,
     /// It waits for another verdict, at most for [`CallNeeds::max_wait`].
     Wait,
+    /// It waits, unless another call does. A script checks a new member with one call. But a balancer
+    /// would send each worker of an application here in turn, and hold them all until the start ends.
+    WaitAlone,
     /// It is refused, unless the verdict changes within this time.
     RefuseAfter(Duration),
 }
@@ -89,10 +94,12 @@ impl CallNeeds {
             let awaits_v3 = self.method.is_some_and(|it| is_v3_support_undecided(it, view));
             return if awaits_leader || awaits_v3 { CallVerdict::Wait } else { CallVerdict::Serve };
         }
+        let is_long = view.fitness().has(Impairment::LongCatchUp);
         match view.phase() {
-            Phase::Starting { is_stalled: false, .. } => CallVerdict::Wait,
             // A stalled member may yet turn out to be a survivor.
             Phase::Starting { .. } if self.source == Source::Backup => CallVerdict::Wait,
+            Phase::Starting { is_stalled: false, .. } if is_long => CallVerdict::WaitAlone,
+            Phase::Starting { is_stalled: false, .. } => CallVerdict::Wait,
             Phase::Starting { awaits_other_starts: true, .. } => {
                 CallVerdict::RefuseAfter(BRIEF_WAIT)
             }

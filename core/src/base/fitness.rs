@@ -42,6 +42,8 @@ pub(crate) enum Impairment {
     AwaitingPromotion,
     /// The start has stopped making progress.
     StartStalled,
+    /// The member has followed a leader for some seconds, and has not caught up yet.
+    LongCatchUp,
     /// A new cluster is forming, or the peers have shown that no majority can be running.
     ClusterNotStarted,
     /// The member was asked to stop, or was removed.
@@ -71,7 +73,7 @@ pub(crate) enum Restriction {
 
 impl Impairment {
     /// If several causes have a restriction, the first one in this list is named.
-    const ALL: [Self; 18] = [
+    const ALL: [Self; 19] = [
         Self::DirectoryLost,
         Self::DataLost,
         Self::DataUnverified,
@@ -87,6 +89,7 @@ impl Impairment {
         Self::DamagedFiles,
         Self::AwaitingPromotion,
         Self::StartStalled,
+        Self::LongCatchUp,
         Self::ClusterNotStarted,
         Self::Stopping,
         Self::PortClosing,
@@ -121,9 +124,10 @@ impl Impairment {
             // These fail the health probes or raise an alert, so that clients try another member.
             // The stricter causes above decide when leadership must move too.
             Self::DiskStalled | Self::DiskFull | Self::LeaderSilent | Self::DamagedFiles => &[],
-            // These only decide the phase.
+            // These only decide the phase, and how long calls wait in it.
             Self::AwaitingPromotion
             | Self::StartStalled
+            | Self::LongCatchUp
             | Self::ClusterNotStarted
             | Self::Stopping
             | Self::PortClosing => &[],
@@ -148,6 +152,7 @@ impl Fitness {
         .with(Impairment::DamagedFiles, true)
         .with(Impairment::AwaitingPromotion, true)
         .with(Impairment::StartStalled, true)
+        .with(Impairment::LongCatchUp, true)
         .with(Impairment::ClusterNotStarted, true)
         .with(Impairment::Stopping, true)
         .with(Impairment::PortClosing, true);

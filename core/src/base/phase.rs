@@ -15,7 +15,7 @@ use super::time::{Duration, Instant};
 /// How long a start may show no progress before it counts as stalled. Scripts write as soon as the
 /// port opens, so their first call must outlast an election. But a refusal is useful only before the
 /// client's timeout, which is 5 s for `etcdctl`.
-const STALL_TIMEOUT: Duration = Duration::from_secs(3);
+pub(crate) const STALL_TIMEOUT: Duration = Duration::from_secs(3);
 
 /// Where a member is between its start and its exit.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

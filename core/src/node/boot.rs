@@ -326,6 +326,12 @@ impl Boot {
         matches!(self.stage, BootStage::WritingJoinedMembers(..) | BootStage::CreatingLog(_))
     }
 
+    /// Whether all founders are there, so that only a listening time delays the new cluster.
+    pub(crate) fn is_about_to_form(&self) -> bool {
+        matches!(&self.stage, BootStage::Forming(_, forming) if forming.are_founders_ready())
+            && self.awaits_founders()
+    }
+
     /// Whether this member waits for the other founders, and has seen no sign of an existing cluster.
     pub(crate) fn awaits_founders(&self) -> bool {
         !self.has_found_cluster()

@@ -26,7 +26,7 @@ impl BootProgress {
     /// Polling other servers is not.
     pub(super) fn record_input(&mut self, now: Instant, boot: &Boot, input: &Input) {
         let is_working = matches!(input, Input::Disk(_) | Input::Computed { .. });
-        self.timer.advance(now, is_working || boot.is_listening());
+        self.timer.advance(now, is_working || boot.is_about_to_form());
         match input {
             Input::Http { call, result } => self.peers.record_result(*call, result),
             Input::ClientPort { is_open } => self.is_port_open = *is_open,
@@ -41,9 +41,11 @@ impl BootProgress {
     pub(super) fn fitness(&self, boot: &Boot) -> Fitness {
         // Before the stall, the slower peers may not have responded yet.
         let are_peers_idle = self.timer.is_stalled() && self.peers.are_all_idle();
+        // A rebuilt member with a bad certificate cannot learn that its cluster exists.
+        let is_new_cluster = boot.awaits_founders() && !self.peers.has_failed_handshake();
         Fitness::default()
             .with(Impairment::StartStalled, self.timer.is_stalled())
-            .with(Impairment::ClusterNotStarted, boot.awaits_founders() || are_peers_idle)
+            .with(Impairment::ClusterNotStarted, is_new_cluster || are_peers_idle)
     }
 
     pub(super) const fn deadline(&self) -> Option<Instant> {

@@ -114,6 +114,8 @@ pub(crate) struct PortState<P: Platform> {
     snapshots: Arc<Semaphore>,
     computations: Arc<Semaphore>,
     peer_surveys: Semaphore,
+    /// Held by the one call that waits for a long start.
+    long_wait: Semaphore,
     http: Arc<HttpClient<P>>,
     writes: Turns,
     costly_writes: Turns,
@@ -229,6 +231,7 @@ impl<P: Platform> ClientPort<P> {
             snapshots: Arc::new(Semaphore::new(MAX_SNAPSHOTS)),
             computations: Arc::new(Semaphore::new(MAX_COMPUTATIONS)),
             peer_surveys: Semaphore::new(reports::MAX_PEER_SURVEYS),
+            long_wait: Semaphore::new(1),
             http,
             tasks,
             rng,

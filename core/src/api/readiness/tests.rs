@@ -1,6 +1,6 @@
 //! Tests what each phase means for calls, probes and the service manager.
 
-use super::CallVerdict::{RefuseAfter, Serve, Wait};
+use super::CallVerdict::{RefuseAfter, Serve, Wait, WaitAlone};
 use super::*;
 use crate::api::health::{HealthQuery, Probe};
 use crate::api::not_serving::{GrpcRefusal, is_unapplied_call};
@@ -30,6 +30,7 @@ fn calls_and_signals_follow_the_phase() {
     let brief = RefuseAfter(BRIEF_WAIT);
     for (causes, write, local_read, is_healthy, is_started) in [
         (&[CatchingUp][..], Wait, Wait, false, false),
+        (&[CatchingUp, LongCatchUp], WaitAlone, WaitAlone, false, false),
         (&[CatchingUp, StartStalled], REFUSE, REFUSE, false, false),
         (&[CatchingUp, StartStalled, ClusterNotStarted], brief, brief, false, true),
         (&[AwaitingPromotion], Wait, Serve, false, false),

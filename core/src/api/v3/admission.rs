@@ -1,39 +1,20 @@
 //! Decides whether a member can serve a v3 request in its current state.
 
-use alloc::format;
-
 use super::error::RpcError;
 use super::method::RpcMethod;
 use super::status::{GrpcCode, Status};
 use crate::api::corruption::out_of_service;
-use crate::api::{forming, lacks_leader, refuses_as_learner};
+use crate::api::{lacks_leader, refuses_as_learner};
 pub use crate::compat::api::v3::admission::*;
-use crate::interface::response::failure_message;
-use crate::interface::{RequestFailure, View};
+use crate::interface::View;
 
 /// These methods describe the member itself, so they are served in any cluster state.
 pub(crate) const fn is_always_served(method: RpcMethod) -> bool {
     matches!(method, RpcMethod::Status | RpcMethod::HealthCheck | RpcMethod::MemberList)
 }
 
-/// Returns whether a request may start. Most wait until a restarted member has caught up, so that
-/// it never returns older data than before. Requests about the member itself need no quorum.
-pub const fn is_ready(method: RpcMethod, view: &View) -> bool {
-    match method {
-        RpcMethod::HealthCheck => true,
-        _ => view.ready || is_always_served(method) && view.knows_users(),
-    }
-}
-
-/// The error for a request that has waited in vain for [`is_ready`].
-pub fn not_ready(view: &View) -> Status {
-    let Some(remedy) = forming::remedy(view) else { return RpcError::TimedOut.into() };
-    let timeout = failure_message(&RequestFailure::TimedOut);
-    Status::new(GrpcCode::Unavailable, format!("{timeout}: the cluster has not formed; {remedy}"))
-}
-
-/// Checks that no corruption check has taken this member out of service. Call this instead of
-/// waiting for [`is_ready`], and before each message of a stream.
+/// Checks that no corruption check has taken this member out of service. Call this before
+/// a request waits, and before each message of a stream.
 ///
 /// # Errors
 /// The cause, with the code `Unavailable`. etcd's clients then try another member.

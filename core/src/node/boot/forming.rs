@@ -339,8 +339,12 @@ impl ClusterFormation {
     /// Whether the listen time is over, and the last response of every other founder says that it is
     /// empty, with the same list.
     pub(super) fn are_founders_empty(&self, now: Instant) -> bool {
-        self.have_all_listened(now)
-            && self.poll.peers().values().all(|peer| peer.added || peer.state == PeerState::Ready)
+        self.have_all_listened(now) && self.are_founders_ready()
+    }
+
+    /// The same, whether or not they have listened.
+    pub(super) fn are_founders_ready(&self) -> bool {
+        self.poll.peers().values().all(|peer| peer.added || peer.state == PeerState::Ready)
     }
 
     /// Whether peers have already formed the cluster.

@@ -85,6 +85,11 @@ impl AskedPeers {
         };
     }
 
+    /// Whether a peer runs, but cannot be asked because of a certificate.
+    pub(crate) fn has_failed_handshake(&self) -> bool {
+        self.by_url.values().any(|peer| *peer == PeerActivity::HandshakeFailed)
+    }
+
     /// Whether all of them are idle. Fewer prove nothing, because the voters are not known yet.
     pub(crate) fn are_all_idle(&self) -> bool {
         !self.by_url.is_empty() && self.by_url.values().all(|peer| *peer == PeerActivity::Idle)

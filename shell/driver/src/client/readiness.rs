@@ -11,6 +11,7 @@ use quorate_core::internal::{CallNeeds, CallVerdict};
 
 use super::ClientPort;
 use crate::platform::Platform;
+use crate::timer::with_timeout;
 
 impl<P: Platform> ClientPort<P> {
     pub(super) fn can_serve(&self, needs: CallNeeds) -> bool {
@@ -52,17 +53,26 @@ impl<P: Platform> ClientPort<P> {
         let phase = published.with_view(View::phase);
         let max_wait = needs.max_wait(phase, time_left, self.shared.options.request_timeout);
         let deciding = async {
+            let mut last = CallVerdict::Wait;
+            let mut only_waiter = None;
             loop {
-                let view = published.wait_for(|it| needs.verdict(it) != CallVerdict::Wait).await;
-                match needs.verdict(&view) {
-                    verdict @ CallVerdict::RefuseAfter(pause) if !pause.is_zero() => {
-                        tokio::select! {
-                            biased;
-                            _ = published.wait_for(|it| needs.verdict(it) != verdict) => {}
-                            () = platform.sleep(pause) => return view,
+                let view = published.wait_for(|it| needs.verdict(it) != last).await;
+                last = needs.verdict(&view);
+                match last {
+                    CallVerdict::Wait => {}
+                    CallVerdict::WaitAlone => {
+                        only_waiter = only_waiter.or_else(|| self.long_wait.try_acquire().ok());
+                        if only_waiter.is_none() {
+                            return view;
                         }
                     }
-                    _ => return view,
+                    CallVerdict::RefuseAfter(pause) if !pause.is_zero() => {
+                        let changed = published.wait_for(|it| needs.verdict(it) != last);
+                        if with_timeout(platform, pause, changed).await.is_none() {
+                            return view;
+                        }
+                    }
+                    CallVerdict::RefuseAfter(_) | CallVerdict::Serve => return view,
                 }
             }
         };

@@ -37,7 +37,7 @@ impl GrpcError {
 
     fn from_transport(error: &h2::Error) -> Self {
         if is_unprocessed(error) {
-            Self::Unsent("the member has refused the call: it may be starting or stopping".into())
+            Self::Unsent("the member does not serve calls; quorate status says why".into())
         } else {
             Self::Broken(error.to_string())
         }

@@ -217,11 +217,12 @@ impl Context {
         self.leadership.outage.reported.is_some()
     }
 
-    /// Whether there is no leader, but enough voters are connected to elect one soon.
+    /// Whether there is no leader, but enough voters have recently connected to elect one.
     pub(crate) fn expects_election(&self) -> bool {
         let voters = &self.raft.conf().voters;
+        let patience = self.config.election_timeout * REPORT_TIMEOUTS;
         self.raft.leader().is_none()
-            && !self.has_reported_outage()
+            && self.links.has_changed_within(self.now, patience)
             && has_linked_majority(self.owner.member, voters, |it| self.links.is_connected(it))
     }
 

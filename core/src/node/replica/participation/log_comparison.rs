@@ -148,9 +148,9 @@ impl LogComparison {
         self.conflicting.contains(&peer)
     }
 
-    /// Whether this member finds no quorum, and its peers have shown that none can be running.
+    /// Whether this member has no leader, and its peers have shown that no majority can be running.
     pub(crate) fn rules_out_majority(&self, cx: &Context) -> bool {
-        if self.poll.is_none() || !cx.has_reported_outage() {
+        if self.poll.is_none() || cx.raft.leader().is_some() {
             return false;
         }
         let activity = |peer: &Member| {

@@ -3,6 +3,7 @@
 //! No part tells Raft that this member must not lead or vote. It records a fact, and the replica
 //! calls [`Replica::enforce_fitness`] after each step that can record one.
 
+use super::lifecycle::StartProgress;
 use crate::base::fitness::{Fitness, Impairment, Restriction};
 use crate::node::replica::Replica;
 use crate::node::replica::membership::promote::awaits_promotion;
@@ -13,6 +14,8 @@ impl Replica {
     pub(crate) fn assess_fitness(&self) -> Fitness {
         let Self { cx, log, directory, snapshots, data_loss, corruption, .. } = self;
         let is_leader_silent = cx.raft.leader_silent_at().is_some_and(|at| cx.now >= at);
+        // Members that are started together get the time to elect a leader, and to be truly ready.
+        let is_waiting = self.lifecycle.start.is_stalled() || cx.has_reported_outage();
         Fitness::default()
             .with(Impairment::DirectoryLost, directory.is_lost())
             .with(
@@ -32,7 +35,11 @@ impl Replica {
             .with(Impairment::DamagedFiles, !cx.damage.files.is_empty())
             .with(Impairment::AwaitingPromotion, awaits_promotion(cx))
             .with(Impairment::StartStalled, self.lifecycle.start.is_stalled())
-            .with(Impairment::ClusterNotStarted, self.log_comparison.rules_out_majority(cx))
+            .with(Impairment::LongCatchUp, StartProgress::is_long_catch_up(cx))
+            .with(
+                Impairment::ClusterNotStarted,
+                is_waiting && self.log_comparison.rules_out_majority(cx),
+            )
             .with(Impairment::Stopping, self.lifecycle.stop.is_stopping())
             .with(Impairment::PortClosing, self.lifecycle.stop.is_port_closing())
     }

@@ -3,7 +3,7 @@
 use serde::{Deserialize, Serialize};
 
 use crate::base::note::Note;
-use crate::base::phase::{Phase, StallTimer};
+use crate::base::phase::{Phase, STALL_TIMEOUT, StallTimer};
 use crate::base::time::Instant;
 use crate::config::Config;
 use crate::interface::View;
@@ -38,6 +38,13 @@ impl StartProgress {
 
     pub(crate) const fn is_stalled(&self) -> bool {
         self.timer.is_stalled()
+    }
+
+    /// This needs no timer, because the leader's heartbeats wake the member.
+    pub(crate) fn is_long_catch_up(cx: &Context) -> bool {
+        let follows = !cx.ready && cx.raft.leader().is_some() && !cx.raft.leads();
+        // A member that has only just found its leader may need no more than a round trip.
+        follows && cx.now >= cx.leadership.since() + STALL_TIMEOUT
     }
 
     pub(crate) fn deadline(&self, cx: &Context) -> Option<Instant> {

@@ -23,6 +23,8 @@ pub(crate) struct StopState {
     since: Option<Instant>,
     /// When the member learned of its removal.
     removed_at: Option<Instant>,
+    /// The first term in which the draining member has led.
+    led_term: Option<u64>,
     is_handing_over: bool,
     is_port_closing: bool,
     /// Whether calls may still reach the node. A driver of the released interface never says so.
@@ -58,7 +60,11 @@ impl StopState {
     /// Takes the first two steps. `oldest_write` is when the oldest pending write has arrived.
     pub(crate) fn drain(&mut self, cx: &mut Context, oldest_write: Option<Instant>) {
         let Some(since) = self.since else { return };
-        self.is_handing_over = cx.raft.transfer(cx.now);
+        // Members that stop together would pass the leadership round, so each hands over only once.
+        let term = cx.raft.term();
+        self.is_handing_over = cx.raft.leads()
+            && *self.led_term.get_or_insert(term) == term
+            && cx.raft.transfer(cx.now);
         let is_busy = self.is_handing_over || oldest_write.is_some_and(|at| at <= since);
         // The calls of the last connections need the other half.
         self.is_port_closing |= !is_busy || cx.now >= since + cx.config.election_timeout / 2;
