@@ -14,10 +14,21 @@ use crate::support::cluster::{Cluster, clean_command};
 use crate::support::grpc::GrpcClient;
 use crate::support::membership::{add, join};
 use crate::support::process::{Process, Signal};
+use crate::support::service_manager::MockSystemd;
 use crate::support::wait::{wait_for, wait_until};
 
 const PUT: &str = r#"{"key":"aw==","value":"dg=="}"#;
 const CUT_OFF: usize = 2;
+
+/// The command of a member whose peer certificate is from the CA `good` or `bad`.
+fn member_command(cluster: &Cluster, member: usize, issuer: &str) -> Command {
+    let mut command = cluster.command(member);
+    command.current_dir(cluster.dir()).args(["-initial-cluster", &cluster.initial_cluster()]);
+    command.args(["-peer-client-cert-auth", "-peer-trusted-ca-file=good.ca"]);
+    command.arg(format!("-peer-cert-file={issuer}.pem"));
+    command.arg(format!("-peer-key-file={issuer}.key"));
+    command
+}
 
 /// Three members. One has restarted with a certificate that its peers reject, and refuses calls.
 fn cluster_with_cut_off_member() -> Cluster {
@@ -27,18 +38,12 @@ fn cluster_with_cut_off_member() -> Cluster {
         ca.write(&cluster.dir().join(format!("{name}.ca")));
         ca.issue(&[cluster.host()]).write(cluster.dir(), name);
     }
-    let start = |cluster: &mut Cluster, member, issuer: &str| {
-        let mut command = cluster.command(member);
-        command.current_dir(cluster.dir()).args(["-initial-cluster", &cluster.initial_cluster()]);
-        command.args(["-peer-client-cert-auth", "-peer-trusted-ca-file=good.ca"]);
-        command.arg(format!("-peer-cert-file={issuer}.pem"));
-        command.arg(format!("-peer-key-file={issuer}.key"));
-        cluster.start_with(member, command);
-    };
-    (0..3).for_each(|member| start(&mut cluster, member, "good"));
+    for member in 0..3 {
+        cluster.start_with(member, member_command(&cluster, member, "good"));
+    }
     cluster.await_ready();
     assert!(cluster.terminate(CUT_OFF).success());
-    start(&mut cluster, CUT_OFF, "bad");
+    cluster.start_with(CUT_OFF, member_command(&cluster, CUT_OFF, "bad"));
     cluster.await_log(CUT_OFF, "no quorum: ");
     cluster
 }
@@ -117,6 +122,19 @@ fn first_write_at_an_added_member_waits_for_its_promotion() {
     join(&mut cluster, 1, &[0, 1]);
     let url = cluster.url(1, "/v3/kv/put");
     wait_for("the port is open", || cluster.client.post_json(&url, PUT).ok()).ok();
+}
+
+#[test]
+fn rebuilt_member_with_a_bad_certificate_does_not_pass_for_a_founder() {
+    let mut cluster = cluster_with_cut_off_member();
+    cluster.kill(CUT_OFF);
+    std::fs::remove_dir_all(cluster.data_dir(CUT_OFF)).unwrap();
+    let systemd = MockSystemd::bind(&cluster.dir().join("notify"));
+    let mut command = member_command(&cluster, CUT_OFF, "bad");
+    systemd.attach(&mut command);
+    cluster.start_with(CUT_OFF, command);
+    let status = systemd.recv_containing("certificate");
+    assert!(!status.contains("READY=1"), "{status}");
 }
 
 #[test]

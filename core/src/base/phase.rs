@@ -59,17 +59,25 @@ pub(crate) struct StallTimer {
     timeout: Duration,
     /// `None` while the start is stalled.
     stalls_at: Option<Instant>,
+    awaits_other_starts: bool,
 }
 
 impl StallTimer {
     /// `peer_slack` is the additional time that distant members need for a step.
     pub(crate) fn new(now: Instant, peer_slack: Duration) -> Self {
         let timeout = STALL_TIMEOUT + peer_slack;
-        Self { timeout, stalls_at: Some(now + timeout) }
+        Self { timeout, stalls_at: Some(now + timeout), awaits_other_starts: false }
     }
 
-    pub(crate) fn advance(&mut self, now: Instant, has_progressed: bool) {
-        if has_progressed {
+    /// The end of a wait for other starts is progress too, because a peer has come up.
+    pub(crate) fn advance(
+        &mut self,
+        now: Instant,
+        has_progressed: bool,
+        awaits_other_starts: bool,
+    ) {
+        let has_waited = core::mem::replace(&mut self.awaits_other_starts, awaits_other_starts);
+        if has_progressed || has_waited && !awaits_other_starts {
             self.stalls_at = Some(now + self.timeout);
         }
         self.stalls_at.take_if(|at| now >= *at);
@@ -81,5 +89,26 @@ impl StallTimer {
 
     pub(crate) const fn deadline(&self) -> Option<Instant> {
         self.stalls_at
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn start_stalls_without_progress_and_resumes_when_a_peer_comes_up() {
+        let at = |seconds| Instant::default() + Duration::from_secs(seconds);
+        let mut timer = StallTimer::new(at(0), Duration::ZERO);
+        for (seconds, has_progressed, awaits_other_starts, is_stalled) in [
+            (2, true, false, false),
+            (4, false, false, false),
+            (5, false, true, true),
+            (9, false, false, false),
+            (12, false, false, true),
+        ] {
+            timer.advance(at(seconds), has_progressed, awaits_other_starts);
+            assert_eq!(timer.is_stalled(), is_stalled, "after {seconds} s");
+        }
     }
 }

@@ -12,6 +12,8 @@ use crate::node::boot::peer_activity::AskedPeers;
 pub(super) struct BootProgress {
     timer: StallTimer,
     peers: AskedPeers,
+    /// Whether the last input was a result of the disk or of a task.
+    is_working: bool,
     /// The replica will need to know this when it drains.
     pub(super) is_port_open: bool,
 }
@@ -19,14 +21,11 @@ pub(super) struct BootProgress {
 impl BootProgress {
     pub(super) fn new(config: &Config, now: Instant) -> Self {
         let timer = StallTimer::new(now, config.peer_slack());
-        Self { timer, peers: AskedPeers::default(), is_port_open: false }
+        Self { timer, peers: AskedPeers::default(), is_working: false, is_port_open: false }
     }
 
-    /// Work on the files is progress, and so is a founder's listening time, which ends by itself.
-    /// Polling other servers is not.
-    pub(super) fn record_input(&mut self, now: Instant, boot: &Boot, input: &Input) {
-        let is_working = matches!(input, Input::Disk(_) | Input::Computed { .. });
-        self.timer.advance(now, is_working || boot.is_about_to_form());
+    pub(super) fn record_input(&mut self, input: &Input) {
+        self.is_working = matches!(input, Input::Disk(_) | Input::Computed { .. });
         match input {
             Input::Http { call, result } => self.peers.record_result(*call, result),
             Input::ClientPort { is_open } => self.is_port_open = *is_open,
@@ -34,8 +33,12 @@ impl BootProgress {
         }
     }
 
-    pub(super) fn record_outputs(&mut self, outputs: &[Output]) {
+    /// Follows each input. Work on the files is progress, and so is the founders' listening time, which
+    /// ends by itself. Polling other servers is not.
+    pub(super) fn advance(&mut self, now: Instant, boot: &Boot, outputs: &[Output]) {
         self.peers.record_calls(outputs);
+        let awaits_other_starts = self.fitness(boot).has(Impairment::ClusterNotStarted);
+        self.timer.advance(now, self.is_working || boot.is_about_to_form(), awaits_other_starts);
     }
 
     pub(super) fn fitness(&self, boot: &Boot) -> Fitness {

@@ -124,7 +124,7 @@ fn handle_booting(
     input: Input,
     fx: &mut Effects<'_>,
 ) -> Transition {
-    early.progress.record_input(now.mono, boot, &input);
+    early.progress.record_input(&input);
     let first_output = fx.out.len();
     let result = match input {
         Input::Wake => {
@@ -175,7 +175,7 @@ fn handle_booting(
             return Transition::Exit(Exit::Stopped(StopCause::Requested));
         }
     };
-    early.progress.record_outputs(&fx.out[first_output..]);
+    early.progress.advance(now.mono, boot, &fx.out[first_output..]);
     match result.map(|()| boot.take_result()) {
         Ok(None) => {
             early.publish(boot, fx);

@@ -2,6 +2,7 @@
 
 use serde::{Deserialize, Serialize};
 
+use crate::base::fitness::Impairment;
 use crate::base::note::Note;
 use crate::base::phase::{Phase, STALL_TIMEOUT, StallTimer};
 use crate::base::time::Instant;
@@ -33,7 +34,7 @@ impl StartProgress {
             || cx.raft.is_installing()
             || cx.raft.leads()
             || cx.expects_election();
-        self.timer.advance(cx.now, has_progressed);
+        self.timer.advance(cx.now, has_progressed, cx.fitness.has(Impairment::ClusterNotStarted));
     }
 
     pub(crate) const fn is_stalled(&self) -> bool {
