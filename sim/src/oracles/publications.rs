@@ -5,6 +5,7 @@
 //! non-quorum reads, or count toward a quorum again after a data loss. An entry from an earlier
 //! start proves nothing: all entries committed in between may still be missing.
 
+use quorate_core::Node;
 use quorate_core::base::id::MemberId;
 use quorate_core::base::note::Note;
 
@@ -26,6 +27,7 @@ struct ReadyState {
     committed: u64,
     /// What the member has just reported.
     claim: Option<&'static str>,
+    has_caught_up: bool,
 }
 
 impl Publications {
@@ -35,7 +37,7 @@ impl Publications {
 
     /// Records a start. `committed` is the last index that is known to be committed.
     pub(super) fn on_start(&mut self, node: usize, committed: u64) {
-        self.members[node] = ReadyState { committed, claim: None };
+        self.members[node] = ReadyState { committed, ..ReadyState::default() };
     }
 
     pub(super) const fn on_note(&mut self, node: usize, note: &Note, committed: u64) {
@@ -60,7 +62,12 @@ impl Publications {
         machine: &M,
         configs: &ConfigHistory,
     ) -> Result<(), Violation> {
-        let ReadyState { committed, claim } = &mut self.members[node];
+        let ReadyState { committed, claim, has_caught_up } = &mut self.members[node];
+        // A learner serves non-quorum reads before it reports that it is ready.
+        let is_caught_up = machine.as_node().and_then(Node::inspect).is_some_and(|it| it.ready);
+        if !std::mem::replace(has_caught_up, is_caught_up) && is_caught_up {
+            claim.get_or_insert("has caught up");
+        }
         let Some(claim) = claim.take() else { return Ok(()) };
         let applied = machine.raft_status().map(|raft| raft.applied);
         let newest =

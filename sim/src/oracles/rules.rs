@@ -103,6 +103,7 @@ impl Rules {
         oracles.transfer.on_input(observer, input);
         oracles.priorities.on_input(observer, input);
         oracles.voting.on_input(observer, input);
+        oracles.campaigns.on_input(input);
         oracles.following.on_input(input);
         oracles.housekeeping.on_input(input);
     }
@@ -118,7 +119,7 @@ impl Rules {
         let Some(Process { observer, oracles }) = &mut self.processes[host] else { return Ok(()) };
         observer.on_outputs(outputs);
         oracles.responses.check(observer, node, outputs)?;
-        oracles.transfer.check_stop(observer, node, outputs)?;
+        oracles.transfer.check_stop(observer, node, outputs, &oracles.responses)?;
         oracles.priorities.check(observer, node, outputs)?;
         let Some(step) = observer.step(node, outputs) else { return Ok(()) };
         if !step.is_idle() {

@@ -108,7 +108,7 @@ pub(crate) struct HostState {
     had_correct_list: bool,
     /// Whether the member ever took part in the cluster.
     formed: bool,
-    /// Whether the member ever reported that it is ready. By then, the log has its name.
+    /// Whether the member has ever caught up. By then, the log has its name.
     published: bool,
     /// Whether another process may have published its own name for the member.
     may_be_misnamed: bool,
@@ -239,7 +239,6 @@ impl HostState {
             // The member has recovered the data that it reported as lost with `Note::Behind`.
             Note::BroughtBack => self.recovered = true,
             Note::Applied { .. } | Note::SnapshotInstalled { .. } => self.formed = true,
-            Note::Ready => self.published = true,
             _ => {}
         }
     }

@@ -5,6 +5,8 @@
 //! - A pre-vote begins between one and two election timeouts after the timer was reset, or within a
 //!   heartbeat interval after the leader has closed its connection. A slow write delays it, by up to
 //!   two election timeouts. Priority 0 adds an election timeout, or half of one after a close.
+//! - A restarted member may begin one pre-vote earlier, if it has known no leader, and all other voters
+//!   have shown that they are starting too.
 //! - An election begins if, and only if, a majority has granted the pre-vote for that very term, or
 //!   the leader has sent `TimeoutNow`.
 //! - A candidate asks all other voters, with the end of its log, and retries at each heartbeat
@@ -14,6 +16,8 @@ use std::collections::BTreeSet;
 
 use quorate_core::base::id::MemberId;
 use quorate_core::base::time::Instant;
+use quorate_core::internal::Input;
+use quorate_core::peer::members::MEMBER_HEADER;
 use quorate_core::raft::{Body, EntryKind, Integrity};
 
 use super::Violation;
@@ -27,6 +31,10 @@ pub(super) struct Campaigns {
     /// The bounds of the election timer.
     earliest: Instant,
     latest: Instant,
+    /// The peers that have said that they neither lead nor have caught up.
+    starting_peers: BTreeSet<MemberId>,
+    /// Whether the member has known a leader, or has begun its early pre-vote.
+    needs_timeout: bool,
     /// The grants that have arrived: term, whether of a pre-vote, and voter.
     grants: BTreeSet<(u64, bool, MemberId)>,
     /// The terms in which a `TimeoutNow` has arrived.
@@ -47,6 +55,18 @@ struct Campaign {
 }
 
 impl Campaigns {
+    pub(super) fn on_input(&mut self, input: &Input) {
+        if let Input::Http { result: Ok(response), .. } = input
+            && let Some(log) = response.header("x-quorate-log").filter(|_| !self.needs_timeout)
+            && let Ok(log) = serde_json::from_str::<serde_json::Value>(log)
+            && log["isLeader"] == false
+            && log["isReady"] == false
+        {
+            self.starting_peers
+                .extend(response.header(MEMBER_HEADER).and_then(MemberId::parse_hex));
+        }
+    }
+
     pub(super) fn check(&mut self, step: &Step<'_>) -> Result<(), Violation> {
         if let Some(message) = step.received() {
             match message.body {
@@ -70,12 +90,13 @@ impl Campaigns {
             self.check_win(step)?;
             self.check_campaign(step, pre_vote || election)?;
         }
+        self.needs_timeout |= step.is_wake() && step.has_lease();
         self.update_timer(step, pre_vote || election);
         Ok(())
     }
 
     fn check_start(
-        &self,
+        &mut self,
         step: &Step<'_>,
         pre_vote: bool,
         election: bool,
@@ -85,7 +106,12 @@ impl Campaigns {
         if pre_vote {
             ensure!(step, may_campaign(step), "begins a pre-vote with {before:?}, {:?}", step.conf);
             let early = self.earliest.since(step.now);
-            ensure!(step, early.is_zero(), "begins a pre-vote {early:?} too early");
+            let is_starting = |id: &MemberId| *id == step.id() || self.starting_peers.contains(id);
+            let is_first = !self.needs_timeout
+                && step.settings.priority > 0
+                && step.conf.voters.iter().all(is_starting);
+            ensure!(step, early.is_zero() || is_first, "begins a pre-vote {early:?} too early");
+            self.needs_timeout |= !early.is_zero();
         } else if step.is_wake()
             && step.now >= self.latest
             && is_able

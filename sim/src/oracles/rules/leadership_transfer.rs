@@ -5,15 +5,16 @@
 //! - The target is another voter. It gets `TimeoutNow` as soon as it has the whole log and counts for
 //!   the quorum, and not before.
 //! - The leader appends nothing for an election timeout, or the target would fall behind again.
-//! - A member that is asked to stop exits at once, but a leader first tries for an election timeout
-//!   to transfer. A removed member exits after a second, in which its peers can learn of the commit.
+//! - A member that is asked to stop exits as soon as it has handed over, its client port has closed,
+//!   and its requests have their responses. It waits at most an election timeout for that.
+//! - So does a removed member, but only after a second, in which its peers can learn of the commit.
 
 use quorate_core::Node;
 use quorate_core::base::id::MemberId;
 use quorate_core::base::note::Note;
 use quorate_core::base::time::{Duration, Instant};
 use quorate_core::interface::v3::NodeRequest;
-use quorate_core::interface::{LinkEvent, MembersRequest, Request};
+use quorate_core::interface::{LinkEvent, MembersRequest, Request, RequestFailure, Response};
 use quorate_core::internal::{Exit, Input, Output};
 use quorate_core::raft::{Body, Entry, EntryKind};
 use quorate_core::state::entry::conf_change::{ConfChange, ConfChangeKind};
@@ -21,6 +22,7 @@ use quorate_core::state::entry::conf_change::{ConfChange, ConfChangeKind};
 use super::Violation;
 use super::observer::Observer;
 use super::priorities::Priorities;
+use super::responses::Responses;
 use super::step::Step;
 
 const NAME: &str = "leadership_transfer";
@@ -36,6 +38,9 @@ pub(super) struct LeadershipTransfer {
     /// When the member was asked to stop, and when it learned of its removal.
     stopped_at: Option<Instant>,
     removed_at: Option<Instant>,
+    /// The first term in which it has led since then. It hands over only in that term.
+    handover_term: Option<u64>,
+    is_port_open: bool,
     /// The members whose removal was requested from this member.
     removals: Vec<MemberId>,
     /// The term in which the member has led since the previous wake.
@@ -50,6 +55,7 @@ impl LeadershipTransfer {
     pub(super) fn on_input(&mut self, process: &Observer, input: &Input) {
         match input {
             Input::Stop => self.stopped_at = self.stopped_at.or(Some(process.now)),
+            Input::ClientPort { is_open } => self.is_port_open = *is_open,
             Input::Link { event: LinkEvent::SaysRemoved, .. } if process.state.is_some() => {
                 self.removed_at = self.removed_at.or(Some(process.now));
             }
@@ -74,6 +80,7 @@ impl LeadershipTransfer {
         process: &Observer,
         node: &Node,
         outputs: &[Output],
+        responses: &Responses,
     ) -> Result<(), Violation> {
         let Some(member) = node.inspect() else { return Ok(()) };
         let (raft, now) = (member.raft, process.now);
@@ -86,17 +93,27 @@ impl LeadershipTransfer {
             _ if process.is_wake() && node.unsent_messages().is_some() => false,
             _ => return Ok(()),
         };
-        let is_valid = match (self.removed_at, self.stopped_at) {
-            (Some(at), _) => stops == (now >= at + REMOVAL_GRACE),
-            (_, Some(at)) if raft.leads() && now < at + process.settings.election_timeout => {
+        let since = self.stopped_at.into_iter().chain(self.removed_at).min();
+        let hands_over = since.is_some()
+            && raft.leads()
+            && *self.handover_term.get_or_insert(raft.term()) == raft.term();
+        let is_valid = match since {
+            None => !stops,
+            Some(_) if self.removed_at.is_some_and(|at| now < at + REMOVAL_GRACE) => !stops,
+            Some(since) if now >= since + process.settings.election_timeout => stops,
+            Some(_) if stops => {
                 let can_lead = |id: &MemberId| {
                     raft.follower_status(*id).is_some_and(|status| status.heard && status.counts)
                 };
                 let is_healthy =
                     process.view.as_ref().is_some_and(|it| !it.corruption().has_mismatch());
-                !(stops && is_healthy && raft.conf().voters.iter().any(can_lead))
+                let can_hand_over =
+                    hands_over && is_healthy && raft.conf().voters.iter().any(can_lead);
+                let fails_clients = process.view.as_ref().is_some_and(|it| it.ready)
+                    && (self.is_port_open || outputs.iter().any(is_interrupted_request));
+                !can_hand_over && !fails_clients
             }
-            (_, at) => stops == at.is_some(),
+            Some(_) => hands_over || member.ready && (self.is_port_open || responses.is_any_due()),
         };
         let action = if stops { "exits" } else { "keeps running" };
         ensure!(process, is_valid, "{action} at {now:?}, with {self:?}");
@@ -169,6 +186,11 @@ impl LeadershipTransfer {
         }
         Ok(())
     }
+}
+
+fn is_interrupted_request(output: &Output) -> bool {
+    let Output::Reply { response, .. } = output else { return false };
+    matches!(**response, Response::Failed(RequestFailure::Stopping))
 }
 
 /// The member that an entry removes, if any.

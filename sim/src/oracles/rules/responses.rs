@@ -127,6 +127,13 @@ impl Responses {
         }
     }
 
+    /// Whether the member still works on a request. It completes reads and renewals even if their
+    /// clients have gone.
+    pub(super) fn is_any_due(&self) -> bool {
+        self.pending.values().any(|it| it.kind != Kind::Stream)
+            || self.optional.values().any(|it| it.kind != Kind::Stream && !it.is_write)
+    }
+
     pub(super) fn check(
         &mut self,
         process: &Observer,

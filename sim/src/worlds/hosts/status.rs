@@ -44,6 +44,7 @@ pub(super) struct ShownState {
 impl HostStates {
     /// Counts a view if it changes the status.
     pub(super) fn on_publish(&mut self, host: usize, view: &View) {
+        self[host].published |= view.ready;
         let (raft, verdict) = ((view.member, view.term, view.leader), HealthVerdict::of(view));
         let is_same = self[host].shown.as_ref().is_some_and(|last| {
             (last.raft, last.verdict) == (raft, verdict)

@@ -367,7 +367,18 @@ impl World {
         let Packet { message, attachment, .. } = packet;
         let peer = PeerAddr { peer: message.to, host: to };
         let is_same_cluster = !self.has_other_nonce(to, intro);
-        if is_same_cluster && self.knows_removed(to, message.from) {
+        // A leader keeps the streams of a removed member open while that drains.
+        let has_stream = || {
+            self.hosts[to].running.as_ref().is_some_and(|it| {
+                it.node().is_some()
+                    && it
+                        .peers
+                        .iter()
+                        .any(|link| link.peer == message.from && link.host == Some(from.host))
+                    && it.streams.iter().any(|(peer, _)| *peer == message.from)
+            })
+        };
+        if is_same_cluster && self.knows_removed(to, message.from) && !has_stream() {
             self.link_event(from, peer, LinkEvent::SaysRemoved, MS);
             return;
         }
