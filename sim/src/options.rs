@@ -14,6 +14,7 @@ mod hosts;
 mod migration;
 mod neighbours;
 mod outages;
+mod routines;
 mod sites;
 mod themes;
 mod thresholds;
@@ -421,6 +422,8 @@ options! {
     /// Random requests of an operator after the liveness phase, unless a member diverges; only in
     /// `lockstep`.
     operations,
+    /// Planned operations, during which no request may fail; only in `world`, and without faults.
+    routines,
     /// Whether disk faults last. The minority of the liveness phase then stays connected with hung
     /// disks. In `lockstep`, runs without another last phase end with sick disks.
     lasting_faults,

@@ -97,6 +97,10 @@ pub enum RngStream {
     Transport = 20,
     /// The options for sites and priorities.
     SiteOptions = 176,
+    /// Whether a run has planned operations instead of faults.
+    RoutineOptions = 177,
+    /// Those operations themselves.
+    Routines = 178,
 }
 
 /// The random streams that a world draws from during a run.

@@ -66,7 +66,9 @@ impl WorldKind {
         match self {
             Self::Lockstep => Options::draw(seed),
             #[cfg(feature = "world")]
-            Self::Shell => Options::draw(seed).for_world().with_v3_transport(seed),
+            Self::Shell => {
+                Options::draw(seed).for_world().with_v3_transport(seed).with_routines(seed)
+            }
             Self::Migration => Options::draw_migration(seed),
         }
     }

@@ -469,6 +469,12 @@ bugs! {
     TrustPeerBytes,
     /// A cluster that has removed all its founders no longer dials them.
     ForgetFounders,
+    /// A stopping member exits before it has finished its calls.
+    ExitWithoutDrain,
+    /// An added member reports that it is ready while it is still a learner.
+    ReadyBeforePromotion,
+    /// A leader stops replicating to a removed member before that has finished its calls.
+    DropRemovedAtOnce,
 
     @regressions
     /// After each quorum check, a leader regards all followers as silent until they respond again.

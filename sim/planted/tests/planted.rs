@@ -46,7 +46,7 @@ const PROVEN_ELSEWHERE: [&str; 4] = ["fairness", "isolation", "repetition", "tak
 const FOUND_WITH_OPTIONS: Bug = Bug::ForgetFounders;
 
 /// The oracles without a file of their own.
-const BUILT_IN_ORACLES: [&str; 7] = [
+const BUILT_IN_ORACLES: [&str; 8] = [
     "explained_exit",
     "fault_halts",
     "forms_together",
@@ -54,6 +54,7 @@ const BUILT_IN_ORACLES: [&str; 7] = [
     "no_panic",
     "operations",
     "progress",
+    "routines",
 ];
 
 #[test]

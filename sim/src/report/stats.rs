@@ -370,6 +370,10 @@ counters! {
     disputes,
     /// Requests of the operations phase.
     operations,
+    /// Planned operations in runs without faults.
+    routines,
+    /// v3 calls that a member refused because of its phase, or as a learner.
+    not_serving,
     /// Runs in which a majority had to serve beside a lasting disk fault.
     lasting_faults,
     /// Completed v3 requests that went through the log.
@@ -548,6 +552,8 @@ pub const WORLD_COUNTERS: &[&str] = &[
     "unresolved_dials",
     "gateway_responses",
     "floods",
+    "routines",
+    "not_serving",
     "watch_cancels",
     "progress_responses",
     "watcher_stalls",

@@ -47,8 +47,13 @@ const MIGRATION_BUGS: [Bug; 9] = [
     Bug::ConvertWithoutLock,
 ];
 
-/// The bugs in code that only the driver calls.
-const DRIVER_BUGS: [Bug; 2] = [Bug::SkipEventAfterChunk, Bug::TrustPeerBytes];
+/// The bugs in code that only the driver calls, and those that show in planned operations.
+const DRIVER_BUGS: [Bug; 4] = [
+    Bug::SkipEventAfterChunk,
+    Bug::TrustPeerBytes,
+    Bug::ReadyBeforePromotion,
+    Bug::DropRemovedAtOnce,
+];
 
 /// The world whose runs must find a bug.
 pub fn world_of(bug: Bug) -> WorldKind {

@@ -20,11 +20,18 @@ pub(super) struct Inserts {
     /// The acknowledged values, with the key and the index in the response.
     acknowledged: BTreeMap<u64, (String, u64)>,
     last_value: u64,
+    /// The values whose clients were told that they had no effect.
+    refused: Vec<u64>,
 }
 
 impl Inserts {
     pub(super) fn new(clients: u64) -> Self {
-        Self { pending: vec![0; clients as usize], acknowledged: BTreeMap::new(), last_value: 0 }
+        Self {
+            pending: vec![0; clients as usize],
+            acknowledged: BTreeMap::new(),
+            last_value: 0,
+            refused: Vec::new(),
+        }
     }
 
     /// Checks that no two acknowledged inserts have the same name or index.
@@ -57,8 +64,9 @@ impl Workload for Inserts {
         _now: u64,
         outcome: &Outcome,
     ) -> Result<(), Violation> {
-        let Outcome::Answered { result, .. } = outcome else { return Ok(()) };
         let value = self.pending[client];
+        self.refused.extend(matches!(outcome, Outcome::Refused).then_some(value));
+        let Outcome::Answered { result, .. } = outcome else { return Ok(()) };
         match result {
             Ok(event) if decode_value(event.node.value.as_ref()) == value => {
                 let key = (event.node.path.clone(), event.node.modified_index);
@@ -85,6 +93,10 @@ impl Workload for Inserts {
                     .about(Subject::key(&node.path)));
             }
         }
+        if let Some((path, index)) = self.refused.iter().find_map(|value| found.get(value)) {
+            let detail = format!("the insert of {path} was refused, but is applied");
+            return Err(Violation::global(NAME, detail).at(*index).about(Subject::key(path)));
+        }
         for (value, key) in &self.acknowledged {
             if found.get(value) != Some(key) {
                 let detail = format!(
@@ -107,7 +119,7 @@ mod tests {
         let check = |keys: [(&str, u64); 2]| {
             let keys = keys.map(|(name, index)| (name.to_owned(), index));
             let acknowledged = (1..).zip(keys).collect();
-            let mut inserts = Inserts { pending: Vec::new(), acknowledged, last_value: 2 };
+            let mut inserts = Inserts { acknowledged, ..Inserts::new(0) };
             inserts.finish(&mut Stats::default(), &|_| None)
         };
         assert_eq!(check([("/1/queue/7", 7), ("/1/queue/8", 8)]), Ok(()));

@@ -22,6 +22,7 @@ mod liveness;
 mod machine;
 mod member_tasks;
 mod platform;
+mod routines;
 mod run;
 mod scheduler;
 mod sleep;

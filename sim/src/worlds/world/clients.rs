@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use super::http::{HttpClient, WatchItem};
 use super::platform::SimPlatform;
+use super::routines::Unserved;
 use super::sleep::Sleep;
 use super::{MS, WorldState};
 use crate::environment::machine::{Machine as _, ReadResponse};
@@ -167,6 +168,12 @@ impl WorldState {
         outcome: &Outcome,
     ) -> Result<(), Violation> {
         let answered = matches!(outcome, Outcome::Answered { .. });
+        // A watch has no end of its own, so its client resumes it.
+        let is_refused = matches!(outcome, Outcome::Refused);
+        if is_refused || !answered && !pending.is_watch() {
+            let unserved = if is_refused { Unserved::Refused } else { Unserved::Failed };
+            self.check_unserved(pending.host, pending.called, unserved, || brief(&pending.op));
+        }
         match pending.op {
             V2Op::Watch(_) => self.stats.cleared += u64::from(answered),
             V2Op::Read(_) => self.stats.plain_reads += u64::from(answered),
@@ -199,6 +206,12 @@ impl WorldState {
         let checked = oracles.on_v2_outcome(&pending.op, pending.called, outcome)?;
         self.stats.checked_v2 += u64::from(checked);
         Ok(())
+    }
+
+    /// When the pending requests other than watches were sent.
+    pub(super) fn pending_v2_calls(&self) -> impl Iterator<Item = u64> {
+        let pending = self.clients.iter().filter_map(|client| client.pending.as_ref());
+        pending.filter(|pending| !pending.is_watch()).map(|pending| pending.called)
     }
 
     /// Describes a watch that has not received an event that its member has applied.

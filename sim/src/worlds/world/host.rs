@@ -35,6 +35,8 @@ pub(super) struct LiveProcess {
     pub(super) stopper: Stopper,
     pub(super) damage_reporter: DamageReporter,
     pub(super) view: Option<Arc<View>>,
+    /// Since when its views have said that it serves.
+    pub(super) serving_since: Option<u64>,
     pub(super) paused: bool,
     /// The time before which the disk begins no operation.
     pub(super) stalled_until: u64,
@@ -83,6 +85,7 @@ impl LiveProcess {
             stopper,
             damage_reporter,
             view: None,
+            serving_since: None,
             paused: false,
             stalled_until: 0,
             busy_until: 0,

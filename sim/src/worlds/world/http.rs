@@ -19,6 +19,7 @@ use quorate_core::state::v2::store;
 use quorate_shell::http::Io;
 use quorate_shell::{Endpoint, Platform as _};
 
+use super::MS;
 use super::platform::SimPlatform;
 use crate::environment::members::{CLIENT_PORT, host_name};
 use crate::workloads::{Outcome, V2Op};
@@ -26,10 +27,16 @@ use crate::worlds::hosts::ChangeResult;
 
 pub(super) const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
 
+/// How long an idle connection is reused during planned operations, in nanoseconds. HTTP/1 has no
+/// GOAWAY, so a request can always cross the close of an idle connection. A draining member only
+/// promises to wait for the next request of a busy client.
+const MAX_BUSY_PAUSE: u64 = 100 * MS;
+
 /// The connections of one client, one to each member.
 pub(super) struct HttpClient {
     platform: SimPlatform,
-    connections: BTreeMap<usize, Connection>,
+    /// Each with the time of its last response.
+    connections: BTreeMap<usize, (Connection, u64)>,
 }
 
 /// An item of a watch stream.
@@ -97,17 +104,23 @@ impl HttpClient {
 
     /// Keeps an idle connection for the next request.
     pub(super) fn keep(&mut self, host: usize, connection: Connection) {
-        self.connections.insert(host, connection);
+        self.connections.insert(host, (connection, self.platform.world.lock().now()));
     }
 
     /// An idle connection to a member, or a new one.
     pub(super) async fn connection(&mut self, host: usize) -> Option<Connection> {
-        if let Some(mut idle) = self.connections.remove(&host)
+        if let Some((mut idle, since)) = self.connections.remove(&host)
+            && self.may_reuse(since)
             && idle.ready().await.is_ok()
         {
             return Some(idle);
         }
         connect(&self.platform, host_name(host)).await
+    }
+
+    fn may_reuse(&self, idle_since: u64) -> bool {
+        let state = self.platform.world.lock();
+        !state.has_only_routines() || state.now() < idle_since + MAX_BUSY_PAUSE
     }
 }
 

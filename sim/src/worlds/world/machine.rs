@@ -8,7 +8,7 @@ use quorate_core::base::id::{CallId, ClusterId, MemberId};
 use quorate_core::base::note::Note;
 use quorate_core::base::time::{Instant, Now};
 use quorate_core::interface::View;
-use quorate_core::internal::{Input, Output, Timer};
+use quorate_core::internal::{Input, Output, Phase, Timer};
 use quorate_core::peer::members::{MEMBER_HEADER, STATE_HEADER};
 use quorate_core::raft::Message;
 use quorate_core::state::cluster::json;
@@ -200,7 +200,10 @@ impl WorldState {
                 let verdict = self.oracles.on_publish(process.host, view);
                 self.check(verdict);
                 self.on_publish_v3(process.host, view);
+                let now = self.now();
                 if let Some(running) = self.running(process) {
+                    let since = running.serving_since.unwrap_or(now);
+                    running.serving_since = (view.phase() == Phase::Serving).then_some(since);
                     running.view = Some(Arc::clone(view));
                 }
                 // A view adds nothing to the log events in the trace.

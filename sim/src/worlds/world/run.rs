@@ -58,6 +58,7 @@ async fn simulate(scenario: Scenario, recorder: Recorder, slot: &OnceCell<World>
     world.begin_clients();
     world.begin_v3();
     world.begin_backup();
+    world.begin_routines();
     world.run_events().await;
     world.disconnect_clients().await;
     world.shut_down().await;
@@ -103,7 +104,11 @@ impl World {
                 result = client.change_members(host, &request) => result,
                 () = timeout => ChangeResult::Unknown,
             };
-            Injector::on_change_result(&mut *world.lock(), number, result);
+            let state = &mut *world.lock();
+            if !matches!(result, ChangeResult::Done(_)) {
+                state.fail_routine(host, format!("{result:?}: {request:?}"));
+            }
+            Injector::on_change_result(state, number, result);
         }));
     }
 

@@ -23,7 +23,8 @@ use clients::Client;
 use grpc::Channels;
 use headers::Headers;
 use quorate_core::api::v3::client_version::ClientApiVersion;
-use quorate_core::api::v3::timeout;
+use quorate_core::api::v3::{RpcRequest, timeout};
+use quorate_core::proto::maintenance::MoveLeaderRequest;
 use rpc::{Protocol, RpcClient};
 use watchers::Watcher;
 
@@ -101,6 +102,17 @@ impl World {
         for number in 0..state.v3.watchers.len() {
             drop(platform.spawner.spawn(watchers::run(self.clone(), client(), number)));
         }
+    }
+
+    /// Asks the member on `host` to hand over to the one on `target`.
+    pub(super) async fn move_leader(&self, host: usize, target: usize) -> Result<(), String> {
+        let Some(platform) = self.client_platform() else { return Ok(()) };
+        let channels = Channels::new(platform.clone(), self.lock().options().stream_window());
+        let target_id = self.lock().host_states[target].member.map_or(0, |id| id.0);
+        let requests = [RpcRequest::MoveLeader(MoveLeaderRequest { target_id })];
+        let options = RpcOptions { host, ..self.lock().draw_rpc_options() };
+        let result = RpcClient::new(platform, channels).call(&options, &requests).await;
+        result.map(drop).map_err(|failure| format!("{failure:?}"))
     }
 }
 

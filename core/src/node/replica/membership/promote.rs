@@ -37,6 +37,9 @@ pub(crate) fn promotion_request(id: u64, learner: MemberId) -> ConfChange {
 
 /// Whether this member is a learner that the leader will promote without a client's request.
 pub(crate) fn awaits_promotion(cx: &Context) -> bool {
+    if planted!(ReadyBeforePromotion) {
+        return false;
+    }
     let local = cx.owner.member;
     cx.raft.conf().learners.contains(&local)
         && cx.mode().is_pure()

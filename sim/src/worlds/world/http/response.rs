@@ -1,10 +1,11 @@
 //! Parses the responses of the v2 API.
 
 use bytes::Bytes;
-use hyper::header::CONTENT_TYPE;
+use hyper::header::{CONTENT_TYPE, RETRY_AFTER};
 use hyper::{HeaderMap, Response};
 use quorate_core::base::time::rfc3339;
 use quorate_core::interface::IndexStamp;
+use quorate_core::internal::is_unapplied_reply;
 use quorate_core::state::v2::store::{Action, NodeView, StoreError, StoreErrorCode, StoreEvent};
 use serde_json::Value;
 
@@ -19,6 +20,11 @@ const REFUSAL_CAUSES: [&str; 4] =
 /// # Errors
 /// The response is malformed.
 pub(super) fn outcome(response: &Response<Bytes>) -> Result<Outcome, String> {
+    // A proxy repeats such a request, so the histories must show that it had no effect.
+    if is_unapplied_reply(response.status().as_u16(), response.headers().contains_key(RETRY_AFTER))
+    {
+        return Ok(Outcome::Refused);
+    }
     let json = response.headers().get(CONTENT_TYPE).is_some_and(|v| v == "application/json");
     if !json {
         // A server that is overloaded or shutting down responds in plain text.

@@ -6,6 +6,7 @@ use std::sync::Arc;
 
 use quorate_core::api::v3::{RpcRequest, RpcResponse};
 
+use super::super::routines::Unserved;
 use super::super::sleep::Sleep;
 use super::super::{MS, World, WorldState};
 use super::headers::CallStart;
@@ -153,6 +154,11 @@ impl WorldState {
         Some(NextCall { options, requests, timeout, cancels_early })
     }
 
+    /// When the pending calls were made.
+    pub(in super::super) fn pending_v3_calls(&self) -> impl Iterator<Item = u64> {
+        self.v3.clients.iter().filter_map(|client| Some(client.pending.as_ref()?.called))
+    }
+
     /// Completes the pending calls of all v3 clients with an unknown outcome.
     pub(in super::super) fn abort_v3_calls(&mut self) {
         for number in 0..self.v3.clients.len() {
@@ -172,6 +178,15 @@ impl WorldState {
                 Outcome::Unknown
             }
         };
+        if let Some(failure) = &failure
+            && let Some(unserved) = status::unserved(&pending.op, failure, &outcome)
+        {
+            let has_status = matches!(failure, RpcFailure::Status(_));
+            self.stats.not_serving += u64::from(has_status && unserved == Unserved::Refused);
+            let describe =
+                || format!("{failure:?} by {:?} for {}", pending.protocol, brief(&pending.op));
+            self.check_unserved(pending.start.host, pending.called, unserved, describe);
+        }
         self.record(self.actor_v3(number), || {
             let status = match outcome {
                 Outcome::Refused(_) | Outcome::Failed(_) => OpStatus::Refused,

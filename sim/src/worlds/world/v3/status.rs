@@ -3,14 +3,18 @@
 use quorate_core::api::v3::{GrpcCode, RpcError, RpcMethod, Status, timeout};
 use quorate_core::interface::RequestFailure;
 use quorate_core::interface::v3::NodeError;
-use quorate_core::internal::lost_response;
+use quorate_core::internal::{is_unapplied_call, lost_response};
 use quorate_core::state::v3::keyspace::KeyspaceError;
 
+use super::super::routines::Unserved;
 use crate::workloads::v3::{Outcome, V3Op};
 
 /// The error of a read that has met a damaged value.
 const DAMAGED_VALUE: &str =
     "etcdserver: a value is damaged on this member; retry, or use another member";
+
+/// The start of the error of a member that is starting or draining. The cause follows.
+const NOT_SERVING: &str = "etcdserver: not serving: ";
 
 /// The errors of a member that cannot write to its disk.
 fn disk_errors() -> [Status; 2] {
@@ -19,8 +23,9 @@ fn disk_errors() -> [Status; 2] {
 
 /// Parses the error of a call. It is malformed unless both its text and its code are known.
 pub(super) fn parse(method: RpcMethod, code: u64, message: &str) -> RpcFailure {
-    // A timeout names its cause while the cluster is forming.
-    let message = message.split(": the cluster has not formed; ").next().unwrap_or(message);
+    if code == GrpcCode::Unavailable as u64 && message.starts_with(NOT_SERVING) {
+        return RpcFailure::Status(Status::new(GrpcCode::Unavailable, message.to_owned()));
+    }
     let at_follower = |status| Status { code: GrpcCode::Unavailable, ..status };
     let others =
         [Status::NO_ELECTED_LEADER, Status::NOT_ELECTED, Status::LOST_LOCK, Status::NO_LEADER_KEY];
@@ -37,7 +42,7 @@ pub(super) fn parse(method: RpcMethod, code: u64, message: &str) -> RpcFailure {
     let known = known.flat_map(|status| {
         [Some(status.clone()).filter(is_transient), Some(status.for_method(method))]
     });
-    let mut known = known.flatten().chain([timeout::exceeded()]);
+    let mut known = known.flatten().chain([timeout::exceeded(), RpcError::NotForLearners.into()]);
     match known.find(|status| status.code as u64 == code && status.message == message) {
         Some(status) => RpcFailure::Status(status),
         None => RpcFailure::Malformed(format!("the unknown error {code} {message:?}")),
@@ -50,6 +55,8 @@ pub(super) fn outcome(op: &V3Op, status: Status) -> Outcome {
     let disk_error = disk_errors().into_iter().find(|error| error.message == status.message);
     match (op, error, disk_error) {
         _ if status.code == GrpcCode::DeadlineExceeded => Outcome::Unknown,
+        // Clients and proxies repeat such a call, so the histories must show that it had no effect.
+        _ if is_unapplied_call(status.message.as_bytes()) => Outcome::Refused(None),
         // Some methods send all errors with the same code, so the text decides.
         (V3Op::Call(_) | V3Op::CallAs(..), Some(error), _) => Outcome::of_call(Err(error.into())),
         // The code of a follower's error is `Unavailable`, unless the method has replaced it.
@@ -58,6 +65,24 @@ pub(super) fn outcome(op: &V3Op, status: Status) -> Outcome {
         (_, Some(error), _) => refusal(error),
         (_, _, Some(_)) => Outcome::Refused(None),
         _ => Outcome::Unknown,
+    }
+}
+
+/// What a failure means for the client. `None` if it is the result of the request.
+pub(super) fn unserved(op: &V3Op, failure: &RpcFailure, outcome: &Outcome) -> Option<Unserved> {
+    match (failure, op, outcome) {
+        (.., Outcome::Refused(Some(NodeError::Keys(_)))) => None,
+        // A drain ends the stream of renewals, and the client resumes it at another member.
+        (RpcFailure::Status(status), V3Op::KeepAlive(_), _)
+            if status.message == RpcError::Stopped.text() =>
+        {
+            None
+        }
+        (RpcFailure::Status(status), ..) if is_unapplied_call(status.message.as_bytes()) => {
+            Some(Unserved::Refused)
+        }
+        (RpcFailure::Unsent, ..) => Some(Unserved::Refused),
+        _ => Some(Unserved::Failed),
     }
 }
 

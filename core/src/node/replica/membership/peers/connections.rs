@@ -58,6 +58,9 @@ impl Connections {
 
     /// Puts a change of the members into effect in Raft.
     pub(crate) fn apply_change(&mut self, cx: &mut Context, change: MemberChange) {
+        if planted!(DropRemovedAtOnce) {
+            return cx.raft.change_conf(change);
+        }
         if let MemberChange::Remove(id) = change
             && cx.mode().is_pure()
             && cx.links.is_connected(id)

@@ -76,6 +76,9 @@ impl StopState {
         if self.removed_at.is_some_and(|at| cx.now < at + REMOVAL_GRACE) {
             return false;
         }
+        if planted!(ExitWithoutDrain) && !self.is_handing_over {
+            return true;
+        }
         // A member that has not caught up has accepted nothing that it could finish.
         let is_serving = cx.ready && (self.is_port_open || has_clients);
         !self.is_handing_over && !is_serving || cx.now >= since + cx.config.election_timeout
