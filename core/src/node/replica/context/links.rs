@@ -70,6 +70,11 @@ impl Links {
         self.peers.get(&peer).is_some_and(|streams| streams.outgoing > 0 && streams.incoming > 0)
     }
 
+    /// Whether there is a stream in either direction.
+    pub(crate) fn has_stream(&self, peer: MemberId) -> bool {
+        self.peers.get(&peer).is_some_and(|streams| streams.outgoing + streams.incoming > 0)
+    }
+
     /// Whether a stream has opened or closed in the last `period`.
     pub(super) fn has_changed_within(&self, now: Instant, period: Duration) -> bool {
         self.peers.values().any(|streams| now.since(streams.changed_at) < period)

@@ -63,7 +63,7 @@ impl Connections {
         }
         if let MemberChange::Remove(id) = change
             && cx.mode().is_pure()
-            && cx.links.is_connected(id)
+            && cx.links.has_stream(id)
             && is_following(cx, id)
             && let Some(peer) = self.peers.iter().find(|peer| peer.id == id)
         {
@@ -98,7 +98,8 @@ impl Connections {
     }
 }
 
-/// Whether this member leads, and the peer keeps up with its log.
+/// Whether this member leads, and the peer needs no snapshot. It need not have responded yet: a leader
+/// hands over for its own removal, which its successor may commit before it has heard from all peers.
 fn is_following(cx: &Context, peer: MemberId) -> bool {
-    cx.raft.follower_status(peer).is_some_and(|it| it.heard && it.feed == ReplicationMode::Log)
+    cx.raft.follower_status(peer).is_some_and(|it| it.feed != ReplicationMode::Snapshot)
 }
