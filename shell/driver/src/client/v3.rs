@@ -130,7 +130,7 @@ impl<P: Platform> ClientPort<P> {
             RequestStream::Grpc(_) => MessageFormat::Grpc,
             _ => MessageFormat::JsonLine,
         };
-        let closer = StreamCloser::new(self, metadata.needs_leader);
+        let closer = StreamCloser::new(self, method, metadata.needs_leader);
         let responses: Box<dyn ResponseStream> = match method {
             RpcMethod::Watch => Box::new(WatchCall::new(self.clone(), requests, closer, metadata)),
             RpcMethod::LeaseKeepAlive => {

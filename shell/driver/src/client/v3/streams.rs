@@ -7,7 +7,7 @@ use std::task::{Context, Poll};
 use quorate_core::api::v3::admission::check_in_service;
 use quorate_core::api::v3::caller::StreamGuard;
 use quorate_core::api::v3::observe::ElectionObserver;
-use quorate_core::api::v3::{GrpcCode, RpcError, RpcRequest, RpcResponse, Status};
+use quorate_core::api::v3::{GrpcCode, RpcError, RpcMethod, RpcRequest, RpcResponse, Status};
 use quorate_core::interface::View;
 use quorate_core::internal::{SlicedRead, serving_status};
 use quorate_core::proto::health::{HealthCheckResponse, ServingStatus};
@@ -22,14 +22,21 @@ use crate::published::{KeyListener, PublishedView};
 pub(super) struct StreamCloser(Pin<Box<dyn Future<Output = Status> + Send>>);
 
 impl StreamCloser {
-    pub(super) fn new<P: Platform>(port: &ClientPort<P>, needs_leader: bool) -> Self {
+    pub(super) fn new<P: Platform>(
+        port: &ClientPort<P>,
+        method: RpcMethod,
+        needs_leader: bool,
+    ) -> Self {
+        // These streams end by themselves, and no client resumes them, so a drain lets them finish.
+        let is_finite = matches!(method, RpcMethod::RangeStream | RpcMethod::Snapshot);
         let port = port.clone();
         Self(Box::pin(async move {
             let timeout = port.shared.options.v3.without_leader;
             let published = &port.shared.published;
             tokio::select! {
                 biased;
-                () = port.stopping() => RpcError::Stopped.into(),
+                () = port.stopping(), if !is_finite => RpcError::Stopped.into(),
+                () = port.tasks.draining(), if is_finite => RpcError::Stopped.into(),
                 view = published.wait_for(View::is_out_of_service) => {
                     check_in_service(&view).err().unwrap_or_else(|| RpcError::Stopped.into())
                 }
