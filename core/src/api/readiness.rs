@@ -2,7 +2,7 @@
 
 use super::v2::error::{V2Code, V2Error};
 use super::v3::admission::{check_in_service, is_always_served, is_v3_support_undecided};
-use super::v3::{RpcError, RpcMethod, Status};
+use super::v3::{RpcError, RpcMethod, Status, unapplied};
 use super::{lacks_leader, not_serving};
 use crate::base::fitness::Impairment;
 use crate::base::http::Reply;
@@ -141,7 +141,7 @@ impl CallNeeds {
         match check_in_service(view) {
             Err(status) => status,
             Ok(()) if view.phase() == Phase::Serving => RpcError::TimedOut.into(),
-            Ok(()) => not_serving::status(view),
+            Ok(()) => unapplied::status(view),
         }
     }
 

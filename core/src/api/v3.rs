@@ -38,6 +38,7 @@ pub mod status;
 #[cfg(test)]
 mod tests;
 pub mod timeout;
+pub(crate) mod unapplied;
 pub(crate) mod write_reads;
 
 pub use crate::compat::api::v3::*;

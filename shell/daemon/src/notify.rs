@@ -72,7 +72,7 @@ impl ServiceManager {
     pub(crate) fn listener(&self) -> ReadinessListener {
         let manager = self.clone();
         Box::new(move |_, text| {
-            manager.report(ServiceStatus { has_started: true, text: text.into() })
+            manager.report(ServiceStatus { has_started: true, text: text.into() });
         })
     }
 

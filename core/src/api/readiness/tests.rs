@@ -3,9 +3,9 @@
 use super::CallVerdict::{RefuseAfter, Serve, Wait, WaitAlone};
 use super::*;
 use crate::api::health::{HealthQuery, Probe};
-use crate::api::not_serving::{GrpcRefusal, is_unapplied_call};
 use crate::api::v2::fixture::{self, with_cluster};
 use crate::api::v3::client_version::ClientApiVersion;
+use crate::api::v3::unapplied::{GrpcRefusal, is_unapplied_call};
 use crate::base::fitness::Impairment::{self, *};
 use crate::base::url::Url;
 use crate::state::cluster::identity::Nonce;

@@ -13,7 +13,7 @@ use super::method::{RpcMethod, Streaming};
 use super::request::RpcRequest;
 use super::response::RpcResponse;
 use super::status::Status;
-use crate::api::not_serving::mark_unapplied;
+use super::unapplied::mark_unapplied;
 use crate::base::http::{self, Reply, RequestHead, reply, websocket};
 use crate::base::json::JsonWriter;
 pub use crate::compat::api::v3::gateway::*;
