@@ -76,14 +76,17 @@ async fn non_quorum_reads_bypass_the_loop() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn read_times_out_if_the_member_is_not_ready() {
+async fn read_is_refused_if_the_member_is_not_ready_in_time() {
     let running = start_listening(Script { unready: true, ..Script::default() }).await;
     let mut stream = dial(&running).await;
     let started = tokio::time::Instant::now();
     send(&mut stream, "GET /v2/keys/a HTTP/1.1\r\nHost: x\r\nConnection: close\r\n\r\n").await;
     let response = read_to_end(&mut stream).await;
     assert!(response.starts_with("HTTP/1.1 500 "), "{response}");
-    assert!(response.contains("etcdserver: request timed out"), "{response}");
+    assert!(
+        response.contains("not serving: this member has not yet reached a quorum"),
+        "{response}"
+    );
     assert!(started.elapsed() >= REQUEST_TIMEOUT);
 }
 
