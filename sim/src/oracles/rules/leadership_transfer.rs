@@ -96,7 +96,7 @@ impl LeadershipTransfer {
         let since = self.stopped_at.into_iter().chain(self.removed_at).min();
         let hands_over = since.is_some()
             && raft.leads()
-            && *self.handover_term.get_or_insert(raft.term()) == raft.term();
+            && *self.handover_term.get_or_insert_with(|| raft.term()) == raft.term();
         let is_valid = match since {
             None => !stops,
             Some(_) if self.removed_at.is_some_and(|at| now < at + REMOVAL_GRACE) => !stops,

@@ -9,7 +9,7 @@ use quorate_core::base::id::{CallId, ClientId};
 use quorate_core::base::time::{Duration, WallTime};
 use quorate_core::base::url::Url;
 use quorate_core::interface::{Request, Response};
-use quorate_core::internal::{Input, StreamDirection, refusal_inputs};
+use quorate_core::internal::{CallError, CallErrorKind, Input, StreamDirection, refusal_inputs};
 use quorate_core::peer::headers::STREAM_PREFIX;
 use quorate_core::peer::join::JOIN_PATH;
 use quorate_core::proto::call::GrpcCall;
@@ -161,7 +161,11 @@ impl World {
         result: Result<CallResponse, String>,
         delay: u64,
     ) {
-        let input = Box::new(Input::Http { call, result: result.map_err(Into::into) });
+        let result = result.map_err(|message| match &*message {
+            "connection refused" => CallError::new(CallErrorKind::Refused, message),
+            _ => message.into(),
+        });
+        let input = Box::new(Input::Http { call, result });
         self.queue.push(self.time + delay, Event::Input(caller, input));
     }
 
