@@ -113,6 +113,8 @@ impl LeadershipTransfer {
                     && (self.is_port_open || outputs.iter().any(is_interrupted_request));
                 !can_hand_over && !fails_clients
             }
+            // The retry timer of a membership change ends only at the wake after its response.
+            Some(_) if outputs.iter().any(is_change_response) => true,
             Some(_) => hands_over || member.ready && (self.is_port_open || responses.is_any_due()),
         };
         let action = if stops { "exits" } else { "keeps running" };
@@ -191,6 +193,10 @@ impl LeadershipTransfer {
 fn is_interrupted_request(output: &Output) -> bool {
     let Output::Reply { response, .. } = output else { return false };
     matches!(**response, Response::Failed(RequestFailure::Stopping))
+}
+
+fn is_change_response(output: &Output) -> bool {
+    matches!(output, Output::Reply { response, .. } if matches!(**response, Response::Members(_)))
 }
 
 /// The member that an entry removes, if any.
