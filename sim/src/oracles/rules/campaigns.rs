@@ -14,7 +14,7 @@
 
 use std::collections::BTreeSet;
 
-use quorate_core::base::id::MemberId;
+use quorate_core::base::id::{LogId, MemberId};
 use quorate_core::base::time::Instant;
 use quorate_core::internal::Input;
 use quorate_core::peer::members::MEMBER_HEADER;
@@ -104,7 +104,9 @@ impl Campaigns {
         let (before, term) = (&step.before, step.after.term);
         let is_able = !step.may_be_full && !step.may_be_ineligible;
         if pre_vote {
-            ensure!(step, may_campaign(step), "begins a pre-vote with {before:?}, {:?}", step.conf);
+            // The comparison of logs may lower the vote floor in the wake of the early pre-vote.
+            let is_allowed = may_campaign_from(step, before.vote_floor.min(step.after.vote_floor));
+            ensure!(step, is_allowed, "begins a pre-vote with {before:?}, {:?}", step.conf);
             let early = self.earliest.since(step.now);
             let is_starting = |id: &MemberId| *id == step.id() || self.starting_peers.contains(id);
             let is_first = !self.needs_timeout
@@ -248,12 +250,16 @@ fn has_slow_disk(step: &Step<'_>) -> bool {
 
 /// Whether the member's state before the step allows a campaign.
 fn may_campaign(step: &Step<'_>) -> bool {
+    may_campaign_from(step, step.before.vote_floor)
+}
+
+fn may_campaign_from(step: &Step<'_>, vote_floor: LogId) -> bool {
     let before = &step.before;
     let mut unapplied = step.entries(before.applied, before.commit);
     before.role != Role::Leader
         && step.conf.is_voter(step.id())
         && before.integrity != Integrity::Behind
-        && before.last >= before.vote_floor
+        && before.last >= vote_floor
         && !before.is_installing
         && unapplied.all(|entry| entry.kind != EntryKind::ConfChange)
 }
