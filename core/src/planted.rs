@@ -1,7 +1,7 @@
 //! Planted bugs: classic defects of replicated stores, which prove that the simulator finds them.
 //!
-//! Each bug sits next to the correct code: `if planted!(IgnorePrevIndex) { … }`. The macro is the
-//! constant `false`, except in the package `quorate-core-planted` under `sim/`, which compiles the
+//! Each bug sits next to the correct code: `plant!(ForgetVote, raft.vote = None);`. No bug is ever
+//! enabled, except in the package `quorate-core-planted` under `sim/`, which compiles the
 //! same sources with the feature `planted`. This package lacks that feature, so no build of the
 //! daemon can contain a planted bug.
 
@@ -25,5 +25,14 @@ macro_rules! planted {
 macro_rules! planted {
     ($($bug:ident)|+) => {
         false
+    };
+}
+
+/// Runs `$fault` if one of these planted bugs is enabled. Deleting the statement leaves the correct code.
+macro_rules! plant {
+    ($($bug:ident)|+ $(if $condition:expr)?, $fault:expr) => {
+        if planted!($($bug)|+) $(&& $condition)? {
+            $fault;
+        }
     };
 }

@@ -26,8 +26,8 @@ pub(crate) enum Impairment {
     LogExhausted,
     /// The log has just had no room for entries.
     NoRoomForEntries,
-    /// A checkpoint that a follower waits for has just found no room.
-    NoRoomForCheckpoint,
+    /// A checkpoint that a follower waits for has just found no room, or needs a damaged value.
+    NoCheckpoint,
     /// The leader's disk has completed nothing for far longer than a quorum needs for a write.
     DiskHung,
     /// A write of the log has taken an election timeout, and no later one was faster.
@@ -81,7 +81,7 @@ impl Impairment {
         Self::CatchingUp,
         Self::LogExhausted,
         Self::NoRoomForEntries,
-        Self::NoRoomForCheckpoint,
+        Self::NoCheckpoint,
         Self::DiskHung,
         Self::DiskStalled,
         Self::DiskFull,
@@ -117,7 +117,7 @@ impl Impairment {
             // deletions. The parts report a refused request and a failed checkpoint only once for
             // each shortage, and an exhausted log cannot be elected. So leadership does not circle
             // among full disks.
-            Self::NoRoomForEntries | Self::NoRoomForCheckpoint => &[HandOver],
+            Self::NoRoomForEntries | Self::NoCheckpoint => &[HandOver],
             // Heartbeats do not wait for the disk, so the followers would never depose this leader.
             // If their disks are as slow, an election would gain nothing, so it stays.
             Self::DiskHung => &[Resign],
@@ -228,7 +228,7 @@ mod tests {
     #[test]
     fn sick_disk_moves_leadership_but_ends_no_service() {
         assert_eq!(causes_of(Restriction::NoAppend), [LogExhausted]);
-        assert_eq!(causes_of(Restriction::HandOver), [NoRoomForEntries, NoRoomForCheckpoint]);
+        assert_eq!(causes_of(Restriction::HandOver), [NoRoomForEntries, NoCheckpoint]);
         assert_eq!(causes_of(Restriction::Resign), [DiskHung]);
         assert_eq!(causes_of(Restriction::NoService), [OutOfService, CatchingUp]);
     }

@@ -17,6 +17,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::base::disk::Op;
 use crate::base::repair::RepairEvent;
+use crate::base::time::Instant;
 use crate::internal::Effects;
 use crate::node::replica::Replica;
 use crate::storage::checkpoint::StoredFile;
@@ -27,6 +28,9 @@ use restart::RestartCheck;
 use roster::RosterFile;
 use scrubber::Scrubber;
 use values::ValueRepair;
+
+/// The election timeouts between two transfers by a blocked leader. Its successor may be blocked too.
+const HANDOVER_TIMEOUTS: u32 = 10;
 
 const SMALL_FILES: [&str; 4] = [IDENTITY, PEERS, origin::PATH, storage::roster::PATH];
 
@@ -40,6 +44,8 @@ pub(crate) struct Repair {
     pub(crate) entry_offer: EntryOffer,
     /// The damaged files that the log has named.
     logged: BTreeSet<StoredFile>,
+    /// When a leader that a damaged value blocks may try its next transfer.
+    handover_at: Instant,
 }
 
 impl Replica {
@@ -56,6 +62,14 @@ impl Replica {
         let is_needed =
             self.corruption.is_durably_out_of_service() || repair.restart.blocking_value.is_some();
         repair.restart.advance(cx, is_needed && !self.lifecycle.stop.is_stopping(), fx);
+        // A follower cannot confirm that restart while it waits for a snapshot with the damaged value.
+        if repair.restart.blocking_value.is_some()
+            && cx.raft.wants_snapshot()
+            && cx.now >= repair.handover_at
+        {
+            repair.handover_at = cx.now + cx.config.election_timeout * HANDOVER_TIMEOUTS;
+            snapshots.request_handover();
+        }
         // A new member that has never had its files has lost its directory, which is no damage.
         if self.directory.has_seen_files() {
             let needed = || {

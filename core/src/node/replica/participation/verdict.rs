@@ -27,7 +27,7 @@ impl Replica {
             .with(Impairment::CatchingUp, !cx.ready || self.lifecycle.auth_setup.is_pending(cx))
             .with(Impairment::LogExhausted, log.was_exhausted())
             .with(Impairment::NoRoomForEntries, log.wants_handover())
-            .with(Impairment::NoRoomForCheckpoint, snapshots.wants_handover())
+            .with(Impairment::NoCheckpoint, snapshots.wants_handover())
             .with(Impairment::DiskHung, log.latency.is_hung(cx, directory.result_due()))
             .with(Impairment::DiskStalled, log.latency.is_stalled())
             .with(Impairment::DiskFull, log.lacks_space(cx))

@@ -185,12 +185,16 @@ impl Snapshots {
         );
     }
 
-    /// Whether a checkpoint for a follower has just found no room, so that another member should lead.
+    /// Whether a checkpoint for a follower cannot be made, so that another member should lead.
     pub(crate) const fn wants_handover(&self) -> bool {
         self.schedule.wants_handover
     }
 
-    /// Records that the verdict has acted on that. If no transfer has begun, the next failure tries again.
+    pub(crate) const fn request_handover(&mut self) {
+        self.schedule.wants_handover = true;
+    }
+
+    /// Records that the verdict has acted on the request. If no transfer has begun, the next failure tries again.
     pub(crate) fn record_handover(&mut self, is_transferring: bool) {
         if mem::take(&mut self.schedule.wants_handover) {
             self.schedule.has_resigned = is_transferring;

@@ -54,6 +54,8 @@ struct UploadTarget {
     failures: usize,
     last_contact: Instant,
     status: TransferStatus,
+    /// The file that it has received corrupt, until this member has verified its own copy.
+    damaged: Option<String>,
     logged_at: Instant,
 }
 
@@ -117,6 +119,7 @@ impl UploadTarget {
             failures: 0,
             last_contact: now,
             status: TransferStatus::default(),
+            damaged: None,
             logged_at: now,
         }
     }
@@ -161,6 +164,7 @@ impl Snapshots {
         self.track_followers(cx, targets);
         self.poll_followers(cx, fx);
         self.read_checkpoint(cx, fx);
+        self.verify_offered(fx);
         self.make_offers(cx, fx);
     }
 
@@ -344,34 +348,38 @@ impl Snapshots {
                     follower.status.received = report.status.received;
                     follower.fail(id, cause, fx);
                 }
-                if let Some(name) = report.damaged {
-                    self.verify_offered(&name, fx);
-                }
+                follower.damaged = report.damaged;
             }
         }
     }
 
     /// Checks whether the corruption that a follower has reported is on this member's disk.
-    fn verify_offered(&mut self, name: &str, fx: &mut Effects<'_>) {
-        let uploads = &mut self.uploads;
-        let Some(checkpoint) = &uploads.checkpoint else { return };
-        let segment = SegmentId::parse(name);
-        let work = match (segment, checkpoint.files.get(name)) {
-            (Some(id), Some(file)) => {
-                TaskKind::Verify { id, segment: file.clone(), relocates: None }
-            }
-            (Some(_), None) => return,
-            (None, _) if planted!(VerifyUnreadSnapshot) => {
-                TaskKind::VerifySnapshot(checkpoint.snapshot_file.clone())
-            }
-            // The file is still being read, so the report is about an earlier offer.
-            (None, _) if checkpoint.snapshot_file.is_empty() => return,
-            (None, _) => TaskKind::VerifySnapshot(checkpoint.snapshot_file.clone()),
+    ///
+    /// The report outlasts its offer, because the next checkpoint shares most of its segments.
+    fn verify_offered(&mut self, fx: &mut Effects<'_>) {
+        let Uploads { followers, checkpoint: Some(checkpoint), verifying: verifying @ None } =
+            &mut self.uploads
+        else {
+            return;
         };
-        if planted!(OfferDamagedFileAgain) {
+        let mut is_read = checkpoint.reading.is_empty();
+        plant!(VerifyUnreadSnapshot, is_read = true);
+        plant!(OfferDamagedFileAgain, return);
+        if !is_read {
             return;
         }
-        uploads.verifying = Some((fx.compute(work), stored_file(&checkpoint.saved, segment)));
+        *verifying = followers.values_mut().find_map(|follower| {
+            let name = follower.damaged.take()?;
+            let segment = SegmentId::parse(&name);
+            let work = match segment {
+                Some(id) => {
+                    let segment = checkpoint.files.get(&name)?.clone();
+                    TaskKind::Verify { id, segment, relocates: None }
+                }
+                None => TaskKind::VerifySnapshot(checkpoint.snapshot_file.clone()),
+            };
+            Some((fx.compute(work), stored_file(&checkpoint.saved, segment)))
+        });
     }
 
     /// Starts to read the files of the last snapshot, if a follower waits and they are suitable.
