@@ -13,8 +13,10 @@
 //! - `<!-- repeat until status: 5 -->` repeats each command of the block below it, until it has that
 //!   exit status and the output that the page shows
 //! - `<!-- not run: REASON -->` skips the block below it
+//!
+//! A name server serves the records of a `zone` block to the members that start after it.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
 use std::os::unix::fs::symlink;
 use std::process::{Command, Stdio};
@@ -23,6 +25,7 @@ use std::time::Duration;
 use tempfile::TempDir;
 
 use crate::support::cluster::clean_command;
+use crate::support::dns::MockDnsServer;
 use crate::support::generated::{defined_tests, read, root};
 use crate::support::process::{Process, Signal};
 use crate::support::wait::wait_within;
@@ -43,8 +46,13 @@ const REPEAT_TIMEOUT: Duration = Duration::from_secs(180);
 const MEMBERS: [&str; 3] = ["infra0", "infra1", "infra2"];
 
 /// Lets that cluster keep its leader on an overloaded machine.
-const CLUSTER_VARIABLES: [&str; 3] =
-    ["ETCD_ELECTION_TIMEOUT=5000", "ETCDCTL_DIAL_TIMEOUT=20s", "ETCDCTL_COMMAND_TIMEOUT=30s"];
+const ELECTION_TIMEOUT_MS: u32 = 5000;
+
+/// Lets its clients wait for an overloaded machine.
+const CLIENT_VARIABLES: [&str; 2] = ["ETCDCTL_DIAL_TIMEOUT=20s", "ETCDCTL_COMMAND_TIMEOUT=30s"];
+
+/// The client URL of the member that serves as that cluster's discovery service.
+const DISCOVERY_SERVICE: &str = "http://10.0.1.5:2379";
 
 /// Makes curl retry, because a member that has just started does not respond yet.
 const CURLRC: &str =
@@ -56,7 +64,7 @@ macro_rules! page_tests {
         $(#[test]
         #[ignore = $needs]
         fn $test() {
-            run_page($page);
+            run_page($page, None);
         })*
     };
 }
@@ -98,7 +106,52 @@ page_tests! {
     writes_fail_runbook_works: "docs/runbooks/writes-fail.md", "needs root";
 }
 
-fn run_page(page: &str) {
+/// Defines a module for each way to bootstrap, with the runbooks that reuse a member's flags.
+macro_rules! bootstrap_tests {
+    ($($module:ident: $bootstrap:ident;)*) => {
+        $(mod $module {
+            use super::{Bootstrap, run_page};
+
+            #[test]
+            #[ignore = "needs root"]
+            fn replace_member_runbook_works() {
+                run_page("docs/runbooks/replace-member.md", Some(Bootstrap::$bootstrap));
+            }
+
+            #[test]
+            #[ignore = "needs root"]
+            fn lost_quorum_runbook_works() {
+                run_page("docs/runbooks/lost-quorum.md", Some(Bootstrap::$bootstrap));
+            }
+        })*
+    };
+}
+
+bootstrap_tests! {
+    with_static_list: StaticList;
+    with_v2_discovery: V2Discovery;
+    with_v3_discovery: V3Discovery;
+    with_srv_records: SrvRecords;
+    with_config_file: ConfigFile;
+}
+
+/// How the cluster of a runbook forms.
+///
+/// A runbook prints only the flags that all members have, and tells the reader to keep the others.
+/// So the test adds these settings to every command that starts a member.
+#[derive(Clone, Copy)]
+enum Bootstrap {
+    StaticList,
+    V2Discovery,
+    V3Discovery,
+    /// The members advertise addresses, while the cluster lists the host names of the records.
+    SrvRecords,
+    /// A static list, with all of a member's flags in a file.
+    ConfigFile,
+}
+
+/// Without `bootstrap`, the commands run exactly as printed.
+fn run_page(page: &str, bootstrap: Option<Bootstrap>) {
     let steps = steps(&read(page));
     let mut tools = vec!["ip", "mount"];
     tools.extend(["curl", "etcd", "openssl"].iter().filter(|tool| {
@@ -106,12 +159,16 @@ fn run_page(page: &str) {
             |step| matches!(step, PageStep::Run(example) if example.command.starts_with(*tool)),
         )
     }));
+    if matches!(bootstrap, Some(Bootstrap::V2Discovery)) {
+        tools.push("curl");
+    }
     if sandbox::enter(&["--net", "--mount"], &tools) {
-        let mut runner = PageRunner::new();
+        let mut runner = PageRunner::new(bootstrap);
         for step in &steps {
             match step {
                 PageStep::Run(example) => runner.run(example),
                 PageStep::RestartAfter(example) => runner.restart_after(example),
+                PageStep::ServeZone(zone) => runner.serve_zone(zone),
                 PageStep::Stop => runner.stop_servers(),
                 PageStep::StartCluster(flags) => runner.start_cluster(flags),
                 PageStep::StartMember(member) => runner.start_member(member),
@@ -125,6 +182,7 @@ fn run_page(page: &str) {
 enum PageStep {
     Run(Example),
     RestartAfter(Example),
+    ServeZone(String),
     Stop,
     StartCluster(String),
     StartMember(String),
@@ -153,6 +211,9 @@ fn steps(page: &str) -> Vec<PageStep> {
             block = if is_skipped { Vec::new() } else { commands(&text.join("\n")) };
             let examples = block.iter().map(|it| Example { awaited_status, ..it.clone() });
             steps.extend(examples.map(PageStep::Run));
+        } else if line == "```zone" {
+            let records: Vec<&str> = lines.by_ref().take_while(|line| *line != "```").collect();
+            steps.push(PageStep::ServeZone(records.join("\n")));
         }
         match comment.map(|comment| comment.split_once(": ").unwrap_or((comment, ""))) {
             Some(("run", command)) => steps.push(PageStep::Run(Example::new(command))),
@@ -234,6 +295,17 @@ fn is_server(command: &str) -> bool {
         && !PRINT_FLAGS.iter().any(|flag| command.contains(flag))
 }
 
+/// Converts flags to the keys of a configuration file.
+fn yaml_of(flags: &str) -> String {
+    let mut yaml = String::new();
+    let mut words = flags.split_whitespace().peekable();
+    while let Some(flag) = words.next() {
+        let value = words.next_if(|word| !word.starts_with('-')).unwrap_or("true");
+        yaml.push_str(&format!("{}: {value}\n", flag.trim_start_matches('-')));
+    }
+    yaml
+}
+
 /// A command that keeps running.
 struct Server {
     example: Example,
@@ -256,13 +328,14 @@ struct PageRunner {
     starts: usize,
     /// The additional flags of the runbooks' cluster.
     cluster_flags: String,
+    bootstrap: Option<Bootstrap>,
     /// The variables that the page has exported.
     variables: Vec<(String, String)>,
     dir: TempDir,
 }
 
 impl PageRunner {
-    fn new() -> Self {
+    fn new(bootstrap: Option<Bootstrap>) -> Self {
         let machines = "ip link set lo up
             for host in 5 10 11 12 13; do ip address add 10.0.1.$host dev lo; done
             for dir in /mnt /var/lib; do mount -t tmpfs none $dir; done";
@@ -274,6 +347,7 @@ impl PageRunner {
             servers: Vec::new(),
             starts: 0,
             cluster_flags: String::new(),
+            bootstrap,
             variables: Vec::new(),
             dir,
         }
@@ -286,7 +360,7 @@ impl PageRunner {
             self.variables.push((name.to_owned(), value.to_owned()));
         } else if is_server(text) {
             let mut shell = self.command("sh");
-            shell.args(["-c", &format!("exec {text}")]);
+            shell.args(["-c", &format!("exec {}", self.with_bootstrap_settings(text))]);
             let log = self.dir.path().join(format!("server{}.log", self.starts));
             self.starts += 1;
             let process = Process::start(shell, &log);
@@ -297,6 +371,32 @@ impl PageRunner {
             });
         } else {
             self.attempt(example, 0).unwrap_or_else(|failure| panic!("{failure}"));
+        }
+    }
+
+    /// Completes a command that starts a member. Its member flags must begin with `-name`.
+    fn with_bootstrap_settings(&self, command: &str) -> String {
+        let (Some(bootstrap), Some(name_at)) = (self.bootstrap, command.find(" -name ")) else {
+            return command.to_owned();
+        };
+        let list = self.list_flag();
+        match bootstrap {
+            Bootstrap::StaticList => format!("{command} {list}"),
+            Bootstrap::V2Discovery => {
+                format!("{command} -discovery {DISCOVERY_SERVICE}/v2/keys/token")
+            }
+            Bootstrap::V3Discovery => {
+                format!("{command} -discovery-token token -discovery-endpoints {DISCOVERY_SERVICE}")
+            }
+            Bootstrap::SrvRecords => format!("{command} -discovery-srv example.com"),
+            Bootstrap::ConfigFile => {
+                let (program, flags) = command.split_at(name_at);
+                // The file replaces the variables too.
+                let flags = format!("{flags} {list} -election-timeout {ELECTION_TIMEOUT_MS}");
+                let file = format!("server{}.yaml", self.starts);
+                fs::write(self.dir.path().join(&file), yaml_of(&flags)).expect("a file is written");
+                format!("{program} -config-file {file}")
+            }
         }
     }
 
@@ -342,9 +442,11 @@ impl PageRunner {
         flags.clone_into(&mut self.cluster_flags);
         let endpoints = MEMBERS.map(|member| self.url(member, 2379)).join(",");
         self.run(&Example::new(&format!("export ETCDCTL_ENDPOINTS={endpoints}")));
-        for variable in CLUSTER_VARIABLES {
+        for variable in CLIENT_VARIABLES {
             self.run(&Example::new(&format!("export {variable}")));
         }
+        self.prepare_bootstrap();
+        self.run(&Example::new(&format!("export ETCD_ELECTION_TIMEOUT={ELECTION_TIMEOUT_MS}")));
         self.run(&Example::new("mkdir /var/lib/quorate"));
         for member in MEMBERS {
             self.start_member(member);
@@ -355,15 +457,72 @@ impl PageRunner {
         }
     }
 
+    /// Starts the service from which the members get their list, if they need one.
+    fn prepare_bootstrap(&mut self) {
+        match self.bootstrap {
+            None | Some(Bootstrap::StaticList | Bootstrap::ConfigFile) => {}
+            Some(Bootstrap::V2Discovery) => self.start_discovery_service(&format!(
+                "curl {DISCOVERY_SERVICE}/v2/keys/token/_config/size -XPUT -d value=3"
+            )),
+            Some(Bootstrap::V3Discovery) => self.start_discovery_service(&format!(
+                "quorate put --endpoints {DISCOVERY_SERVICE} /_etcd/registry/token/_config/size 3"
+            )),
+            Some(Bootstrap::SrvRecords) => {
+                let records = MEMBERS.map(|member| {
+                    format!(
+                        "_etcd-server._tcp.example.com. 300 IN SRV 0 0 2380 {member}.example.com.
+                         {member}.example.com. 300 IN A {}",
+                        address_of(member)
+                    )
+                });
+                self.serve_zone(&records.join("\n"));
+            }
+        }
+    }
+
+    fn start_discovery_service(&mut self, create_token: &str) {
+        self.run(&Example::new(&format!(
+            "quorate -data-dir service -listen-peer-urls http://10.0.1.5:2380 \
+             -listen-client-urls {DISCOVERY_SERVICE} -advertise-client-urls {DISCOVERY_SERVICE}"
+        )));
+        self.run(&Example { awaited_status: Some(0), ..Example::new(create_token) });
+    }
+
+    fn serve_zone(&mut self, zone: &str) {
+        let server = MockDnsServer::start();
+        let mut services: BTreeMap<&str, Vec<(&str, u16)>> = BTreeMap::new();
+        for record in zone.lines() {
+            let fields: Vec<&str> =
+                record.split_whitespace().map(|field| field.trim_end_matches('.')).collect();
+            match fields[..] {
+                [name, _, "IN", "A", address] => server.set_host(name, &[address]),
+                [name, _, "IN", "SRV", _, _, port, target] => {
+                    let port = port.parse::<u16>().expect("a port is a number");
+                    services.entry(name).or_default().push((target, port));
+                }
+                _ => panic!("{record:?} is neither an A nor an SRV record"),
+            }
+        }
+        for (name, targets) in services {
+            server.set_srv(name, &targets);
+        }
+        self.variables.push(("ETCD_DISCOVERY_SRV_RESOLVER".to_owned(), server.address()));
+    }
+
     fn start_member(&mut self, member: &str) {
         let (client, peer) = (self.url(member, 2379), self.url(member, 2380));
-        let list = MEMBERS.map(|name| format!("{name}={}", self.url(name, 2380))).join(",");
+        let list = if self.bootstrap.is_none() { self.list_flag() } else { String::new() };
         let flags = self.cluster_flags.replace("NAME", member);
         self.run(&Example::new(&format!(
-            "quorate -name {member} -data-dir /var/lib/quorate/{member} -initial-cluster {list} \
+            "quorate -name {member} -data-dir /var/lib/quorate/{member} {list} \
              -listen-peer-urls {peer} -initial-advertise-peer-urls {peer} \
              -listen-client-urls {client} -advertise-client-urls {client} {flags}"
         )));
+    }
+
+    fn list_flag(&self) -> String {
+        let list = MEMBERS.map(|name| format!("{name}={}", self.url(name, 2380))).join(",");
+        format!("-initial-cluster {list}")
     }
 
     fn url(&self, member: &str, port: u16) -> String {
