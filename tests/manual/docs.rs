@@ -71,14 +71,12 @@ macro_rules! page_tests {
 
 page_tests! {
     readme_commands_work: "README.md", "needs root";
-    bootstrap_page_commands_work: "docs/reference/bootstrap.md", "needs root";
+    clustering_guide_commands_work: "docs/start/clustering.md", "needs root";
     client_page_commands_work: "docs/start/client.md", "needs root";
     configuration_page_commands_work: "docs/reference/configuration.md", "needs root";
     status_page_commands_work: "docs/operate/status.md", "needs root";
     keys_page_commands_work: "docs/start/keys.md", "needs root";
     client_v2_page_commands_work: "docs/reference/client-v2.md", "needs root";
-    keys_v2_page_commands_work: "docs/reference/keys-v2.md", "needs root";
-    discovery_page_commands_work: "docs/operate/discovery.md", "needs root";
     import_page_commands_work: "docs/migrate/import.md", "needs etcd 3.4, root";
     cluster_page_commands_work: "docs/start/cluster.md", "needs root";
     networking_page_commands_work: "docs/operate/networking.md", "needs root";
@@ -86,7 +84,6 @@ page_tests! {
     backups_page_commands_work: "docs/operate/backups.md", "needs root";
     undo_page_commands_work: "docs/operate/undo.md", "needs root";
     continuous_backups_page_commands_work: "docs/operate/continuous-backups.md", "needs root";
-    salvage_page_commands_work: "docs/operate/salvage.md", "needs root";
     membership_page_commands_work: "docs/operate/membership.md", "needs root";
     sizing_page_commands_work: "docs/operate/sizing.md", "needs root";
     backups_runbook_works: "docs/runbooks/backups.md", "needs root";

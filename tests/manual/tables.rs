@@ -115,21 +115,40 @@ fn parse_coverage(text: &str) -> Vec<(&str, &str)> {
     pairs
 }
 
-/// Each part of a message in the first column of the page must be in the sources.
+/// Each part of a message in the first column of these pages must be in the sources.
 #[test]
 fn troubleshooting_messages_exist_in_the_source() {
-    let mut sources = String::new();
-    for dir in ["core/src", "shell/driver/src", "shell/daemon/src"] {
-        read_sources(&root().join(dir), &mut sources);
-    }
-    let page =
-        fs::read_to_string(root().join("docs/operate/troubleshooting.md")).expect("a page is text");
-    let messages = page.lines().filter_map(|line| line.strip_prefix("| `")?.split(" | ").next());
+    let sources = product_sources();
+    let pages = ["docs/operate/troubleshooting.md", "docs/start/clustering.md"]
+        .map(|page| fs::read_to_string(root().join(page)).expect("a page is text"))
+        .concat();
+    let messages = pages.lines().filter_map(|line| line.strip_prefix("| `")?.split(" | ").next());
     for message in messages.flat_map(|cell| cell.split('`').step_by(2)) {
         for fragment in message.split('…').map(str::trim).filter(|fragment| fragment.len() > 3) {
             assert!(sources.contains(fragment), "no message has {fragment:?} of {message:?}");
         }
     }
+}
+
+/// Messages and systemd units send operators to pages, so those must not move.
+#[test]
+fn pages_named_in_messages_and_units_exist() {
+    let mut sources = product_sources();
+    read_sources(&root().join("shell/daemon/packaging/debian"), &mut sources);
+    let is_in_path = |c: char| c.is_ascii_alphanumeric() || "/-".contains(c);
+    let names = sources.split("docs/").skip(1).filter_map(|rest| Some(rest.split_once(".md")?.0));
+    for name in names.filter(|name| name.chars().all(is_in_path)) {
+        let page = format!("docs/{name}.md");
+        assert!(root().join(&page).exists(), "a source names {page}, which does not exist");
+    }
+}
+
+fn product_sources() -> String {
+    let mut sources = String::new();
+    for dir in ["core/src", "shell/driver/src", "shell/daemon/src"] {
+        read_sources(&root().join(dir), &mut sources);
+    }
+    sources
 }
 
 /// Appends all source files under `dir`, joining string literals that continue on the next line.

@@ -133,7 +133,7 @@ fn distant_members_form_join_repair_and_restart_without_a_failed_request() {
     }
 }
 
-/// Prints the table of `docs/operate/sites.md`.
+/// Prints the table of distant members in `docs/reference/performance.md`.
 #[test]
 #[ignore = "needs etcd 3.5"]
 fn distant_members_serve_the_same_requests_as_etcd() {

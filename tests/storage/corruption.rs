@@ -146,7 +146,7 @@ fn differing_member_is_out_of_service_until_it_is_replaced() {
     await_out_of_service(&cluster, 1);
     assert_refuses_clients(&cluster, 1);
 
-    // The remedy of docs/operate/corruption.md.
+    // The remedy of docs/runbooks/data-mismatch.md.
     for member in [0, 2] {
         cluster.start(member);
     }
