@@ -156,6 +156,16 @@ fn token_page_counts_missing_members_and_escapes_html() {
     assert!(page.contains("1 registered, 2 missing"), "{page}");
     assert!(page.contains("&lt;script&gt;") && !page.contains("<script"), "{page}");
     assert!(page.contains("https://disc.example/") && !page.contains("evil"), "{page}");
+
+    for id in [2, 3] {
+        let member = service.url(&format!("{path}/{id}?prevExist=false"));
+        let form = format!("value=m{id}%3Dhttp%3A%2F%2Fa%3A{id}");
+        assert_eq!(service.client.put(&member, &form).expect("the server responds").status, 201);
+    }
+    let mut stream = TcpStream::connect(address).expect("the service listens");
+    stream.write_all(request.as_bytes()).expect("the data is sent");
+    let full = std::io::read_to_string(stream).expect("a page");
+    assert!(full.contains("quorate join") && !full.contains("-discovery "), "{full}");
 }
 
 #[test]

@@ -45,14 +45,22 @@ pub fn page(token: &str, config: &ServiceConfig, [size, members]: &[CallResponse
     } else {
         String::new()
     };
+    let advice = if missing > 0 {
+        format!(
+            "<p>Start it with this flag, the same on all machines:</p>\n\
+             <p><code>-discovery {url}</code></p>\n"
+        )
+    } else {
+        "<p>This token is used up. Put this before the flags of the new member:</p>\n\
+         <p><code>quorate join -endpoints CLIENT_URL</code></p>\n"
+            .into()
+    };
     let body = format!(
         "<header class=\"state {state}\">\n<h1><b>{count}</b> {label}</h1>\n\
          <p>{registered} registered, {missing} missing.</p>\n<p class=\"places\">{slots}</p>\n\
          </header>\n\
          <section class=\"panel\">\n<h2>Members so far</h2>\n<ol>\n{rows}</ol>\n{none}</section>\n\
-         <section class=\"panel\">\n<h2>To add a member</h2>\n\
-         <p>Start it with this flag, the same on all machines:</p>\n\
-         <p><code>-discovery {url}</code></p>\n</section>\n",
+         <section class=\"panel\">\n<h2>To add a member</h2>\n{advice}</section>\n",
         registered = members.len(),
         none = if members.is_empty() { "<p class=\"quiet\">None yet.</p>\n" } else { "" },
     );
