@@ -211,7 +211,8 @@ fn failed_tls_srv_lookup_does_not_fall_back_to_plaintext() {
     let server = zone(&cluster, PLAIN_SRV, &[0]);
     server.set_failing(SSL_SRV, true);
     start(&mut cluster, &server, 0);
-    cluster.await_log(0, &format!("{SSL_SRV}: lookup failed"));
+    let line = cluster.await_log(0, &format!("{SSL_SRV}: lookup failed"));
+    assert!(line.contains(&format!("in the query for {SSL_SRV}")), "{line}");
     assert!(!server.queries().iter().any(|query| query == PLAIN_SRV));
     server.set_failing(SSL_SRV, false);
     assert_serves(&mut cluster);

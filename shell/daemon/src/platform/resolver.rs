@@ -103,12 +103,15 @@ impl DnsResolver {
                         return Ok(records);
                     }
                 }
-                Err(error) => match failure(&error) {
-                    DnsError::Absent => {}
-                    // The server responded with an error, so the next name may still work.
-                    failure if matches!(error, NetError::Dns(_)) => outcome = failure,
-                    failure => return Err(failure),
-                },
+                Err(error) => {
+                    let DnsError::Failed(cause) = failure(&error) else { continue };
+                    // The caller does not know which search domain was appended to its name.
+                    outcome = DnsError::Failed(format!("{cause}, in the query for {name}"));
+                    // Only if the server has responded, the next name may still work.
+                    if !matches!(error, NetError::Dns(_)) {
+                        break;
+                    }
+                }
             }
         }
         Err(outcome)
