@@ -58,6 +58,7 @@ fn check_join(cluster: Cluster) {
         // The member's usual flags may stay.
         command.args(["-replace", "-initial-cluster", &cluster.initial_cluster()]);
         command.args(["-initial-cluster-state=new", "-initial-cluster-token=etcd-cluster"]);
+        command.args(["-discovery", &cluster.url(0, "/v2/keys/token")]);
         command
     };
     let mut second = replace_command(1);
@@ -123,9 +124,9 @@ fn refused_join_reports_the_cause() {
     run(taken).assert_refused(1, "the name infra0 is taken");
     let members = cluster.get(0, "/v2/members").ok();
     assert_eq!(members.at("/members").as_array().map(Vec::len), Some(1), "no member was added");
-    let mut listed = join_command(&cluster, 1, &cluster.url(0, ""));
-    listed.args(["-discovery", &cluster.url(0, "/v2/keys/token")]);
-    assert_eq!(run(listed).status, Some(2), "join discovers the member list itself");
+    let mut forced = join_command(&cluster, 1, &cluster.url(0, ""));
+    forced.arg("-force-new-cluster");
+    assert_eq!(run(forced).status, Some(2));
     assert!(is_absent(&cluster.data_dir(1)));
 }
 

@@ -185,9 +185,13 @@ impl Config {
         if self.endpoints.is_empty() {
             return Err(flag_error("-endpoints is missing").hint(remedy));
         }
-        // A member's usual flags may list the founders, but only the cluster knows its members.
-        let kept =
-            self.first_start.only(|it| !["initial-cluster", "initial-cluster-form"].contains(&it));
+        // A member's usual flags lead to the founders, but only the cluster knows its members.
+        let kept = self.first_start.only(|flag| match flag {
+            "initial-cluster" | "initial-cluster-form" => false,
+            // It also resolves the host names of the peers.
+            "discovery-srv-resolver" => true,
+            _ => !flag.starts_with("discovery"),
+        });
         self.first_start = kept.flag("initial-cluster-state", "existing");
         self.replaces = replaces;
         Ok(self)

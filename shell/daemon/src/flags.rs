@@ -223,7 +223,26 @@ pub(crate) fn parse(
     if !flags::all().any(|flag| (subcommand.accepts)(flag.name)) {
         return Ok(parsed);
     }
+    if parsed.command == Command::Join {
+        check_join(&parsed.settings)?;
+        return merge_settings(parsed, environment, command::join_inherits);
+    }
     merge_settings(parsed, environment, subcommand.accepts)
+}
+
+/// Refuses the flags that ask for another kind of start. A member's usual flags may switch them off.
+fn check_join(settings: &Settings) -> Result<(), Refusal> {
+    let mut settings = settings.clone();
+    settings.sanitize();
+    let flag = if settings.text("force-new-cluster").is_some_and(is_true) {
+        "force-new-cluster"
+    } else if settings.text("proxy").is_some_and(|mode| mode != "off") {
+        "proxy"
+    } else {
+        return Ok(());
+    };
+    Err(syntax_error(format!("quorate join cannot be combined with -{flag}"))
+        .hint(format!("to become a member of a running cluster, remove -{flag}")))
 }
 
 /// Parses `quorate help [COMMAND]`.

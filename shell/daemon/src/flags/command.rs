@@ -294,23 +294,14 @@ static DISCOVERY_FLAGS: [Flag; 5] = [
     ),
 ];
 
-/// The member flags that `quorate join` rejects, mostly because it learns the bootstrap settings
-/// from the cluster.
-const JOIN_EXCLUDED_FLAGS: [&str; 13] = [
-    "discovery",
-    "discovery-srv",
-    "discovery-srv-name",
-    "discovery-srv-timeout",
-    "discovery-proxy",
-    "discovery-fallback",
-    "discovery-token",
-    "discovery-endpoints",
-    "force-new-cluster",
-    "proxy",
-    "peers",
-    "peers-file",
-    "print-config",
-];
+/// The flags that `quorate join` rejects, because no member runs with them.
+const JOIN_EXCLUDED_FLAGS: [&str; 3] = ["peers", "peers-file", "print-config"];
+
+/// Whether `quorate join` takes a flag from the environment and the configuration file too. The
+/// command overrides any other kind of start that those ask for.
+pub(super) fn join_inherits(name: &str) -> bool {
+    (JOIN.accepts)(name) && !matches!(name, "force-new-cluster" | "proxy")
+}
 
 static JOIN_FLAGS: [Flag; 2] = [
     Flag::new(
@@ -591,7 +582,8 @@ static REPLAY: Subcommand = Subcommand {
 static JOIN: Subcommand = Subcommand {
     name: "join",
     about: "Add this member to a running cluster, and start it. If it already has data, only \
-            start it.",
+            start it. The member's usual flags may stay: its initial cluster and its discovery \
+            flags are ignored.",
     own_flags: &JOIN_FLAGS,
     accepts: |name| !JOIN_EXCLUDED_FLAGS.contains(&name),
     statuses: &MEMBER_STATUSES,

@@ -381,6 +381,26 @@ fn config_file_overrides_flags_and_variables() {
 }
 
 #[test]
+fn join_accepts_the_usual_flags_and_ignores_discovery() {
+    use quorate_core::config::{Config, MemberSource};
+
+    for [one, other] in [
+        ["-discovery=http://d/token", "-discovery-fallback=exit"],
+        ["-discovery-token=t", "-discovery-endpoints=http://d:1"],
+        ["-discovery-srv=example.com", "-discovery-srv-name=a"],
+        ["-proxy=off", "-force-new-cluster=false"],
+    ] {
+        let settings = parse_args(&["join", one, other]).unwrap().settings;
+        let config = Config::validate(settings, [0; 32]).unwrap();
+        let bootstrap = config.joining("http://h:1", true).unwrap().bootstrap().unwrap();
+        assert!(matches!(bootstrap.members, MemberSource::Existing(_)), "{one}");
+    }
+    for flag in ["-proxy=on", "-force-new-cluster", "-force-new-cluster='true'"] {
+        assert!(parse_args(&["join", flag]).unwrap_err().syntax, "{flag}");
+    }
+}
+
+#[test]
 fn gateway_collects_repeated_endpoints() {
     let args = ["gateway", "start", "--endpoints=a:1,b:1", "--endpoints", "c:1", "-endpoints=d:1"];
     assert_eq!(parse_args(&args).unwrap().subcommand_flag("endpoints"), Some("a:1,b:1,c:1,d:1"));
