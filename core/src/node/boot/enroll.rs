@@ -11,6 +11,10 @@
 //! not still running on another directory. A learner that only a client may promote is replaced by
 //! such a learner, because the cluster would otherwise gain a voter.
 //!
+//! The old member is the one with this member's peer URLs or name: SRV records list host names where
+//! the flags may have addresses. Without a match, `-replace` refuses, because an addition would leave
+//! the lost member among the voters.
+//!
 //! Among etcd 3.5 to 3.7, this member adds itself as a learner. The replica promotes it later.
 
 mod api;
@@ -60,11 +64,23 @@ pub(super) struct Enrollment {
     errors: Vec<String>,
     attempts: u32,
     call: CallId,
-    /// Whether `-replace` is set.
-    replaces: bool,
+    replacement: Replacement,
     /// Whether the replaced member was a permanent learner. Only the v3 API can add one.
     stays_learner: bool,
     step: EnrollStep,
+}
+
+/// The progress of `-replace`, which removes at most one member.
+#[derive(Debug)]
+enum Replacement {
+    /// The flag is not set.
+    Off,
+    /// No removal was requested yet.
+    Searching,
+    /// The removal of the member with this ID was requested.
+    Requested(String),
+    /// The cluster no longer lists the member with this ID.
+    Removed(String),
 }
 
 #[derive(Debug)]
@@ -74,8 +90,10 @@ enum EnrollStep {
     /// Lists the members again at this time.
     Pausing(Instant),
     Listing,
-    /// Checks at its peer URL whether the member to be replaced is still running.
-    Probing(ListedMember),
+    /// Checks whether the member to be replaced is still running, at its peer URL with this index.
+    Probing(ListedMember, usize),
+    /// Checks whether the endpoint is still connected to that member.
+    CheckingLink(ListedMember),
     Removing(ListedMember),
     /// Adds this member to the cluster of these members.
     Adding(Vec<ListedMember>),
@@ -106,7 +124,7 @@ impl Enrollment {
             api: MembersApi::V2,
             errors: Vec::new(),
             attempts: 0,
-            replaces,
+            replacement: if replaces { Replacement::Searching } else { Replacement::Off },
             stays_learner: false,
             step: EnrollStep::AskingVersion,
         })
@@ -160,8 +178,15 @@ impl Enrollment {
                 Err(failure) => self.handle_read_failure("list the members", failure, fx)?,
             },
             // Any response to the probe means that the old member is running.
-            EnrollStep::Probing(old) if result.is_ok() => return Err(still_running(&old)),
-            EnrollStep::Probing(old) => self.remove(old, fx),
+            EnrollStep::Probing(old, _) if result.is_ok() => return Err(still_running(&old)),
+            EnrollStep::Probing(old, index) => self.probe(old, index + 1, fx),
+            EnrollStep::CheckingLink(old) => match result {
+                Ok(vars) if api::is_in_contact(&vars, &old.id) => {
+                    return Err(self.still_connected(&old));
+                }
+                Ok(_) => self.remove(old, fx),
+                Err(cause) => self.try_next_endpoint(&cause, fx)?,
+            },
             EnrollStep::Removing(old) => match self.api.body(result, 204) {
                 Ok(_) | Err(Failure::Rejected(Rejection::NotFound, _)) => {
                     self.attempts = 0;
@@ -215,7 +240,7 @@ impl Enrollment {
             return false;
         };
         let members = self.api.members(list.clone()).unwrap_or_default();
-        let is_replaced = |member: &&ListedMember| self.replaces && self.has_local_urls(member);
+        let is_replaced = |member: &&ListedMember| self.is_replaced(member);
         members.iter().filter(is_replaced).any(|old| ids.split(',').any(|id| id == old.id))
     }
 
@@ -280,17 +305,21 @@ impl Enrollment {
         members: Vec<ListedMember>,
         fx: &mut Effects<'_>,
     ) -> Result<Option<InitialCluster>, Refusal> {
+        if let Some(old) = self.find_replaced(&members)? {
+            self.probe(old, 0, fx);
+            return Ok(None);
+        }
+        if let Replacement::Requested(id) = &self.replacement {
+            self.replacement = Replacement::Removed(id.clone());
+        }
         if let Some(local) = members.iter().find(|member| self.has_local_urls(member)) {
             if local.name.is_empty() {
                 return self.initial_cluster(&members).map(Some);
             }
-            if !self.replaces {
-                return Err(self.already_started(local));
-            }
-            let url = self.urls.first().map(|url| format!("{url}/members")).unwrap_or_default();
-            self.call = fx.http(Call::get(url, TlsRole::Peer, PROBE_TIMEOUT));
-            self.step = EnrollStep::Probing(local.clone());
-            return Ok(None);
+            return Err(self.already_started(local));
+        }
+        if matches!(self.replacement, Replacement::Searching) {
+            return Err(self.nothing_to_replace(&members));
         }
         if let Some(other) = members.iter().find(|member| member.name == self.name) {
             return Err(Refusal::new(format!("the name {} is taken", self.name))
@@ -299,7 +328,8 @@ impl Enrollment {
                     other.id,
                     redact(&other.peer_urls.join(","))
                 ))
-                .hint("set a different -name for this member"));
+                .hint("if this process takes its place, because its data is lost, add -replace")
+                .hint("only for an additional member, set a different -name"));
         }
         self.attempts += 1;
         self.call = fx.http(self.api.add(&self.endpoint, &self.urls));
@@ -307,7 +337,47 @@ impl Enrollment {
         Ok(None)
     }
 
+    /// Whether `-replace` has yet to remove this member. One without a name has never started, so it
+    /// has lost nothing.
+    fn is_replaced(&self, member: &ListedMember) -> bool {
+        match &self.replacement {
+            Replacement::Off => false,
+            Replacement::Searching => {
+                !member.name.is_empty() && (member.name == self.name || self.has_local_urls(member))
+            }
+            // An endpoint that lags may still list a removed member.
+            Replacement::Requested(id) | Replacement::Removed(id) => member.id == *id,
+        }
+    }
+
+    fn find_replaced(&self, members: &[ListedMember]) -> Result<Option<ListedMember>, Refusal> {
+        let mut candidates = members.iter().filter(|member| self.is_replaced(member));
+        match (candidates.next(), candidates.next()) {
+            (Some(one), Some(other)) => Err(Refusal::new("-replace matches more than one member")
+                .hint(self.compare_with([one, other]))
+                .hint("nothing was changed; correct -name or -initial-advertise-peer-urls")
+                .hint("or remove the lost one with quorate member remove, and omit -replace")),
+            (old, _) => Ok(old.cloned()),
+        }
+    }
+
+    /// Probes the old member's peer URL with this index. After the last one, it moves on to the removal.
+    fn probe(&mut self, old: ListedMember, index: usize, fx: &mut Effects<'_>) {
+        if let Some(url) = old.peer_urls.get(index) {
+            let url = Url::parse(url).map_or_else(|_| url.clone(), |url| url.join("/members"));
+            self.call = fx.http(Call::get(url, TlsRole::Peer, PROBE_TIMEOUT));
+            self.step = EnrollStep::Probing(old, index);
+        } else if self.has_local_urls(&old) {
+            self.remove(old, fx);
+        } else {
+            // It may run on another machine, which a firewall, DNS or a certificate hides from here.
+            self.call = fx.http(api::get(&self.endpoint, "/debug/vars"));
+            self.step = EnrollStep::CheckingLink(old);
+        }
+    }
+
     fn remove(&mut self, old: ListedMember, fx: &mut Effects<'_>) {
+        self.replacement = Replacement::Requested(old.id.clone());
         self.attempts += 1;
         self.call = fx.http(self.api.remove(&self.endpoint, &old.id));
         self.step = EnrollStep::Removing(old);
@@ -327,6 +397,31 @@ impl Enrollment {
     fn has_local_urls(&self, member: &ListedMember) -> bool {
         let is_listed = |url: &Url| member.peer_urls.iter().any(|other| other == url.as_str());
         member.peer_urls.len() == self.urls.len() && self.urls.iter().all(is_listed)
+    }
+
+    /// Describes this member's flags beside the `listed` members.
+    fn compare_with<'a>(&self, listed: impl IntoIterator<Item = &'a ListedMember>) -> String {
+        let urls = Vec::from_iter(self.urls.iter().map(Url::without_userinfo)).join(",");
+        let listed = listed.into_iter().map(|ListedMember { id, name, peer_urls }| {
+            format!("{name:?} ({id}) at {}", redact(&peer_urls.join(",")))
+        });
+        let listed = Vec::from_iter(listed).join(", ");
+        format!("the flags give {:?} at {urls}; the cluster lists {listed}", self.name)
+    }
+
+    fn nothing_to_replace(&self, members: &[ListedMember]) -> Refusal {
+        Refusal::new("-replace matches no member")
+            .hint(self.compare_with(members))
+            .hint("nothing was changed; if the lost member is listed, use its usual flags")
+            .hint("if it is removed already, as after an interrupted replacement, omit -replace")
+    }
+
+    fn still_connected(&self, old: &ListedMember) -> Refusal {
+        let endpoint = self.endpoint.without_userinfo();
+        Refusal::new(format!("member {} is running: {endpoint} is in contact with it", old.id))
+            .hint(self.compare_with([old]))
+            .hint("only a member that has stopped can be replaced; nothing was changed")
+            .hint("if it has just stopped, try again in a few seconds")
     }
 
     fn already_started(&self, local: &ListedMember) -> Refusal {
@@ -363,9 +458,12 @@ impl Enrollment {
                 "another member already has one of {}; the member list shows which one",
                 self.urls.iter().map(ToString::to_string).collect::<Vec<_>>().join(", ")
             )),
-            Rejection::NotFound | Rejection::Other => {
-                refusal.hint("nothing was changed; fix the cause and start this member again")
-            }
+            Rejection::NotFound | Rejection::Other => match &self.replacement {
+                Replacement::Removed(id) => refusal.hint(format!(
+                    "member {id} is removed; fix the cause and start this member without -replace"
+                )),
+                _ => refusal.hint("nothing was changed; fix the cause and start this member again"),
+            },
         }
     }
 }

@@ -317,8 +317,8 @@ static JOIN_FLAGS: [Flag; 2] = [
         "",
         Grammar::Bool,
         "false",
-        "Replace the member that the cluster lists with the same peer URLs. The data directory \
-         must be empty, and the old member must be stopped.",
+        "Replace the member that the cluster lists with the same name or peer URLs. The data \
+         directory must be empty, and the old member must be stopped.",
     ),
 ];
 

@@ -12,6 +12,7 @@ use serde::Deserialize;
 
 use crate::base::http::{Call, CallResponse, Method};
 use crate::base::id::MemberId;
+use crate::base::links::LinkState;
 use crate::base::secret::Secret;
 use crate::base::server_url::ServerUrl;
 use crate::base::time::Duration;
@@ -247,4 +248,12 @@ pub(super) fn server_version(response: &CallResponse) -> Option<Version> {
         etcdserver: String,
     }
     Version::parse(&serde_json::from_slice::<Body>(&response.body).ok()?.etcdserver)
+}
+
+/// Whether the response to `GET /debug/vars` comes from the member `id`, or shows a stream with it.
+/// etcd reports no streams.
+pub(super) fn is_in_contact(response: &CallResponse, id: &str) -> bool {
+    let vars: serde_json::Value = serde_json::from_slice(&response.body).unwrap_or_default();
+    let link = LinkState::deserialize(&vars["quorate.health"]["links"][id]).unwrap_or_default();
+    vars["raft.status"]["id"].as_str() == Some(id) || link.incoming || link.outgoing
 }

@@ -192,6 +192,51 @@ fn replace_removes_old_member_before_adding() {
     assert_eq!(list.as_deref(), Some("a=http://h0:2380,infra1=http://h1:2380"));
 }
 
+/// Lists `infra0` and these further members to an enrollment with `-replace`.
+fn replace_among(others: &str) -> Result<Result<Harness, String>, Refusal> {
+    let list = MEMBERS.replace("]}]}", &format!("]}},{others}]}}"));
+    Harness::begin("http://h0:2379", true).respond(200, &list)
+}
+
+#[test]
+fn replace_matches_the_name_unless_that_member_runs() {
+    let probing = || {
+        let old = r#"{"id":"b","name":"infra1","peerURLs":["http://x:1","http://y:1"]}"#;
+        let mut harness = expect_pending(replace_among(old));
+        assert_eq!(harness.last_request(), "GET http://x:1/members");
+        let mut harness = expect_pending(harness.respond(0, ""));
+        assert_eq!(harness.last_request(), "GET http://y:1/members");
+        harness
+    };
+    let with_link = |incoming: bool| {
+        let links = serde_json::json!({"b": {"incoming": incoming, "outgoing": false}});
+        let vars = serde_json::json!({"quorate.health": {"links": links}});
+        expect_pending(probing().respond(0, "")).respond(200, &vars.to_string())
+    };
+    for outcome in [probing().respond(200, "[]"), with_link(true)] {
+        assert!(outcome.err().unwrap().message.starts_with("member b is running"));
+    }
+    let mut harness = expect_pending(with_link(false));
+    assert_eq!(harness.last_request(), "DELETE http://h0:2379/v2/members/b");
+    // The removal takes effect, although its response is lost.
+    let mut harness = expect_pending(expect_pending(harness.respond(0, "")).respond(200, MEMBERS));
+    assert_eq!(harness.last_request(), "POST http://h0:2379/v2/members");
+    let refusal = harness.respond(400, "too many learners").err().unwrap();
+    assert!(refusal.hints[0].ends_with("without -replace"), "{refusal:?}");
+}
+
+#[test]
+fn replace_needs_exactly_one_match() {
+    let refusal = Harness::begin("http://h0:2379", true).respond(200, MEMBERS).err().unwrap();
+    assert_eq!(refusal.message, "-replace matches no member");
+    assert!(refusal.hints[2].ends_with("omit -replace"), "{refusal:?}");
+    let two = r#"{"id":"b","name":"infra1","peerURLs":["http://h2:2380"]},
+        {"id":"c","name":"infra2","peerURLs":["http://h1:2380"]}"#;
+    assert_eq!(replace_among(two).err().unwrap().message, "-replace matches more than one member");
+    let added = replace_among(r#"{"id":"b","peerURLs":["http://h1:2380"]}"#).unwrap().err();
+    assert_eq!(added.as_deref(), Some("a=http://h0:2380,infra1=http://h1:2380"));
+}
+
 #[test]
 fn permanent_learner_is_replaced_by_a_learner() {
     let lost =
