@@ -137,7 +137,11 @@ pub(super) fn already_registered(
         local.registration.key
     ))
     .hint("if its data is in another directory, start it with that -data-dir")
-    .hint("if it is lost, or the bootstrap has failed, use a new discovery token for all members")
+    .hint(
+        "if it is lost, and the other members have a quorum, run 'quorate join -replace -endpoints \
+         CLIENT_URL' with this member's usual flags. Without a quorum, follow 'quorate status'",
+    )
+    .hint("only if the cluster has never formed, use a new discovery token for all members")
 }
 
 /// This member's key belongs to a member with the same peer URLs and another name.

@@ -177,6 +177,7 @@ fn existing_key_is_accepted_only_after_a_lost_response() {
         if is_lost {
             assert_eq!(script.status, Ok(DiscoveryStatus::Complete(list(LOCAL))));
         } else {
+            script.assert_refused("member \"a\" has previously registered", "join -replace");
             script.assert_refused("member \"a\" has previously registered", "new discovery token");
         }
         assert_eq!(script.client.record_is_wrong(), !is_lost);
