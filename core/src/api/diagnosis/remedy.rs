@@ -58,7 +58,8 @@ impl fmt::Display for Survivor {
             return write!(
                 f,
                 "{force} {label} with -force-new-cluster: no member that responds reports newer \
-                 data. Then add the others with quorate join, and empty data directories"
+                 data. Then move the data directory of each other member aside, and add that \
+                 member with quorate join"
             );
         }
         write!(
@@ -143,8 +144,8 @@ impl fmt::Display for QuorumRemedy {
             Self::ChooseLog([one, other]) => write!(
                 f,
                 "stop all members, and copy their data directories. Then start either {} or {} with \
-                 -force-new-cluster, which discards the writes that only the other has. Add the other \
-                 members again, with empty directories",
+                 -force-new-cluster, which discards the writes that only the other has. Then move \
+                 the data directory of each other member aside, and add that member with quorate join",
                 one.label, other.label
             ),
             Self::RepairDisks => {

@@ -22,6 +22,7 @@ fn forced_start_is_suggested_for_the_newest_log_if_a_majority_has_lost_data() {
     let first = &report.findings[0];
     assert!(first.what.ends_with("reachable, but infra2 and infra3 cannot vote"), "{first:?}");
     assert!(first.remedy.contains("start infra2 with -force-new-cluster"), "{first:?}");
+    assert!(first.remedy.contains("directory of each other member aside"), "{first:?}");
 }
 
 #[test]
