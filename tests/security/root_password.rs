@@ -3,7 +3,7 @@
 use std::fs;
 
 use crate::support::cluster::Cluster;
-use crate::support::refusal::assert_refused;
+use crate::support::refusal::{self, assert_refused};
 use crate::support::undo::{assert_prints, command, put, run};
 use crate::support::wait::wait_for;
 
@@ -69,6 +69,31 @@ fn root_password_closes_an_open_cluster_and_undoes_no_later_change() {
     start_with_password(&mut cluster, 0);
     cluster.await_log(0, "auth stays disabled");
     assert_eq!(run(&cluster, "get k", 0), "k\nv\n");
+}
+
+#[test]
+fn root_password_file_may_be_missing_only_while_auth_is_enabled() {
+    let mut cluster = Cluster::new(1);
+    let without_file = |cluster: &Cluster| {
+        let mut member = cluster.command(0);
+        member.args(["-initial-cluster", &cluster.initial_cluster()]);
+        member.arg("-root-password-file").arg(cluster.dir().join("missing"));
+        member
+    };
+    let assert_needs_file = |cluster: &Cluster| {
+        let exit = refusal::run(without_file(cluster));
+        assert_eq!(exit.status, Some(1), "{exit:?}");
+        assert!(exit.output.contains("cannot use -root-password-file"), "{exit:?}");
+    };
+    assert_needs_file(&cluster);
+    start_with_password(&mut cluster, 0);
+    assert_prints(&cluster, "get k --command-timeout 60s", 1, "user name is empty");
+    cluster.kill(0);
+    cluster.start_with(0, without_file(&cluster));
+    assert_prints(&cluster, "get k --command-timeout 60s", 1, "user name is empty");
+    run(&cluster, "auth disable --user root:secret --command-timeout 60s", 0);
+    cluster.kill(0);
+    assert_needs_file(&cluster);
 }
 
 #[test]

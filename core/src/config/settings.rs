@@ -62,6 +62,9 @@ pub struct Settings {
     /// The hash of the password in `-root-password-file`. A recording redacts it like any other.
     #[serde(default)]
     pub(crate) root_hash: Option<String>,
+    /// Why that file is unreadable. The member then serves only if auth is already enabled.
+    #[serde(default)]
+    pub(crate) root_password_error: Option<String>,
     #[serde(skip)]
     parsed: ParsedCache,
 }
@@ -130,6 +133,7 @@ impl Settings {
             rejoin_cause: None,
             thresholds: Thresholds::DEFAULT,
             root_hash: None,
+            root_password_error: None,
             parsed: ParsedCache(OnceBox::new()),
         }
     }

@@ -12,7 +12,7 @@ use crate::state::v2::auth::password::hash_with_cost;
 /// a file, and `entropy` is random bytes.
 ///
 /// # Errors
-/// The file is unreadable, or is not one line of text.
+/// The file is not one line of text.
 pub fn load_root_password(
     config: &mut Config,
     settings: &Settings,
@@ -24,7 +24,14 @@ pub fn load_root_password(
         Refusal::new(format!("cannot use -root-password-file {path}: {cause}"))
             .hint("name a readable file that has root's password as its only line, in UTF-8")
     };
-    let content = read(path).map_err(|cause| refuse(&cause))?;
+    let content = match read(path) {
+        Ok(content) => content,
+        // An operator may delete the file after the setup. Only the node can know if that is over.
+        Err(cause) => {
+            config.first_start.root_password_error = Some(refuse(&cause).message);
+            return Ok(());
+        }
+    };
     let (password, salt) =
         (parse(&content).map_err(refuse)?, core::array::from_fn(|at| entropy[at]));
     set_root_hash(config, hash_with_cost(config.v3.password_cost, password, salt));

@@ -70,7 +70,8 @@ pub const V3: &[Flag] = &[
         "root-password-file",
         "PATH",
         "Path to a file with the first password of the v3 user root. The member creates root and \
-         enables auth before it serves any client, unless that was done before.",
+         enables auth before it serves any client, unless that was done before. While auth is \
+         enabled, the file may be missing.",
     ),
     Flag::count(
         "bcrypt-cost",

@@ -6,11 +6,15 @@
 //! The role `root` is added last. `auth enable` adds it too. So if it exists while auth is off, an
 //! operator has disabled auth, and a restart must not undo that. A role that is older than root's
 //! grant is no such evidence.
+//!
+//! Without a readable file, the member serves only a state in which auth is enabled. It exits if it
+//! has caught up and auth is still off, so a missing file never leaves the store open.
 
 use serde::{Deserialize, Serialize};
 
+use crate::base::error::Refusal;
 use crate::base::time::Instant;
-use crate::internal::{Effects, Notice, Output};
+use crate::internal::{Effects, Exit, Notice, Output};
 use crate::node::replica::context::Context;
 use crate::proto::auth::{
     EmptyRequest, RoleAddRequest, RoleRequest, UserAddRequest, UserGrantRoleRequest, UserRequest,
@@ -75,14 +79,25 @@ impl AuthSetup {
         hash.filter(|_| !self.is_done && !cx.state.alarms.has(AlarmType::Corrupt))
     }
 
+    /// Why the file is unreadable, while it may still be needed.
+    fn file_error<'a>(&self, cx: &'a Context) -> Option<&'a str> {
+        cx.config.first_start.root_password_error.as_deref().filter(|_| !self.is_done)
+    }
+
     /// Whether the applied state would let in clients that this member must refuse.
     pub(crate) fn is_pending(&self, cx: &Context) -> bool {
+        if self.file_error(cx).is_some() {
+            return !cx.state.users.as_image().enabled();
+        }
         self.hash(cx).is_some()
             && Step::next(cx.state.users.as_image(), self.is_role_older).is_some()
     }
 
     /// `None` until the member has caught up, because an old state may lack a finished setup.
     pub(crate) fn deadline(&self, cx: &Context) -> Option<Instant> {
+        if self.file_error(cx).is_some() {
+            return cx.ready.then_some(cx.now);
+        }
         self.hash(cx).filter(|_| cx.ready && cx.state.mode().has_v3())?;
         let next = Step::next(cx.state.users.as_image(), self.is_role_older);
         Some(self.retry.filter(|(step, _)| Some(*step) == next).map_or(cx.now, |(_, at)| at))
@@ -90,6 +105,16 @@ impl AuthSetup {
 
     pub(crate) fn advance(&mut self, cx: &mut Context, fx: &mut Effects<'_>) {
         let is_due = self.deadline(cx).is_some_and(|at| at <= cx.now);
+        if let Some(error) = self.file_error(cx).filter(|_| is_due) {
+            self.is_done = cx.state.users.as_image().enabled();
+            if !self.is_done {
+                let refusal = Refusal::new(error)
+                    .hint("auth is off, so this member needs a readable file with root's password")
+                    .hint("to serve clients without auth, remove -root-password-file");
+                cx.exit.get_or_insert_with(|| Exit::refused(refusal));
+            }
+            return;
+        }
         let Some(hash) = self.hash(cx).filter(|_| is_due) else { return };
         let users = cx.state.users.as_image();
         let Some(step) = Step::next(users, self.is_role_older) else {
