@@ -11,7 +11,7 @@
 //!   `<!-- cluster: FLAGS -->`, its members get more flags, in which `NAME` is the member's name
 //! - `<!-- start: infra2 -->` starts a member of that cluster again
 //! - `<!-- repeat until status: 5 -->` repeats each command of the block below it, until it has that
-//!   exit status and the output that the page shows
+//!   exit status and the output that the page shows. It also applies to a `run` comment below it
 //! - `<!-- not run: REASON -->` skips the block below it
 //!
 //! A name server serves the records of a `zone` block to the members that start after it.
@@ -213,7 +213,9 @@ fn steps(page: &str) -> Vec<PageStep> {
             steps.push(PageStep::ServeZone(records.join("\n")));
         }
         match comment.map(|comment| comment.split_once(": ").unwrap_or((comment, ""))) {
-            Some(("run", command)) => steps.push(PageStep::Run(Example::new(command))),
+            Some(("run", command)) => {
+                steps.push(PageStep::Run(Example { awaited_status, ..Example::new(command) }));
+            }
             Some(("restart after", command)) => {
                 steps.push(PageStep::RestartAfter(Example::new(command)));
             }
