@@ -5,7 +5,7 @@ use std::process::Command;
 
 use crate::support::binary;
 use crate::support::cluster::{Cluster, dir_contents};
-use crate::support::refusal::{ProcessExit, exec_command, printed_command, run};
+use crate::support::refusal::{ProcessExit, exec_command, printed, printed_command, run};
 use crate::support::wait::wait_until;
 
 fn wal_dir(cluster: &Cluster, member: usize) -> PathBuf {
@@ -101,9 +101,26 @@ fn single_member_with_a_truncated_log_starts_only_after_the_printed_command() {
         cluster.kill(0);
         shell(&cluster, 0, r#"truncate -s 10000 "$WAL"/*.wal"#);
         let exit = assert_refused(&cluster, 0, "has 10000 bytes, but it had");
-        shell(&cluster, 0, exit.output.rsplit('\'').nth(1).expect("the last hint has a command"));
+        shell(&cluster, 0, printed(&exit.output, "last resort"));
         assert_restarts_with_key(&mut cluster);
     }
+}
+
+#[test]
+fn printed_commands_work_on_a_path_with_a_blank_and_a_quote() {
+    let mut cluster = single_member(false);
+    cluster.put(0, "/lost", &"x".repeat(20_000));
+    cluster.kill(0);
+    shell(&cluster, 0, r#"truncate -s 10000 "$WAL"/*.wal; mv "$DATA" "it's here""#);
+    let mut start = cluster.command(0);
+    start.arg("-data-dir").arg(cluster.dir().join("it's here"));
+    let exit = run(start);
+    let mut salvage = exec_command(printed(&exit.output, "recent backup"));
+    let output = salvage.current_dir(cluster.dir()).output().expect("there is a shell");
+    assert!(cluster.dir().join("salvaged.backup").exists(), "{output:?}");
+    shell(&cluster, 0, printed(&exit.output, "last resort"));
+    shell(&cluster, 0, r#"mv "it's here" "$DATA""#);
+    assert_restarts_with_key(&mut cluster);
 }
 
 #[test]

@@ -65,7 +65,10 @@ fn damaged_log_in_wal_dir_is_salvaged_up_to_the_damage_or_beyond() {
     assert_prints("verify", &dir, 0, &["is intact", "3 v3 keys"]);
     let file = damage(&log, "wal", "broken");
     let start = refusal::run(cluster.command(0));
-    assert!(start.output.contains(&format!("'quorate salvage {}'", dir.display())), "{start:?}");
+    assert!(
+        start.output.contains(&format!(": quorate salvage {} -to ", dir.display())),
+        "{start:?}"
+    );
 
     let before = [&dir, &log].map(|dir| dir_contents(dir));
     assert_prints("verify", &dir, 1, &[&format!("damaged: {}", file.display()), "quorate salvage"]);

@@ -9,7 +9,7 @@ pub(crate) fn words(words: &[String]) -> String {
 }
 
 /// Quotes a word for a POSIX shell, if it needs that.
-pub(crate) fn quote(word: &str) -> String {
+pub fn quote(word: &str) -> String {
     let is_plain = |c: char| c.is_ascii_alphanumeric() || "-_=+.,:/@%".contains(c);
     if !word.is_empty() && word.chars().all(is_plain) {
         return word.into();

@@ -1,25 +1,17 @@
 //! The fatal errors of discovery, worded as in etcd and its clustering guide.
 
 use alloc::format;
-use alloc::string::String;
+use alloc::string::{String, ToString as _};
 
 use super::registration::Registrant;
 use super::response::join_values;
 use super::{DiscoveryEntry, DiscoveryToken, Registration};
+use crate::base::command_line::quote;
 use crate::base::error::Refusal;
 use crate::base::secret::redact;
 
 const NEW_TOKEN_HINT: &str = "a token forms only one cluster: create a new token for this cluster, and \
                          use it on all its members";
-
-/// Quotes `text` for a shell, if it needs that.
-pub(super) fn shell_word(text: &str) -> String {
-    if text.chars().all(|c| c.is_ascii_alphanumeric() || "/_-.:".contains(c)) {
-        text.into()
-    } else {
-        format!("'{}'", text.replace('\'', r"'\''"))
-    }
-}
 
 /// The URL or the v3 key of the cluster's size.
 fn size_location(token: &DiscoveryToken) -> String {
@@ -38,21 +30,21 @@ fn entry_location(token: &DiscoveryToken, entry: &DiscoveryEntry) -> String {
 }
 
 fn etcdctl(token: &DiscoveryToken) -> String {
-    format!("etcdctl --endpoints {}", token.server())
+    format!("etcdctl --endpoints {}", quote(&token.server().to_string()))
 }
 
 pub(super) fn set_size_command(token: &DiscoveryToken) -> String {
-    let location = size_location(token);
+    let location = quote(&size_location(token));
     match token.v3_options() {
         None => format!("curl -X PUT {location} -d value=3"),
-        Some(_) => format!("{} put {} 3", etcdctl(token), shell_word(&location)),
+        Some(_) => format!("{} put {location} 3", etcdctl(token)),
     }
 }
 
 fn list_command(token: &DiscoveryToken) -> String {
     match token.v3_options() {
-        None => format!("curl {}", token.url("")),
-        Some(_) => format!("{} get --prefix {}", etcdctl(token), shell_word(&token.key("members"))),
+        None => format!("curl {}", quote(&token.url(""))),
+        Some(_) => format!("{} get --prefix {}", etcdctl(token), quote(&token.key("members"))),
     }
 }
 

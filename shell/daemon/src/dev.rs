@@ -1,13 +1,12 @@
 //! `quorate dev`: an [embedded](crate::embed) cluster of three members, on fixed ports.
 
-use std::path::PathBuf;
 use std::process::ExitCode;
 use std::sync::Arc;
 use std::time::Duration;
 
 use quorate_core::Config;
 use quorate_core::base::error::Refusal;
-use quorate_core::internal::{Exit, StopCause};
+use quorate_core::internal::{Exit, StopCause, shell_quote};
 
 use crate::embed::{Cluster, ClusterBuilder, MemberPorts};
 use crate::exit::print_exit;
@@ -71,8 +70,8 @@ fn print_welcome(cluster: &Cluster) {
     let [first, second] = [0, 1].map(|member| format!("127.0.0.1:{}", PORTS[member].client));
     console::line(format_args!("Status page: http://{first}/"));
     // After `cargo run`, the binary is not on the path.
-    let binary = PathBuf::from(std::env::args_os().next().unwrap_or_default());
-    let binary = binary.display();
+    let binary = std::env::args_os().next().unwrap_or_default();
+    let binary = shell_quote(&binary.to_string_lossy());
     console::line("Try this in another terminal; etcdctl works too:");
     console::line(format_args!("  {binary} put greeting hello"));
     console::line(format_args!("  {binary} get greeting --endpoints {second}"));

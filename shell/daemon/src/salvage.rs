@@ -8,6 +8,7 @@ use std::path::Path;
 use std::process::ExitCode;
 
 use quorate_core::base::error::Refusal;
+use quorate_core::internal::shell_quote;
 use quorate_core::tools::salvage::{DirHealth, MemberFiles, Salvage};
 
 use crate::backup::BackupFile;
@@ -41,16 +42,21 @@ pub(crate) fn verify(cli: &CommandLine, dir: &str) -> Result<ExitCode, Refusal> 
             Ok(ExitCode::from(EXIT_DEGRADED))
         }
         _ => {
-            let flags = wal_dir.map(|dir| format!(" -wal-dir {dir}")).unwrap_or_default();
-            let result = match is_complete {
-                Some(true) => "' saves all data as a backup: nothing is lost",
-                Some(false) => "' saves the intact data as a backup, and lists the lost keys",
-                None => " -keep-unverified' may save some data, if you have no backup",
+            let flags = wal_dir.map(|dir| format!(" -wal-dir {}", shell_quote(dir)));
+            let command =
+                format!("quorate salvage {}{}", shell_quote(dir), flags.unwrap_or_default());
+            let (result, flag) = match is_complete {
+                Some(true) => ("saves all data as a backup, so nothing is lost", ""),
+                Some(false) => ("saves the intact data as a backup, and lists the lost keys", ""),
+                None => ("may save some data, if you have no backup", " -keep-unverified"),
             };
             Err(Refusal::new(format!("{dir} is damaged, and its member cannot serve from it"))
-.hint("if the cluster has other members, start them all: they repair this one if they can")
-.hint(REPLACE_HINT)
-                .hint(format!("otherwise, 'quorate salvage {dir}{flags}{result}")))
+                .hint(
+                    "if the cluster has other members, start them all: they repair this one if \
+                     they can",
+                )
+                .hint(REPLACE_HINT)
+                .hint(format!("otherwise, this command {result}: {command}{flag}")))
         }
     }
 }
@@ -87,7 +93,8 @@ pub(crate) fn salvage(cli: &CommandLine, dir: &str) -> Result<ExitCode, Refusal>
         ),
     };
     console::line(format_args!(
-        "{verdict}; restore it with 'quorate restore -from {to}{flags}' and the member's flags"
+        "{verdict}; to restore it, add the member's flags to: quorate restore -from {}{flags}",
+        shell_quote(to)
     ));
     Ok(ExitCode::from(status))
 }

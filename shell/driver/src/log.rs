@@ -18,6 +18,7 @@ use quorate_core::base::member::display_name;
 use quorate_core::base::note::{Note, PeerUrlMismatch};
 use quorate_core::base::transfer::{TransferDirection, TransferStatus};
 use quorate_core::base::url::Url;
+use quorate_core::internal::shell_quote;
 use tracing::{debug, error, info, trace, warn};
 
 pub use crate::compat::log::*;
@@ -446,10 +447,9 @@ fn log_url_mismatch(mismatch: &PeerUrlMismatch) {
             event = "peer_url_mismatch",
             "other members connect to {label} at {registered}, but the flags set {given}. The \
              flags apply only at the first start. If this member has moved, tell the \
-             cluster: curl {client}/v2/members/{} -XPUT -H 'Content-Type: \
-             application/json' -d '{{\"peerURLs\":[{}]}}'",
-            member.id,
-            urls.join(",")
+             cluster: curl {} -XPUT -H 'Content-Type: application/json' -d {}",
+            shell_quote(&format!("{client}/v2/members/{}", member.id)),
+            shell_quote(&format!("{{\"peerURLs\":[{}]}}", urls.join(",")))
         );
     } else {
         warn!(

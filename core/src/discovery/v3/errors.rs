@@ -2,11 +2,12 @@
 
 use alloc::format;
 
+use crate::base::command_line::quote;
 use crate::base::error::Refusal;
 use crate::base::id::ClusterId;
 use crate::base::server_url::ServerUrl;
 use crate::discovery::DiscoveryToken;
-use crate::discovery::refusals::{set_size_command, shell_word};
+use crate::discovery::refusals::set_size_command;
 use crate::proto::call::GrpcFailure;
 
 // Status codes of gRPC.
@@ -99,6 +100,6 @@ pub(super) fn denied(
         .hint(format!(
             "grant that to one of its roles: etcdctl role grant-permission ROLE --prefix readwrite \
              {}",
-            shell_word(&prefix)
+            quote(&prefix)
         ))
 }

@@ -24,6 +24,7 @@ use alloc::format;
 use alloc::string::{String, ToString};
 use alloc::vec::Vec;
 
+use crate::base::command_line::quote;
 use crate::base::error::Refusal;
 use crate::base::http::{Call, CallResponse};
 use crate::base::id::CallId;
@@ -428,8 +429,12 @@ impl Enrollment {
         let ListedMember { id, name, peer_urls } = local;
         let endpoint = self.endpoint.without_userinfo();
         let removal = match self.api {
-            MembersApi::V2 => format!("curl -X DELETE {endpoint}/v2/members/{id}"),
-            MembersApi::V3(_) => format!("quorate member remove {id} --endpoints={endpoint}"),
+            MembersApi::V2 => {
+                format!("curl -X DELETE {}", quote(&format!("{endpoint}/v2/members/{id}")))
+            }
+            MembersApi::V3(_) => {
+                format!("quorate member remove {id} --endpoints={}", quote(&endpoint))
+            }
         };
         Refusal::new(format!("member {id} has already been bootstrapped"))
             .hint(format!("{endpoint} lists it as {name} at {}", redact(&peer_urls.join(","))))

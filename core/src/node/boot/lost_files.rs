@@ -4,6 +4,7 @@ use alloc::format;
 use alloc::string::String;
 use alloc::sync::Arc;
 
+use crate::base::command_line::quote;
 use crate::base::disk::DirEntry;
 use crate::base::failure::{Failure, Remedy};
 use crate::config::Config;
@@ -63,8 +64,8 @@ pub(super) fn check_end(
     }
     Err(failure.last_hint(format!(
         "as a last resort, the only member of a cluster can discard those writes: keep a copy of \
-         its data, run 'rm {}/*.{}', and start it again",
-        config.real_path(ROOT),
+         its data, and before the next start, run: rm {}/*.{}",
+        quote(&config.real_path(ROOT)),
         end_marker::EXTENSION
     )))
 }
@@ -112,8 +113,9 @@ pub(crate) fn with_commands(config: &Config, failure: Failure) -> Failure {
              without the restore, it starts empty"
         ),
         format!(
-            "without a recent backup, first run 'quorate salvage {dir}': it saves the intact data \
-             as a backup, and lists what is lost"
+            "without a recent backup, first save the intact data, and list what is lost. For that, \
+             run: quorate salvage {} -to salvaged.backup",
+            quote(dir)
         ),
     ])
 }

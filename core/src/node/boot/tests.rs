@@ -170,7 +170,7 @@ fn damaged_log_is_named_by_its_real_path_before_the_remedies() {
         };
         assert!(remedy.starts_with("nothing was changed; replace the member"), "{remedy}");
         assert!(join.contains("quorate join") && restore.contains("quorate restore"));
-        assert!(salvage.contains("'quorate salvage dir'"), "{salvage}");
+        assert!(salvage.contains(": quorate salvage dir -to "), "{salvage}");
     }
 }
 

@@ -5,6 +5,7 @@ use alloc::string::String;
 use alloc::vec::Vec;
 
 use super::endpoints::is_own_address;
+use crate::base::command_line::quote;
 use crate::base::member::Member;
 use crate::base::note::Note;
 use crate::base::secret::redact;
@@ -57,7 +58,7 @@ fn url_problem(member: &Member, text: &str, listeners: &[Url]) -> Option<String>
     if url.is_local() && (remote.is_some() || is_own_address(&url, listeners)) {
         let remedy = remote.map_or_else(
             || "and an address that other machines can reach".into(),
-            |peer| peer.with_port(url.scheme(), url.port()),
+            |peer| quote(&peer.with_port(url.scheme(), url.port())),
         );
         return Some(format!(
             "{redacted}, which only its own machine can reach: start it with -advertise-client-urls \

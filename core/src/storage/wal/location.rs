@@ -65,7 +65,8 @@ pub(crate) fn wal_not_found(default_dir: &str, wal_dir: Option<&str>, recorded: 
         Failure::damaged(format!("the log of this member is missing: there is none {location}"))
             .hint("if the log is on a separate disk, mount that disk")
     } else {
-        Failure::damaged(format!("there is no log {location}: it was in {recorded} before"))
-            .hint(format!("start with -wal-dir {recorded}, or move the files of the log first"))
+        Failure::damaged(format!("there is no log {location}: it was in {recorded} before")).hint(
+            format!("start with -wal-dir {}, or move the files of the log first", quote(recorded)),
+        )
     }
 }

@@ -10,6 +10,7 @@ use alloc::vec::Vec;
 use core::net::IpAddr;
 
 use super::{InitialCluster, setup_error};
+use crate::base::command_line::quote;
 use crate::base::error::Refusal;
 use crate::base::secret::redact;
 use crate::base::url::Url;
@@ -173,7 +174,7 @@ fn mismatch(
     .hint(format!(
         "start {name} with -initial-advertise-peer-urls {}, or list it as {} in -initial-cluster \
          on every member",
-        flag.join(","),
+        quote(&flag.join(",")),
         pairs.join(","),
     ))
 }

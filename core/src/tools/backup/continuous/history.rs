@@ -9,6 +9,7 @@ use super::directory::{ArchiveFiles, path_of, scan};
 use super::replay::ChangeReplay;
 use super::restore::{LoadedBase, apply_next_file};
 use crate::base::applied::AppliedEntry;
+use crate::base::command_line::quote;
 use crate::base::error::Refusal;
 use crate::proto::kv::KeyValue;
 use crate::state::v3::keyspace::{KeyChange, KeyspaceImage};
@@ -174,6 +175,6 @@ fn refuse_fork(dir: &str, base: &str, next: i64) -> Refusal {
         .hint("the cluster has returned to an older state, and has lost the last listed changes")
         .hint(format!(
             "--from {} lists the beginning of the later history, and --rev {next} the rest",
-            path_of(dir, base)
+            quote(&path_of(dir, base))
         ))
 }

@@ -8,6 +8,7 @@ use super::archive::{Archive, RestorePoint};
 use super::directory::{ArchiveFiles, read_changes, scan};
 use super::replay::ChangeReplay;
 use crate::base::applied::AppliedEntry;
+use crate::base::command_line::quote;
 use crate::base::error::Refusal;
 use crate::base::time::rfc3339::Rfc3339;
 use crate::state::v3::keyspace::KeyspaceImage;
@@ -130,9 +131,9 @@ fn refuse_undated(
         "the backup was not up to date from {from} to {to}, so it lacks the times of those changes"
     ))
     .hint(format!(
-        "choose another time, or a revision with --rev. 'quorate history --from {} --rev {before} \
-             --prefix KEY' lists them",
-        dir.path()
+        "choose another time, or a revision with --rev. To list them, run: quorate history --from \
+         {} --rev {before} --prefix KEY",
+        quote(dir.path())
     ))
 }
 

@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use quorate_core::internal::shell_quote;
 use rustls::crypto::CryptoProvider;
 use rustls::pki_types::pem::PemObject;
 use rustls::pki_types::{
@@ -39,17 +40,20 @@ pub(super) fn load_identity(
     let signing_key = provider.key_provider.load_private_key(signing_key).map_err(|_| {
         format!(
             "cannot use the key in {key}: it is damaged, or not RSA with at least 2048 bits, ECDSA \
-             on P-256, P-384 or P-521, or Ed25519. Inspect it with openssl pkey -in {key} -noout \
-             -text, or create another with openssl req -newkey rsa:2048"
+             on P-256, P-384 or P-521, or Ed25519. Inspect it with openssl pkey -in {} -noout \
+             -text, or create another with openssl req -newkey rsa:2048",
+            shell_quote(key)
         )
     })?;
     let public = signing_key.public_key();
     let Some(leaf) = chain.iter().position(|one| matches_key(one, public.as_ref())) else {
         return Err(format!(
             "the key in {key} does not match the certificate in {certificate} (subject {}). For a \
-             matching pair, openssl pkey -in {key} -pubout and openssl x509 -in {certificate} \
+             matching pair, openssl pkey -in {} -pubout and openssl x509 -in {} \
              -noout -pubkey print the same key",
-            subjects().join("; ")
+            subjects().join("; "),
+            shell_quote(key),
+            shell_quote(certificate)
         ));
     };
     if leaf > 0 {
@@ -101,7 +105,8 @@ pub(crate) fn read_private_key(path: &str) -> Result<PrivateKeyDer<'static>, Str
     if file.is_encrypted() {
         return Err(format!(
             "the key in {path} is encrypted, which is not supported: remove its password with \
-             openssl pkey -in {path} -out NEW"
+             openssl pkey -in {} -out NEW",
+            shell_quote(path)
         ));
     }
     let found = PrivateKeyDer::pem_slice_iter(file.text.as_bytes()).next();
