@@ -1,5 +1,6 @@
 //! The status of a member, which a view carries besides the replicated state.
 
+use alloc::string::String;
 use alloc::sync::Arc;
 use alloc::vec::Vec;
 
@@ -26,6 +27,8 @@ pub(crate) struct MemberStatus {
     pub(crate) log: Option<LogSummary>,
     /// `None` until the member runs.
     pub(crate) links: Option<Arc<LinkStatus>>,
+    /// Why the member currently refuses peers; `None` until it runs.
+    pub(crate) refusals: Option<Vec<String>>,
     /// Whether this member has led so briefly that a running follower may not have responded yet.
     pub(crate) is_new_leader: bool,
     /// Whether the member has no leader, but its election is not overdue.

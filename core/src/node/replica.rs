@@ -519,6 +519,7 @@ impl Replica {
         self.cx.update_status(self.snapshots.is_rewriting(), has_migrated);
         let has_lost_data = self.data_loss.has_lost_data();
         self.log_comparison.refresh_summary(&mut self.cx, has_lost_data);
+        self.cx.view_dirty |= self.peers.current_refusals.update(self.cx.now);
         if !self.may_publish_view() || !core::mem::take(&mut self.cx.view_dirty) {
             return;
         }
@@ -533,6 +534,7 @@ impl Replica {
             // The log of a detached member exists only in its memory, and it cannot lead.
             log: (!self.directory.is_lost()).then(|| log_comparison::summarize(cx, has_lost_data)),
             links: (!self.directory.is_lost()).then(|| cx.links.status.clone()),
+            refusals: Some(self.peers.current_refusals.causes()),
             is_new_leader: cx.is_new_leader(),
             is_electing: cx.leadership.is_electing,
             client_urls: if ready { Vec::new() } else { cx.config.advertise_client_urls.clone() },

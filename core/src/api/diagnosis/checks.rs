@@ -91,6 +91,9 @@ pub(super) fn findings(
         if let Some(condition) = &member.condition {
             member::check_condition(member.label(), condition, now, &mut found);
         }
+        if let Some((_, own)) = own {
+            member::check_refusals(member, &own.vars.health, now_s, &mut found);
+        }
         let own = members.iter().filter(|(other, _)| other.id == member.id);
         for access in own.flat_map(|(_, responses)| &responses.vars.open_access) {
             found.warn(format!("{} {}", member.label(), access.what), &access.remedy);

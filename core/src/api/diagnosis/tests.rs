@@ -241,6 +241,25 @@ fn each_member_condition_gets_its_severity() {
     }
 }
 
+/// Adds the variable `quorate.health` to the responses of a member.
+fn with_health_report(mut all: Vec<CallResponse>, health: Value) -> Vec<CallResponse> {
+    let mut vars: Value = serde_json::from_slice(&all[1].body).unwrap();
+    vars["quorate.health"] = health;
+    all[1] = response(200, &vars.to_string());
+    all
+}
+
+#[test]
+fn only_current_refusals_are_reported() {
+    let logged = json!({"refusedPeers": [{"at": NOW, "cause": "past"}]});
+    let report = survey(|member| {
+        let current = Vec::from_iter((member == 2).then_some("current"));
+        Ok(with_health_report(responses(member, 1, &logged), json!({"refusals": current})))
+    });
+    let found = Vec::from_iter(report.findings.iter().map(|it| it.what.as_str()));
+    assert_eq!(found, ["infra2 refuses a peer: current"]);
+}
+
 #[test]
 fn election_reason_comes_from_the_winner() {
     let election = |reason: &str| {

@@ -223,6 +223,9 @@ pub struct HealthReport {
     /// The streams to and from each peer, by its ID, unless they have just changed.
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     pub(crate) links: BTreeMap<String, LinkState>,
+    /// Why the member currently refuses peers; `None` until it runs, and in earlier releases.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) refusals: Option<Vec<String>>,
     /// `-election-timeout`; 0 if it is unknown.
     pub(crate) election_timeout_ms: u64,
     /// Whether the member was added as a learner and serves clients, so that it is meant to stay one.
@@ -252,6 +255,7 @@ impl HealthReport {
             leader_priority: view.status().and_then(|status| status.leader_priority),
             round_trips_us: BTreeMap::new(),
             links,
+            refusals: view.status().and_then(|status| status.refusals.clone()),
             election_timeout_ms: view.status().map_or(0, |status| status.election_timeout_ms),
             is_serving_learner: view.status().is_some_and(|status| status.learner_serves)
                 && view.member.is_some_and(|id| needs_manual_promotion(&view.store, id)),

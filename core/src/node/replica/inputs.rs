@@ -62,6 +62,7 @@ impl Replica {
             Input::Stream { peer, direction, is_open } => {
                 cx.links.record(cx.now, peer, direction, is_open);
                 if is_open {
+                    self.peers.current_refusals.forget(peer);
                     self.log_comparison.handle_connection(cx, peer);
                 } else {
                     self.peers.connections.handle_closed_stream(cx, peer);

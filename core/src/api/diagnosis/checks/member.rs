@@ -10,7 +10,7 @@ use crate::api::health::HealthReport;
 use crate::api::health::{EXPIRY_WARNING_DAYS, HealthProblem};
 use crate::base::time::{WallTime, rfc3339};
 use crate::base::transfer::TransferStatus;
-use crate::interface::condition::MemberCondition;
+use crate::interface::condition::{MemberCondition, RefusedPeer};
 
 /// A certificate that expires within this many days is mentioned as advice.
 const EXPIRY_ADVICE_DAYS: i64 = 30;
@@ -24,7 +24,7 @@ const SLOW_NETWORK_MS: f64 = 50.0;
 const MIN_ELECTION_ROUND_TRIPS: u64 = 8;
 /// The largest replication lag, in entries, that is not reported.
 const MAX_NORMAL_LAG: u64 = 5_000;
-/// How long a rejected peer connection is reported.
+/// How long a refusal is reported, if its member does not say whether it still recurs.
 const RECENT_REFUSAL_S: i64 = 300;
 
 pub(super) fn check(member: &MemberReport, own: Option<&HealthReport>, found: &mut FindingList) {
@@ -97,7 +97,6 @@ pub(super) fn check_condition(
     now: WallTime,
     found: &mut FindingList,
 ) {
-    let now_s = now.unix_nanos() / 1_000_000_000;
     for disk in &condition.disks {
         if disk.free < LOW_SPACE_BYTES.min(disk.size / 20) {
             let free = disk.free >> 20;
@@ -126,15 +125,27 @@ pub(super) fn check_condition(
             HealthProblem::CertificateExpiring.remedy(),
         );
     }
-    let mut causes = BTreeSet::new();
-    for refused in &condition.refused_peers {
-        let at = rfc3339::parse(&refused.at).unwrap_or_default() / 1_000_000_000;
-        if now_s - at < RECENT_REFUSAL_S && causes.insert(&refused.cause) {
-            found.warn(
-                format!("{name} refuses a peer: {}", refused.cause),
-                "compare the flags and the data directory of that peer with \
-                 docs/operate/troubleshooting.md",
-            );
-        }
+}
+
+/// Reports why a member refuses peers.
+pub(super) fn check_refusals(
+    member: &MemberReport,
+    own: &HealthReport,
+    now_s: i64,
+    found: &mut FindingList,
+) {
+    let is_recent = |refused: &&RefusedPeer| {
+        now_s - rfc3339::parse(&refused.at).unwrap_or_default() / 1_000_000_000 < RECENT_REFUSAL_S
+    };
+    let logged = member.condition.iter().flat_map(|condition| &condition.refused_peers);
+    let causes: BTreeSet<_> = match &own.refusals {
+        Some(current) => current.iter().collect(),
+        None => logged.filter(is_recent).map(|refused| &refused.cause).collect(),
+    };
+    for cause in causes {
+        found.warn(
+            format!("{} refuses a peer: {cause}", member.label()),
+            "read the log of that peer, and follow docs/runbooks/peer-refused.md",
+        );
     }
 }

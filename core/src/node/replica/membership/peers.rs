@@ -42,7 +42,7 @@ use crate::storage::disk_state::PEERS;
 use crate::storage::origin::OriginKind;
 use crate::storage::peers::{self, PeerRecords};
 use connections::Connections;
-use refusals::RefusalLimiter;
+use refusals::{CurrentRefusals, RefusalLimiter};
 
 /// How long a change of a peer's history may stay unwritten.
 const WRITE_DELAY: Duration = Duration::from_secs(5);
@@ -65,6 +65,8 @@ pub(crate) struct KnownPeers {
     /// Messages of peers whose incarnations are not durable yet.
     pub(crate) held: VecDeque<(Message, Introduction)>,
     refusals: RefusalLimiter,
+    #[serde(default)]
+    pub(crate) current_refusals: CurrentRefusals,
     /// Peers that have another data directory on record for this member.
     rejected_by: BTreeSet<MemberId>,
     /// Members whose release of etcd or Quorate cannot apply the entries of this cluster.
@@ -84,6 +86,7 @@ impl Default for KnownPeers {
             etcd_peers: BTreeSet::new(),
             held: VecDeque::new(),
             refusals: RefusalLimiter::default(),
+            current_refusals: CurrentRefusals::default(),
             rejected_by: BTreeSet::new(),
             incompatible: BTreeSet::new(),
         }
@@ -427,7 +430,7 @@ impl KnownPeers {
         self.record_ack(cx.now, message.from, acked);
     }
 
-    /// Logs why a peer is refused, unless that was logged before.
+    /// Records why a peer is refused, and logs that once.
     pub(crate) fn refuse(
         &mut self,
         cx: &Context,
@@ -435,6 +438,7 @@ impl KnownPeers {
         cause: String,
         fx: &mut Effects<'_>,
     ) {
+        self.current_refusals.record(cx.now, from, &cause);
         if self.refusals.should_log(cx.now, from, &cause) {
             fx.log(Note::PeerRefused { peer: Some(from), cause });
         }

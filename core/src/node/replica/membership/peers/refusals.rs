@@ -1,10 +1,11 @@
-//! Limits how often refused peers are logged.
+//! Limits how often refused peers are logged, and tracks which refusals still recur.
 //!
 //! A refused peer retries, and anyone who can reach the peer port can provoke new causes. So each
 //! pair of peer and cause is logged once, and only a few new pairs a minute.
 
 use alloc::collections::BTreeSet;
 use alloc::string::String;
+use alloc::vec::Vec;
 
 use serde::{Deserialize, Serialize};
 
@@ -16,6 +17,12 @@ const MAX_REMEMBERED: usize = 64;
 const MAX_IN_WINDOW: usize = 16;
 
 const WINDOW: Duration = Duration::from_secs(60);
+
+/// The number of refusals that the status reports.
+const MAX_CURRENT: usize = 4;
+
+/// A refused peer retries within this time, unless it has stopped or was corrected.
+const RETRY_TIMEOUT: Duration = Duration::from_secs(15);
 
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub(super) struct RefusalLimiter {
@@ -46,9 +53,65 @@ impl RefusalLimiter {
     }
 }
 
+/// The refusals that still recur, for the status.
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+pub(crate) struct CurrentRefusals {
+    /// The peer, the cause, and the time of its last occurrence.
+    entries: Vec<(MemberId, String, Instant)>,
+    has_changed: bool,
+}
+
+impl CurrentRefusals {
+    pub(super) fn record(&mut self, now: Instant, from: MemberId, cause: &str) {
+        let known = self.entries.iter_mut().find(|(peer, text, _)| *peer == from && text == cause);
+        if let Some((_, _, at)) = known {
+            *at = now;
+        } else if self.entries.len() < MAX_CURRENT {
+            self.entries.push((from, cause.into(), now));
+            self.has_changed = true;
+        }
+    }
+
+    /// Forgets a peer that has connected. If its messages are still refused, they record it again.
+    pub(crate) fn forget(&mut self, peer: MemberId) {
+        self.retain(|from, _| from != peer);
+    }
+
+    /// Drops the refusals that have ended. Returns whether any has begun or ended since the last call.
+    pub(crate) fn update(&mut self, now: Instant) -> bool {
+        self.retain(|_, at| now.since(at) < RETRY_TIMEOUT);
+        core::mem::take(&mut self.has_changed)
+    }
+
+    pub(crate) fn causes(&self) -> Vec<String> {
+        self.entries.iter().map(|(_, cause, _)| cause.clone()).collect()
+    }
+
+    fn retain(&mut self, keep: impl Fn(MemberId, Instant) -> bool) {
+        let before = self.entries.len();
+        self.entries.retain(|(from, _, at)| keep(*from, *at));
+        self.has_changed |= self.entries.len() < before;
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn refusal_is_current_until_its_peer_connects_or_stops_retrying() {
+        let mut refusals = CurrentRefusals::default();
+        let (start, later) = (Instant::default(), Instant::default() + RETRY_TIMEOUT);
+        refusals.record(start, MemberId(1), "stops");
+        refusals.record(start, MemberId(2), "retries");
+        assert!(refusals.update(start));
+        assert!(!refusals.update(start));
+        refusals.record(later, MemberId(2), "retries");
+        assert!(refusals.update(later));
+        assert_eq!(refusals.causes(), ["retries"]);
+        refusals.forget(MemberId(2));
+        assert!(refusals.update(later) && refusals.causes().is_empty());
+    }
 
     #[test]
     fn refusals_are_deduplicated_and_rate_limited() {
