@@ -8,7 +8,7 @@ use super::activity::Activity;
 use super::applied::AppliedEntries;
 use super::corruption::CorruptionStatus;
 use super::fitness::Fitness;
-use super::id::{LogId, LogOwner};
+use super::id::{LogId, LogOwner, MemberId};
 use super::links::LinkStatus;
 use super::log_summary::LogSummary;
 use super::migration::MigrationStatus;
@@ -29,6 +29,8 @@ pub(crate) struct MemberStatus {
     pub(crate) links: Option<Arc<LinkStatus>>,
     /// Why the member currently refuses peers; `None` until it runs.
     pub(crate) refusals: Option<Vec<String>>,
+    /// The peers that have another data directory on record for this member.
+    pub(crate) rejected_by: Vec<MemberId>,
     /// Whether this member has led so briefly that a running follower may not have responded yet.
     pub(crate) is_new_leader: bool,
     /// Whether the member has no leader, but its election is not overdue.

@@ -535,6 +535,7 @@ impl Replica {
             log: (!self.directory.is_lost()).then(|| log_comparison::summarize(cx, has_lost_data)),
             links: (!self.directory.is_lost()).then(|| cx.links.status.clone()),
             refusals: Some(self.peers.current_refusals.causes()),
+            rejected_by: self.peers.rejected_by(cx),
             is_new_leader: cx.is_new_leader(),
             is_electing: cx.leadership.is_electing,
             client_urls: if ready { Vec::new() } else { cx.config.advertise_client_urls.clone() },

@@ -76,6 +76,7 @@ pub(super) fn findings(
     let has_quorum = histories::check_logs(report, members, &mut found)
         && quorum::check(report, members, results, &mut found);
     histories::check_unlisted(report, leader, results, &mut found);
+    links::check_rejections(members, has_quorum, &mut found);
     links::check(members, &mut found);
     health::check(report, members, has_quorum, &mut found);
     if let Some((capacity, source)) = store {

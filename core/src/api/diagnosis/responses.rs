@@ -281,6 +281,11 @@ impl Responses {
                 || verdict.has(HealthProblem::DirectoryLost))
     }
 
+    /// Whether the peer `id` refuses this member, because it knows it with another data directory.
+    pub(super) fn is_rejected_by(&self, id: &str) -> bool {
+        self.vars.health.rejected_by.iter().any(|peer| peer == id)
+    }
+
     pub(super) fn passes_health_check(&self) -> bool {
         self.health.health == "true"
     }

@@ -226,6 +226,9 @@ pub struct HealthReport {
     /// Why the member currently refuses peers; `None` until it runs, and in earlier releases.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) refusals: Option<Vec<String>>,
+    /// The IDs of the peers that have another data directory on record for this member.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub(crate) rejected_by: Vec<String>,
     /// `-election-timeout`; 0 if it is unknown.
     pub(crate) election_timeout_ms: u64,
     /// Whether the member was added as a learner and serves clients, so that it is meant to stay one.
@@ -248,6 +251,7 @@ impl HealthReport {
         let clock_offsets_ms = clocks.map(|(peer, offset)| (peer.to_string(), *offset)).collect();
         let links = view.links().into_iter().flat_map(|links| &links.settled);
         let links = links.map(|(peer, state)| (peer.to_string(), *state)).collect();
+        let rejected_by = view.status().into_iter().flat_map(|status| &status.rejected_by);
         Self {
             problems,
             clock_offsets_ms,
@@ -255,6 +259,7 @@ impl HealthReport {
             leader_priority: view.status().and_then(|status| status.leader_priority),
             round_trips_us: BTreeMap::new(),
             links,
+            rejected_by: rejected_by.map(MemberId::to_string).collect(),
             refusals: view.status().and_then(|status| status.refusals.clone()),
             election_timeout_ms: view.status().map_or(0, |status| status.election_timeout_ms),
             is_serving_learner: view.status().is_some_and(|status| status.learner_serves)

@@ -1,4 +1,4 @@
-//! Reports the running members that cannot reach each other.
+//! Reports the running members that refuse or cannot reach each other.
 
 use alloc::format;
 use alloc::vec::Vec;
@@ -7,12 +7,32 @@ use super::FindingList;
 use crate::api::diagnosis::report::MemberReport;
 use crate::api::diagnosis::responses::Responses;
 
+/// Reports the members that a peer knows with another data directory.
+pub(super) fn check_rejections(
+    members: &[(&MemberReport, &Responses)],
+    has_quorum: bool,
+    found: &mut FindingList,
+) {
+    let otherwise = if has_quorum { "replace the member" } else { "follow the first remedy" };
+    for (member, own) in members {
+        for (peer, _) in members.iter().filter(|(peer, _)| own.is_rejected_by(&peer.id)) {
+            let (name, peer) = (member.label(), peer.label());
+            found.warn(
+                format!("{peer} refuses a peer: {name} had another data directory before"),
+                format!("if that one has its real data, start {name} on it. Otherwise {otherwise}"),
+            );
+        }
+    }
+}
+
+/// Reports the missing links whose cause no other finding names.
 pub(super) fn check(members: &[(&MemberReport, &Responses)], found: &mut FindingList) {
     for (target, its) in members {
         // Both sides must report the link. A target that has just started does not do so yet.
         let callers = members.iter().filter(|(caller, own)| {
             its.vars.health.links.contains_key(&caller.id)
                 && own.vars.health.links.get(&target.id).is_some_and(|link| !link.outgoing)
+                && !own.is_rejected_by(&target.id)
         });
         let callers = Vec::from_iter(callers.map(|(caller, _)| caller.label()));
         if callers.is_empty() {

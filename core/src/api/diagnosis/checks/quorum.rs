@@ -58,6 +58,7 @@ pub(super) fn check(
         let has_disk_fault = members
             .iter()
             .any(|(it, own)| it.votes && own.verdict().disk_fault().is_some() && !is_lost(own));
+        let rejected = rejected_voters(members);
         let remedy = if has_disk_fault && missing.is_empty() {
             QuorumRemedy::RepairDisks
         } else if !report.formed && !missing.is_empty() {
@@ -70,6 +71,8 @@ pub(super) fn check(
             let voters = members.iter().filter(|(member, _)| member.votes);
             let unable = voters.map(|(member, _)| NamedMember::of(member)).collect();
             QuorumRemedy::RestoreVoters { missing, unable, survivor }
+        } else if !rejected.is_empty() {
+            QuorumRemedy::RestoreVoters { missing, unable: rejected, survivor }
         } else {
             QuorumRemedy::Reconnect(missing)
         };
@@ -122,6 +125,14 @@ pub(super) fn check(
         found.warn(problem + &impact, remedy);
     }
     !writes_fail && present >= majority
+}
+
+/// The voters that another voter knows with an earlier data directory. That record is durable, and
+/// only a quorum can replace a member. So they may never elect a leader without a forced start.
+fn rejected_voters(members: &[Respondent<'_>]) -> Vec<NamedMember> {
+    let voters = || members.iter().filter(|(member, _)| member.votes);
+    let rejected = voters().filter(|(_, own)| voters().any(|(it, _)| own.is_rejected_by(&it.id)));
+    rejected.map(|(member, _)| NamedMember::of(member)).collect()
 }
 
 /// Whether only a learner has a committed entry. The voters then run on older copies, and elect none

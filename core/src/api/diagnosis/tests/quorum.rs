@@ -98,3 +98,25 @@ fn forced_start_is_not_suggested_while_a_member_has_a_leader() {
         assert!(report.findings.iter().all(|it| !it.remedy.contains("-force")), "{report:?}");
     }
 }
+
+/// The links of a member without any stream.
+fn no_links(member: usize) -> Value {
+    let peers = (1..=3).filter(|peer| *peer != member);
+    peers.map(|peer| (peer.to_string(), json!({"outgoing": false, "incoming": false}))).collect()
+}
+
+#[test]
+fn forced_start_is_suggested_if_members_refuse_each_other() {
+    let report = survey(|member| {
+        if member == 3 {
+            return Err("connection refused".to_string());
+        }
+        let health = json!({"rejectedBy": [(3 - member).to_string()], "links": no_links(member)});
+        Ok(with_health_report(leaderless(member, (6, 100), &[]), health))
+    });
+    let remedy = &report.findings[0].remedy;
+    assert!(remedy.starts_with("start infra3") && remedy.contains("-force-new"), "{remedy}");
+    let cause = "infra1 refuses a peer: infra2 had another data directory before";
+    assert!(report.findings.iter().any(|it| it.what == cause), "{report:?}");
+    assert!(report.findings.iter().all(|it| !it.remedy.contains("firewall")), "{report:?}");
+}

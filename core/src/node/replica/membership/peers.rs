@@ -16,6 +16,7 @@ use alloc::collections::{BTreeSet, VecDeque};
 use alloc::format;
 use alloc::string::String;
 use alloc::sync::Arc;
+use alloc::vec::Vec;
 
 use serde::{Deserialize, Serialize};
 
@@ -448,6 +449,11 @@ impl KnownPeers {
     pub(crate) fn handle_replaced(&mut self, cx: &mut Context, peer: MemberId) {
         self.rejected_by.insert(peer);
         self.exit_if_replaced(cx);
+    }
+
+    /// The peers that have made that report, and have not accepted this member since.
+    pub(crate) fn rejected_by(&self, cx: &Context) -> Vec<MemberId> {
+        self.rejected_by.iter().copied().filter(|peer| !cx.links.is_connected(*peer)).collect()
     }
 
     /// Exits the process if enough peers have made that report.
