@@ -13,7 +13,7 @@ use alloc::format;
 use alloc::string::{String, ToString as _};
 use alloc::vec::Vec;
 
-use super::remedy::QuorumRemedy;
+use super::remedy::{QuorumRemedy, tls_remedy};
 use super::report::{ClusterReport, Finding, MemberReport, Severity, UnavailableUrl};
 use super::responses::{EndpointResult, Responses};
 use crate::api::capacity::Capacity;
@@ -134,6 +134,10 @@ fn check_no_members(report: &ClusterReport, results: &[EndpointResult], found: &
         [] => "no endpoint is a member of a cluster".to_string(),
         causes => format!("no member is reachable. {}", causes.join("; ")),
     };
+    if let Some(remedy) = results.iter().find_map(|it| tls_remedy(it.outcome.as_ref().err()?.kind))
+    {
+        return found.add(Severity::Error, problem, remedy);
+    }
     found.add_quorum_loss(problem, QuorumRemedy::StartAll);
     // The endpoints may only be wrong, or out of this client's reach.
     found.cannot_commit = false;

@@ -6,6 +6,7 @@ use alloc::vec::Vec;
 use core::fmt;
 
 use super::report::MemberReport;
+use crate::base::http::call_error::CallErrorKind;
 
 /// A member that a remedy names.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -152,6 +153,21 @@ impl fmt::Display for QuorumRemedy {
                 f.write_str("follow the remedy for each disk or data directory below")
             }
         }
+    }
+}
+
+/// The remedy for an endpoint whose server runs, but has not agreed with this client on TLS.
+pub(super) const fn tls_remedy(kind: CallErrorKind) -> Option<&'static str> {
+    match kind {
+        CallErrorKind::Certificate => Some(
+            "the server is running, but TLS fails. Renew any expired certificate. Name the \
+             cluster's CA with --cacert, and a client certificate with --cert and --key",
+        ),
+        CallErrorKind::WrongScheme => Some(
+            "the server is running, but the URL has the wrong scheme. Use https:// and --cacert \
+             for a port with TLS, and http:// for one without",
+        ),
+        CallErrorKind::Refused | CallErrorKind::Other => None,
     }
 }
 

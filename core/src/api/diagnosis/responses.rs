@@ -15,7 +15,7 @@ use crate::api::progress;
 use crate::api::status::LogReport;
 use crate::api::usage::{self, Usage};
 use crate::base::http::CallResponse;
-use crate::base::http::call_error::CallError;
+use crate::base::http::call_error::{CallError, CallErrorKind};
 use crate::base::id::{ClusterId, MemberId};
 use crate::base::log_summary::LogSummary;
 use crate::base::transfer::TransferStatus;
@@ -181,6 +181,8 @@ impl Responses {
     pub(super) fn parse(replies: Vec<Result<CallResponse, CallError>>) -> Result<Self, CallError> {
         let mut responses: Option<Self> = None;
         let mut first_error = None;
+        // The requests are well-formed, so this is how a TLS port rejects plain HTTP.
+        let is_tls_port = replies.iter().flatten().all(|response| response.status == 400);
         for (path, reply) in STATUS_PATHS.iter().zip(replies) {
             if let ("/health", Err(error), Some(responses)) = (*path, &reply, &mut responses) {
                 responses.health_failure = Some(error.message.clone());
@@ -193,6 +195,10 @@ impl Responses {
         }
         match (responses, first_error) {
             (Some(responses), _) if responses.is_from_member() => Ok(responses),
+            (Some(_), _) if is_tls_port => Err(CallError::new(
+                CallErrorKind::WrongScheme,
+                "it responds with status 400, as a TLS port does to plain HTTP",
+            )),
             (_, Some(error)) => Err(error),
             (Some(_), None) => Err("something other than a member responds there".into()),
             (None, None) => Err("no response".into()),

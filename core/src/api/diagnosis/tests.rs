@@ -207,6 +207,21 @@ fn endpoints_are_named_if_no_member_responds() {
 }
 
 #[test]
+fn tls_mistake_gets_no_advice_to_start_or_restore() {
+    for (outcome, advice) in [
+        (Ok(vec![CallResponse { headers: Vec::new(), ..response(400, "") }]), "https://"),
+        (Err("the certificate is from an unknown CA".to_string()), "--cacert"),
+        (Err("the certificate has expired".to_string()), "Renew"),
+    ] {
+        let report = survey(|_| outcome.clone());
+        assert_eq!(severities(&report), [Severity::Error]);
+        let remedy = &report.findings[0].remedy;
+        assert!(remedy.contains(advice), "{remedy}");
+        assert!(!remedy.contains("start") && !remedy.contains("restore"), "{remedy}");
+    }
+}
+
+#[test]
 fn each_member_condition_gets_its_severity() {
     let certificate = |expiry| json!({"certificates": [{"flag": "cert-file", "subject": "CN=a", "ends": expiry}]});
     let refused = |at| json!({"refusedPeers": [{"at": at, "cause": "another cluster"}]});

@@ -26,6 +26,8 @@ pub enum CallErrorKind {
     Other,
     /// The host has refused the connection, so no process listens there.
     Refused,
+    /// The server responds, but only one side uses TLS.
+    WrongScheme,
 }
 
 impl CallError {

@@ -16,6 +16,8 @@ pub(super) fn describe(error: io::Error) -> io::Error {
     let Some(failure) = failure(&error) else { return error };
     let kind = if tls_error(&error).is_some_and(concerns_certificate) {
         CallErrorKind::Certificate
+    } else if matches!(failure, HandshakeError::NotTls) {
+        CallErrorKind::WrongScheme
     } else {
         CallErrorKind::Other
     };
@@ -174,6 +176,9 @@ mod tests {
         assert_eq!(kind(Error::InvalidCertificate(CertificateError::BadSignature)), certificate);
         assert_eq!(kind(Error::AlertReceived(AlertDescription::UnknownCA)), certificate);
         assert_eq!(kind(Error::AlertReceived(AlertDescription::ProtocolVersion)), other);
-        assert_eq!(kind(Error::InvalidMessage(InvalidMessage::InvalidContentType)), other);
+        assert_eq!(
+            kind(Error::InvalidMessage(InvalidMessage::InvalidContentType)),
+            CallErrorKind::WrongScheme
+        );
     }
 }
