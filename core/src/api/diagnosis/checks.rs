@@ -74,10 +74,10 @@ pub(super) fn findings(
     health::check_leaders(report, results, &mut found);
     histories::check_clusters(members, results, strangers, &mut found);
     let has_quorum = histories::check_logs(report, members, &mut found)
-        && quorum::check(report, members, results, &mut found);
+        && quorum::check(report, members, results, now, &mut found);
     histories::check_unlisted(report, leader, results, &mut found);
     links::check_rejections(members, has_quorum, &mut found);
-    links::check(members, &mut found);
+    links::check(members, now, &mut found);
     health::check(report, members, has_quorum, &mut found);
     if let Some((capacity, source)) = store {
         capacity::check(capacity, source, &mut found);

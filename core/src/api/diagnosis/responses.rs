@@ -18,6 +18,7 @@ use crate::base::http::CallResponse;
 use crate::base::http::call_error::{CallError, CallErrorKind};
 use crate::base::id::{ClusterId, MemberId};
 use crate::base::log_summary::LogSummary;
+use crate::base::time::WallTime;
 use crate::base::transfer::TransferStatus;
 use crate::interface::condition::{LeaderLoss, MemberCondition, OpenAccess};
 use crate::proto::cluster::MembersResponse;
@@ -290,6 +291,12 @@ impl Responses {
     /// Whether the peer `id` refuses this member, because it knows it with another data directory.
     pub(super) fn is_rejected_by(&self, id: &str) -> bool {
         self.vars.health.rejected_by.iter().any(|peer| peer == id)
+    }
+
+    pub(super) fn has_expired_peer_certificate(&self, now: WallTime) -> bool {
+        let mut certificates = self.vars.quorate.iter().flat_map(|it| &it.certificates);
+        certificates
+            .any(|it| it.flag.starts_with("peer-") && matches!(it.days_left(now), Some(..0)))
     }
 
     pub(super) fn passes_health_check(&self) -> bool {

@@ -6,6 +6,7 @@ use alloc::vec::Vec;
 use super::FindingList;
 use crate::api::diagnosis::report::MemberReport;
 use crate::api::diagnosis::responses::Responses;
+use crate::base::time::WallTime;
 
 /// Reports the members that a peer knows with another data directory.
 pub(super) fn check_rejections(
@@ -26,13 +27,20 @@ pub(super) fn check_rejections(
 }
 
 /// Reports the missing links whose cause no other finding names.
-pub(super) fn check(members: &[(&MemberReport, &Responses)], found: &mut FindingList) {
+pub(super) fn check(
+    members: &[(&MemberReport, &Responses)],
+    now: WallTime,
+    found: &mut FindingList,
+) {
     for (target, its) in members {
         // Both sides must report the link. A target that has just started does not do so yet.
         let callers = members.iter().filter(|(caller, own)| {
             its.vars.health.links.contains_key(&caller.id)
                 && own.vars.health.links.get(&target.id).is_some_and(|link| !link.outgoing)
                 && !own.is_rejected_by(&target.id)
+                && !own.is_in_other_cluster_than(its)
+                && !own.has_expired_peer_certificate(now)
+                && !its.has_expired_peer_certificate(now)
         });
         let callers = Vec::from_iter(callers.map(|(caller, _)| caller.label()));
         if callers.is_empty() {

@@ -4,12 +4,13 @@ use alloc::format;
 use alloc::string::{String, ToString as _};
 use alloc::vec::Vec;
 
-use super::FindingList;
-use crate::api::diagnosis::remedy::{NamedMember, QuorumRemedy, Survivor, labels};
+use super::{FindingList, Severity};
+use crate::api::diagnosis::remedy::{NamedMember, QuorumRemedy, Survivor, labels, tls_remedy};
 use crate::api::diagnosis::report::{ClusterReport, MemberReport, MemberRole};
 use crate::api::diagnosis::responses::{EndpointResult, Responses};
 use crate::api::health::HealthProblem;
 use crate::base::http::call_error::CallErrorKind;
+use crate::base::time::WallTime;
 
 type Respondent<'a> = (&'a MemberReport, &'a Responses);
 
@@ -18,17 +19,19 @@ pub(super) fn check(
     report: &ClusterReport,
     members: &[Respondent<'_>],
     results: &[EndpointResult],
+    now: WallTime,
     found: &mut FindingList,
 ) -> bool {
     let voters: Vec<&MemberReport> = report.members.iter().filter(|member| member.votes).collect();
     let present = voters.iter().filter(|member| member.is_reachable()).count();
     let majority = voters.len() / 2 + 1;
-    // A member that fails a TLS handshake is running, and may be healthy.
-    let is_unverified = |member: &MemberReport| {
-        let own = results.iter().filter(|result| result.url == member.url);
-        let mut errors = own.filter_map(|result| result.outcome.as_ref().err());
-        errors.any(|error| error.kind == CallErrorKind::Certificate)
+    let error_kind = |member: &MemberReport| {
+        let mut own = results.iter().filter(|result| result.url == member.url);
+        own.find_map(|result| Some(result.outcome.as_ref().err()?.kind))
     };
+    // A member that fails a TLS handshake is running, and may be healthy.
+    let is_unverified =
+        |member: &MemberReport| error_kind(member) == Some(CallErrorKind::Certificate);
     let missing = voters.iter().filter(|it| !it.is_reachable() && !is_unverified(it));
     let missing: Vec<NamedMember> = missing.map(|member| NamedMember::of(member)).collect();
     let unable = members.iter().filter(|(it, own)| report.formed && it.votes && own.cannot_vote());
@@ -76,7 +79,16 @@ pub(super) fn check(
         } else {
             QuorumRemedy::Reconnect(missing)
         };
-        found.add_quorum_loss(problem, remedy);
+        let expired =
+            members.iter().filter(|(it, own)| it.votes && own.has_expired_peer_certificate(now));
+        let expired = Vec::from_iter(expired.map(|(member, _)| NamedMember::of(member)));
+        if matches!(remedy, QuorumRemedy::Reconnect(_)) && !expired.is_empty() {
+            let remedy = format!("renew the expired peer certificate of {}", labels(&expired));
+            found.add(Severity::Error, problem, remedy);
+            found.cannot_commit = true;
+        } else {
+            found.add_quorum_loss(problem, remedy);
+        }
     }
     for member in report.members.iter().filter(|member| member.role == MemberRole::Silent) {
         let silent = report.silent.iter().find(|silent| silent.url == member.url);
@@ -98,11 +110,13 @@ pub(super) fn check(
                  and the status page those in -trusted-ca-file");
             continue;
         }
+        let tls_remedy = error_kind(member).and_then(tls_remedy);
         if member.heard {
             // The leader is in contact with the member, so only this client cannot reach it.
             found.advise(
                 format!("{problem}. The leader can reach it"),
-                "look for a firewall between this machine and its client port",
+                tls_remedy
+                    .unwrap_or("look for a firewall between this machine and its client port"),
             );
             continue;
         }
@@ -114,6 +128,8 @@ pub(super) fn check(
         };
         let remedy = if found.has_two_clusters {
             "first follow the remedy for the two clusters"
+        } else if let Some(remedy) = tls_remedy {
+            remedy
         } else if writes_fail {
             // Only a quorum can replace a member.
             "start it, or check its log. If its data is lost, follow the first remedy"

@@ -120,3 +120,21 @@ fn forced_start_is_suggested_if_members_refuse_each_other() {
     assert!(report.findings.iter().any(|it| it.what == cause), "{report:?}");
     assert!(report.findings.iter().all(|it| !it.remedy.contains("firewall")), "{report:?}");
 }
+
+#[test]
+fn firewalls_are_not_blamed_beside_a_certificate_error() {
+    let certificate =
+        json!({"flag": "peer-cert-file", "subject": "CN=a", "ends": "2026-01-30T00:00:00Z"});
+    let expired = survey(|member| {
+        let all = responses(member, 0, &json!({"certificates": [certificate]}));
+        Ok(with_health_report(all, json!({"links": no_links(member)})))
+    });
+    let untrusted = survey(|member| match member {
+        2 => Err("invalid peer certificate".to_string()),
+        _ => Ok(responses(member, 1, &healthy_condition())),
+    });
+    for report in [expired, untrusted] {
+        assert!(report.findings[0].remedy.contains("certificate"), "{report:?}");
+        assert!(report.findings.iter().all(|it| !it.remedy.contains("firewall")), "{report:?}");
+    }
+}
