@@ -43,6 +43,7 @@ mod discovery {
 
 /// The documentation.
 mod manual {
+    mod decision_table;
     mod docs;
     mod left_out;
     mod metrics;

@@ -30,7 +30,6 @@ pub mod v3;
 pub mod versions;
 
 mod corruption;
-pub(crate) mod forming;
 pub(crate) mod not_serving;
 pub(crate) mod path;
 pub(crate) mod readiness;

@@ -718,6 +718,16 @@ pub mod internal {
     pub use crate::api::v3::pull::{MessageFormat, PulledResponse, SlicedRead, has_keys, lost_response};
     pub use crate::api::v3::write_reads::WriteReads;
     pub use crate::compat::adapter::OutputDecoder;
+    /// The rules for elections after a restart, for the model checker.
+    pub mod log_comparison {
+        pub use crate::node::replica::participation::log_comparison::rules::{
+            Circumstances, MemberLog, Stance, stance,
+        };
+    }
+    /// The decision of a start, for the model checker and the manual.
+    pub mod boot_decision {
+        pub use crate::node::boot::decision::{decide, facts::*, outcome::*};
+    }
 }
 pub mod node {
     pub use crate::base::timer::Timer;

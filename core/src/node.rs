@@ -17,8 +17,11 @@ mod copy;
 mod early_requests;
 mod failed_tasks;
 mod inspect;
+pub(crate) mod join_versions;
+mod peer_activity;
 pub mod proxy;
 mod rejoin;
+mod repair_calls;
 pub mod replica;
 mod step;
 
@@ -86,6 +89,11 @@ impl Node {
             NodePhase::Running(replica) => Some(replica.cx.owner),
             _ => None,
         }
+    }
+
+    /// Why a booting node has not started yet.
+    pub(crate) fn boot_wait(&self) -> Option<&boot::BootWait> {
+        if let NodePhase::Booting(boot, _) = &self.phase { boot.wait() } else { None }
     }
 
     /// Whether `ticket` is a directory check of a new member that has not seen its files yet.

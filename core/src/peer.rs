@@ -14,6 +14,7 @@ pub mod join;
 pub mod leases;
 pub mod members;
 pub mod message;
+pub(crate) mod poll;
 pub mod records;
 pub(crate) mod report;
 pub mod snapshot;

@@ -16,9 +16,13 @@
 //! check with leader lease, flow control, rejection hints, leadership transfer, and single-member
 //! configuration changes that take effect when applied. [`EtcdRelease`] covers version differences.
 //!
-//! One rule is stricter than etcd's: a configuration change is applied only once the commit index
-//! that covers it is durable. Otherwise a member could act on a removal, forget it in a restart,
-//! and then wait for the vote of a member that has left.
+//! Four rules are stricter than etcd's. `sim/tests/model.rs` checks them.
+//! - A configuration change is applied only once the commit index that covers it is durable. Otherwise
+//!   a member could act on a removal, forget it in a restart, and then wait for the vote of a member
+//!   that has left.
+//! - A member that may have lost data neither votes nor counts ([`Integrity`]).
+//! - A candidate must reach the *vote floor*: an entry that the voter has seen at a peer.
+//! - An election skips terms while all its voters may run on older copies of their data.
 
 mod conf;
 mod election;
@@ -250,12 +254,8 @@ impl Raft {
             outbox: Vec::new(),
             notes: Vec::new(),
         };
-        if planted!(ForgetTerm) {
-            raft.term = raft.log.last().term;
-        }
-        if planted!(ForgetVote) {
-            raft.vote = None;
-        }
+        plant!(ForgetTerm, raft.term = raft.log.last().term);
+        plant!(ForgetVote, raft.vote = None);
         raft.reset_election_timer(now);
         raft
     }
@@ -321,10 +321,10 @@ impl Raft {
             Body::Append { .. } | Body::Heartbeat { .. } | Body::Snapshot(_) => Some(from),
             _ => None,
         };
-        if planted!(LeadInLaterTerm) && self.leads() {
+        plant!(LeadInLaterTerm if self.leads(), {
             self.term = term;
             return false;
-        }
+        });
         self.become_follower(now, term, leader);
         true
     }
@@ -353,12 +353,9 @@ impl Raft {
         assert!(term >= self.term, "terms never go back");
         if term > self.term {
             self.term = term;
-            if planted!(KeepVote) {
-                // The vote of the old term stays in force.
-            } else {
-                self.vote = None;
-            }
             self.clear_reordered();
+            plant!(KeepVote, return self.become_follower(now, term, leader));
+            self.vote = None;
         }
         self.role = RaftRole::Follower;
         self.timeout_now_pending = false;

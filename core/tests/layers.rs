@@ -71,6 +71,48 @@ fn only_the_adapter_uses_the_released_inputs_and_outputs() {
     }
 }
 
+/// A second parser has repeatedly missed a check that the first one had.
+#[test]
+fn only_the_parser_reads_the_bootstrap_headers_of_peers() {
+    let headers = "state member known unlisted listening confirmed votes revision links log standby other-token";
+    for root in ["src", "../shell/driver/src", "../shell/ctl/src", "../shell/daemon/src"] {
+        for (module, code) in read_sources(root) {
+            let path = module.join("/");
+            if root == "src" && (path.starts_with("peer/members") || path == "peer/join") {
+                continue;
+            }
+            let is_sender = root == "src" && ["api/peer", "api/peer/join"].contains(&path.as_str());
+            let words = BTreeSet::from_iter(
+                code.split(|it: char| !it.is_alphanumeric() && !"_-".contains(it))
+                    .map(str::to_lowercase),
+            );
+            for header in headers.split(' ') {
+                let names =
+                    [format!("x-quorate-{header}"), format!("{}_header", header.replace('-', "_"))];
+                let is_named = names.iter().any(|name| words.contains(name));
+                assert!(is_sender || !is_named, "{path} names the header {header}; use PeerReport");
+            }
+            if root == "src" && (path.starts_with("node/boot") || path.starts_with("tools/explain"))
+            {
+                assert!(
+                    !words.contains("x-etcd-cluster-id") && !code.contains("Introduction::read"),
+                    "{path} parses a peer's cluster"
+                );
+            }
+        }
+    }
+}
+
+/// A bug inside a condition would hide what the correct rule is.
+#[test]
+fn planted_bugs_of_boot_and_raft_are_statements() {
+    for (module, code) in read_sources("src") {
+        let path = module.join("/");
+        let is_checked = path.starts_with("raft") || path.starts_with("node/boot");
+        assert!(!is_checked || !code.contains("planted!"), "{path} must use plant!");
+    }
+}
+
 #[test]
 fn layer_check_detects_every_form_of_import() {
     let detects = |path, text| !layer_violations(&sources(&[(path, text)])).is_empty();

@@ -4,12 +4,14 @@
 //! and every invariant must hold there. `SIM_MODEL="terms=2 proposals=2 crashes=1"` sets the
 //! scope of one test; `model/scope.rs` lists the settings.
 
+mod boot;
 mod cluster;
 mod dead;
 mod disk;
 mod fault;
 mod invariant;
 mod member;
+mod older_copy;
 mod scope;
 mod slots;
 mod table;

@@ -5,7 +5,6 @@ use alloc::format;
 use alloc::string::String;
 use alloc::vec::Vec;
 
-use super::forming;
 use crate::base::http::Reply;
 use crate::interface::View;
 
@@ -28,8 +27,12 @@ pub fn not_serving_cause(view: &View) -> String {
                 status for what is missing"
             .into();
     }
+    let cause = boot_wait(view).map(|wait| format!(": it waits for {wait}"));
     if view.member.is_none() {
-        return "this member is still starting; see its log".into();
+        return format!(
+            "this member is still starting{}",
+            cause.as_deref().unwrap_or("; see its log")
+        );
     }
     let others = view.cluster.iter().filter(|member| Some(member.id) != view.member);
     let names = others.map(|member| &*member.name).filter(|name| !name.is_empty());
@@ -42,10 +45,13 @@ pub fn not_serving_cause(view: &View) -> String {
         (true, None) => "has not yet reached a quorum",
         (true, Some(_)) => "is catching up",
     };
-    // Before the stall, the peers may yet report that the cluster exists.
-    let remedy = forming::remedy(view).filter(|_| view.phase().is_stalled());
-    let remedy = remedy.map(|remedy| format!("; {remedy}")).unwrap_or_default();
-    format!("this member {wait}{peers}; see its log for what is missing{remedy}")
+    let cause = cause.as_deref().unwrap_or("; see its log for what is missing");
+    format!("this member {wait}{peers}{cause}")
+}
+
+/// What a member without a cluster waits for, and the remedy, as in its log.
+pub(crate) fn boot_wait(view: &View) -> Option<&str> {
+    view.status()?.boot_wait.as_deref()
 }
 
 /// Adds the headers of such a refusal to its HTTP reply. Closing the connection lets a load balancer

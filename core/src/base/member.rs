@@ -36,6 +36,17 @@ impl Member {
             learner: false,
         }
     }
+
+    /// Whether the log records a start of this member. A founder has its name before that.
+    pub(crate) const fn has_started(&self) -> bool {
+        !self.client_urls.is_empty()
+    }
+
+    /// Whether one of its peer URLs is among `urls`, however they are spelled.
+    pub(crate) fn has_any_peer_url(&self, urls: &[Url]) -> bool {
+        let is_same = |own: &Url, url: &Url| own == url || own.canonical() == url.canonical();
+        self.peer_urls.iter().any(|own| urls.iter().any(|url| is_same(own, url)))
+    }
 }
 
 /// Formats a member for messages: `name (id)`, or only the ID if it has no name yet.

@@ -65,6 +65,8 @@ pub(crate) struct MemberStatus {
     pub(crate) forcing: Option<LogOwner>,
     /// Whether the member is a founder that still listens for the members of an earlier cluster.
     pub(crate) is_listening: bool,
+    /// What a member without a cluster waits for, and the remedy.
+    pub(crate) boot_wait: Option<String>,
     /// Only `compat` writes and reads this.
     pub(crate) released_orders: Vec<EtcdSnapshotOrder>,
 }

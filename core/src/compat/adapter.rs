@@ -216,7 +216,7 @@ impl internal::Output {
 impl From<Notice> for Note {
     fn from(notice: Notice) -> Self {
         match notice {
-            Notice::FormingBlocked { missing } => Self::WaitingToForm { missing },
+            Notice::FoundersMissing { missing, .. } | Notice::FormingBlocked { missing } => Self::WaitingToForm { missing },
             Notice::NewestLogWins { warning } => Self::PeerRefused { peer: None, cause: warning },
             Notice::ForceDeclined { data_dir, .. } => {
                 Self::FlagIgnored { flag: "force-new-cluster", data_dir }

@@ -2,7 +2,7 @@
 
 use alloc::format;
 
-use crate::api::forming;
+use crate::api::not_serving::boot_wait;
 use crate::api::v3::admission::is_always_served;
 use crate::api::v3::{GrpcCode, RpcError, RpcMethod, Status};
 use crate::interface::response::failure_message;
@@ -19,7 +19,7 @@ pub const fn is_ready(method: RpcMethod, view: &View) -> bool {
 
 /// The error for a request that has waited in vain for [`is_ready`].
 pub fn not_ready(view: &View) -> Status {
-    let Some(remedy) = forming::remedy(view) else { return RpcError::TimedOut.into() };
+    let Some(wait) = boot_wait(view) else { return RpcError::TimedOut.into() };
     let timeout = failure_message(&RequestFailure::TimedOut);
-    Status::new(GrpcCode::Unavailable, format!("{timeout}: the cluster has not formed; {remedy}"))
+    Status::new(GrpcCode::Unavailable, format!("{timeout}: the cluster has not formed; this member waits for {wait}"))
 }

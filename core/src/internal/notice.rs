@@ -8,6 +8,13 @@ use crate::base::note::Note;
 /// An event for the log and the metrics. New events go here.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Notice {
+    /// [`Note::WaitingToForm`], with the remedy that this member's flags allow.
+    FoundersMissing {
+        /// The founders that are missing, each with the cause.
+        missing: Vec<(String, String)>,
+        /// How to end the wait.
+        remedy: String,
+    },
     /// Like [`Note::WaitingToForm`], but a member that is not on the list has contacted a founder.
     /// So the cluster exists already, and forming it with fewer members is no remedy.
     FormingBlocked {
@@ -58,7 +65,7 @@ impl Notice {
     /// remedy. `None` if this event is no wait.
     pub fn as_wait(&self) -> Option<Note> {
         match self {
-            Self::FormingBlocked { missing } => {
+            Self::FoundersMissing { missing, .. } | Self::FormingBlocked { missing } => {
                 Some(Note::WaitingToForm { missing: missing.clone() })
             }
             Self::NewestLogWins { .. }

@@ -1,52 +1,42 @@
 //! The boot sequence: from the flags and the data directory to a running member or a proxy.
 //!
 //! ```text
-//!   probe ─▶ decide ─▶ get member list ─▶ listen ─▶ lock ─▶ probe and decide again ─▶ identity
-//!                                                                                          │
-//!                     ┌──────────── restart ◀──────────────────────────────────────────────┤
-//!                     ▼                                                                    ▼ form
-//!        read WAL and snapshots                                  query the peers ─▶ initial WAL
-//!                     └──────────────────▶ BootOutcome ◀───────────────────────────────────┘
+//!   directory ─┬─▶ table ─▶ sources ─▶ listen, lock, identity ─▶ survey ─▶ decision ─▶ steps
+//!       flags ─┘                                                   ▲          │
+//!                                                                  └── wait ◀─┘
 //! ```
+//!
+//! | module | question |
+//! |---|---|
+//! | `directory` | What is on the disk, and how is it loaded or repaired? |
+//! | [`table`] | Is this a restart, a first start or a proxy? |
+//! | `sources` | Where does the member list of a first start come from? |
+//! | `survey` | What have the peers shown? |
+//! | `decision` | Restart, force, form, join, wait or refuse? **Start reading here.** |
+//! | `steps` | Which writes carry that out? |
+//!
+//! `stage`, `inputs`, `transitions` and `deciding` are the state machine that connects them.
 //!
 //! Nothing is created or changed before the member list is valid and the ports are bound, so a
 //! wrong flag leaves no trace. Until then, a member that uses a discovery service only queries it.
 //! The member registers after its identity is written. The registrations then form the member list.
 //! A directory of etcd is read first, and taken over after the lock. The member then restarts from it.
 
-mod auto_join;
-mod discovering;
-pub(crate) mod dry_run;
-mod enroll;
-mod first_log;
-mod force;
+mod deciding;
+pub(crate) mod decision;
+pub(crate) mod directory;
 pub mod forming;
 mod inputs;
-mod join;
-mod list_check;
-pub(crate) mod lost_files;
-mod lost_identity;
-pub(crate) mod members_response;
-mod moved;
-mod new_cluster;
-mod original;
 mod outcome;
-pub(crate) mod peer_activity;
-pub(crate) mod peer_poll;
-mod probe;
-mod recovery;
 pub(crate) mod refusals;
-pub(crate) mod repair_calls;
-mod restore;
-mod set_aside;
-pub(crate) mod srv;
+pub(crate) mod sources;
 mod stage;
 mod steps;
+mod survey;
 pub mod table;
-mod takeover;
 #[cfg(test)]
 mod tests;
-pub(crate) mod versions;
+mod transitions;
 
 use alloc::boxed::Box;
 use alloc::collections::BTreeSet;
@@ -61,22 +51,21 @@ use crate::base::error::Refusal;
 use crate::base::failure::Failure;
 use crate::base::id::{LogOwner, MemberId};
 use crate::base::member::Member;
-use crate::base::note::Note;
 use crate::base::repair::{OfferedEntries, StoredRecords};
 use crate::base::time::Instant;
 use crate::base::url::Url;
 use crate::config::{Config, RejoinCause};
-use crate::internal::{Effects, Notice, Output};
+use crate::internal::Effects;
 use crate::state::cluster::identity::{Identity, Incarnation};
 use crate::state::cluster::version::Version;
 use crate::storage::checkpoint::StoredFile;
 use crate::storage::origin::{self, MemberFlags, Origin};
-use auto_join::PlaceSearch;
-use first_log::InitialWal;
-use forming::FormDecision;
+use decision::outcome::WaitCause;
 pub(crate) use outcome::{BootOutcome, BootRepairs, BootResult, RestoredSnapshot};
-use srv::SrvRefresh;
-use stage::{BootPath, BootStage};
+use sources::srv::SrvRefresh;
+use stage::BootStage;
+pub(crate) use survey::BootWait;
+use survey::{Role, Survey};
 
 /// The state machine of a booting node. If a handler returns a [`Failure`], the node exits.
 #[derive(Debug)]
@@ -89,8 +78,8 @@ pub(crate) struct Boot {
     identity: Option<Identity>,
     /// Set if the member list comes from DNS.
     srv_refresh: Option<Box<SrvRefresh>>,
-    /// Set with `-auto-join`, and for a removed member.
-    search: Option<Box<PlaceSearch>>,
+    /// Set from the first question to a peer until the decision. It keeps its calls across stages.
+    survey: Option<Box<Survey>>,
     /// Why the files in the data directory are useless, until they are set aside.
     rejoin: Option<RejoinCause>,
     /// Empty WAL segments left by an earlier start. They are removed only once this start writes
@@ -117,7 +106,7 @@ impl Boot {
             is_bound_and_locked: false,
             identity: None,
             srv_refresh: None,
-            search: None,
+            survey: None,
             rejoin: None,
             blank_segments: Vec::new(),
             join_version: None,
@@ -145,56 +134,20 @@ impl Boot {
 
     /// Does the work that is due at `now`.
     pub(crate) fn wake(&mut self, now: Instant, fx: &mut Effects<'_>) -> Result<(), Failure> {
-        let has_found_cluster = self.has_found_cluster();
-        let may_form = self.may_form();
-        if self.stage.allows_search()
-            && let Some(search) = &mut self.search
-        {
-            search.wake(now, fx);
-            if has_found_cluster || matches!(self.stage, BootStage::AwaitingPlace) {
-                fx.log_all(search.report(now));
-            }
-        }
+        self.run_survey(now, fx)?;
         match &mut self.stage {
-            BootStage::Idle => self.begin(now, fx)?,
-            // A list of one gets no response that could trigger the decision.
-            BootStage::Forming(cluster, forming)
-                if cluster.list.len() == 1
-                    && may_form
-                    && forming.decision(now) == FormDecision::Form =>
-            {
-                if let Some(identity) = self.identity {
-                    let initial_wal = InitialWal::begin(&self.config, cluster, identity, fx.ops);
-                    self.stage = BootStage::CreatingLog(Box::new(initial_wal));
-                }
+            BootStage::Idle => {
+                self.begin(now, fx)?;
+                self.run_survey(now, fx)?;
             }
-            BootStage::Forcing(forcing) => forcing.wake(now, fx)?,
             BootStage::Loading(recovery) => recovery.wake(now, fx)?,
-            BootStage::Forming(cluster, forming) => {
-                if let Some(srv_refresh) = &mut self.srv_refresh {
-                    srv_refresh.wake(now, &cluster.list, &forming.differences(), fx)?;
-                }
-                for (call, request) in forming.due_requests(now, || fx.next_call()) {
-                    fx.out.push(Output::Http { call, request });
-                }
-                match forming.report(now) {
-                    // The search reports why this member waits for that cluster.
-                    _ if has_found_cluster && !forming.is_blocked_by_any_caller() => {}
-                    Some(Note::WaitingToForm { missing }) if forming.is_blocked_by_unlisted() => {
-                        fx.out.push(Output::Notice(Notice::FormingBlocked { missing }));
-                    }
-                    report => fx.log_all(report),
+            BootStage::Forming(cluster, _) => {
+                if let (Some(refresh), Some(survey)) = (&mut self.srv_refresh, &self.survey) {
+                    refresh.wake(now, &cluster.list, &survey.differences(), fx)?;
                 }
             }
             BootStage::RequestingMemberAdd(enroll) => enroll.wake(now, fx),
-            BootStage::Joining(join) if join.must_announce() => {
-                if let BootStage::Joining(join) =
-                    core::mem::replace(&mut self.stage, BootStage::Finished)
-                {
-                    self.advance(now, BootPath::Announce(join), fx)?;
-                }
-            }
-            BootStage::Joining(join) => join.wake(now, fx),
+            BootStage::CheckingVersion(versions, _) => versions.poll(now, fx),
             BootStage::Discovering(discovering) => discovering.wake(now, fx),
             BootStage::SearchingSrv(srv, _) => srv.wake(now, fx),
             _ => {}
@@ -208,25 +161,16 @@ impl Boot {
             (BootStage::Forming(..), Some(srv_refresh)) => srv_refresh.deadline(),
             _ => None,
         };
-        let search = match &self.search {
-            Some(search) if self.stage.allows_search() => search.deadline(),
-            _ => None,
-        };
-        let stage = match &self.stage {
-            // The time of its decision may have passed. The search wakes it often enough.
-            BootStage::Forming(new, _) if new.list.len() == 1 && !self.may_form() => None,
-            stage => stage.deadline(),
-        };
-        stage.into_iter().chain(srv_refresh).chain(search).min()
+        let survey = self.survey.as_ref().filter(|_| self.stage.awaits_decision());
+        [self.stage.deadline(), srv_refresh, survey.and_then(|it| it.deadline())]
+            .into_iter()
+            .flatten()
+            .min()
     }
 
-    /// Whether the search, if there is one, has found no sign of a member with data.
-    fn may_form(&self) -> bool {
-        self.search.as_ref().is_none_or(|it| !it.has_found_cluster() && !it.may_be_duplicate())
-    }
-
-    fn has_found_cluster(&self) -> bool {
-        self.search.as_ref().is_some_and(|search| search.has_found_cluster())
+    /// Why this process has not started yet, once that has lasted.
+    pub(crate) fn wait(&self) -> Option<&BootWait> {
+        self.survey.as_ref()?.lasting_wait()
     }
 
     /// Whether this member was removed, and has not found a new place.
@@ -236,7 +180,11 @@ impl Boot {
 
     /// The member ID and cluster ID, once this member publishes them to its peers.
     pub(crate) fn local_ids(&self) -> Option<LogOwner> {
-        self.stage.local_ids()
+        match (&self.stage, self.survey.as_ref().map(|survey| &survey.role)) {
+            (BootStage::Joining, Some(Role::Joiner(joiner))) => joiner.announced_ids(),
+            (BootStage::CheckingVersion(_, joined), _) => self.identity.map(|_| joined.owner),
+            (stage, _) => stage.local_ids(),
+        }
     }
 
     /// The incarnation (the random ID of the data directory), once it is durable.
@@ -272,52 +220,35 @@ impl Boot {
     /// The IDs of this member, while it is about to remove its peers.
     pub(crate) fn forcing(&self) -> Option<LogOwner> {
         match &self.stage {
-            BootStage::Forcing(forcing) => Some(forcing.loaded.owner),
+            BootStage::AboutToForce(force) | BootStage::Forcing(force, _) => {
+                Some(force.loaded.owner)
+            }
             _ => None,
         }
     }
 
     /// Records that a member has dialled this process, which has another cluster ID or none.
     pub(crate) fn record_foreign_call(&mut self, now: Instant, from: MemberId, urls: &[Url]) {
-        if let BootStage::Forming(_, forming) = &mut self.stage {
-            let may_share_token = self.search.as_ref().is_some_and(|it| !it.is_stranger(urls));
-            forming.record_foreign_call(now, from, urls, may_share_token);
+        if let Some(survey) = &mut self.survey {
+            survey.record_dial(now, from, urls);
         }
-        self.ask_caller(now, from, urls);
     }
 
     /// Records that a member with the same cluster ID has contacted this member.
     pub(crate) fn record_contact(&mut self, now: Instant, from: MemberId, urls: &[Url]) {
-        if let BootStage::Forming(_, forming) = &mut self.stage {
-            forming.record_contact_at(now, from, urls.to_vec());
-            if forming.unlisted().contains(&from) {
-                self.ask_caller(now, from, urls);
-            }
-        }
-    }
-
-    fn ask_caller(&mut self, now: Instant, from: MemberId, urls: &[Url]) {
-        if let (BootStage::AwaitingPlace | BootStage::Forming(..), Some(search)) =
-            (&self.stage, &mut self.search)
-        {
-            search.add_caller(now, from, urls);
+        if let Some(survey) = &mut self.survey {
+            survey.record_contact(now, from, urls);
         }
     }
 
     /// The members outside the initial cluster whose contacts keep this member from forming.
     pub(crate) fn unlisted_contacts(&self) -> BTreeSet<MemberId> {
-        match &self.stage {
-            BootStage::Forming(_, forming) => {
-                let with_data = self.search.iter().flat_map(|search| search.callers_with_data());
-                forming.obstacles().into_iter().chain(with_data).collect()
-            }
-            _ => BTreeSet::new(),
-        }
+        self.survey.as_ref().map(|survey| survey.blocking_callers()).unwrap_or_default()
     }
 
     /// Whether such a contact may still be on its way.
-    pub(crate) const fn is_listening(&self) -> bool {
-        matches!(&self.stage, BootStage::Forming(_, forming) if forming.is_listening())
+    pub(crate) fn is_listening(&self) -> bool {
+        self.survey.as_ref().is_some_and(|survey| survey.is_listening())
     }
 
     /// Whether this member knows of a cluster: it is joining one, or writing its initial WAL, which
@@ -328,20 +259,22 @@ impl Boot {
 
     /// Whether all founders are there, so that only a listening time delays the new cluster.
     pub(crate) fn is_about_to_form(&self) -> bool {
-        matches!(&self.stage, BootStage::Forming(_, forming) if forming.are_founders_ready())
-            && self.awaits_founders()
+        self.survey.as_ref().and_then(|survey| survey.wait_cause()) == Some(WaitCause::Listening)
     }
 
     /// Whether this member waits for the other founders, and has seen no sign of an existing cluster.
     pub(crate) fn awaits_founders(&self) -> bool {
-        !self.has_found_cluster()
-            && match &self.stage {
-                BootStage::Forming(_, forming) => {
-                    !forming.is_late() && !forming.is_blocked_by_unlisted()
-                }
-                BootStage::Discovering(_) | BootStage::SearchingSrv(..) => true,
-                _ => false,
+        let survey = self.survey.as_deref();
+        match &self.stage {
+            BootStage::Forming(..) => matches!(
+                survey.and_then(Survey::wait_cause),
+                Some(WaitCause::FoundersMissing | WaitCause::Listening)
+            ),
+            BootStage::Discovering(_) | BootStage::SearchingSrv(..) => {
+                survey.and_then(Survey::applicant).is_none_or(|it| !it.has_seen_data())
             }
+            _ => false,
+        }
     }
 
     /// Whether this member is waiting for its peers to form a new cluster, which has no users yet.
@@ -354,6 +287,14 @@ impl Boot {
 pub(super) fn member_flags(config: &Config) -> MemberFlags {
     let peer_urls = config.given_peer_urls().unwrap_or_default();
     MemberFlags { name: config.name.clone(), peer_urls: peer_urls.into() }
+}
+
+/// The peer URLs in the flags, unless they are those of the directory's `first` start. The flag may be
+/// outdated since a move, so only a change is a sign of another machine.
+pub(super) fn changed_peer_urls(config: &Config, first: Option<&MemberFlags>) -> Option<Vec<Url>> {
+    let given =
+        config.given_peer_urls().filter(|urls| first.is_none_or(|it| it.peer_urls != *urls))?;
+    Url::parse_list(given).ok()
 }
 
 /// A directory listing: the ticket of the request, and the entries once they have arrived.

@@ -6,7 +6,7 @@ use crate::base::time::Instant;
 use crate::config::Config;
 use crate::internal::{Input, Output};
 use crate::node::boot::Boot;
-use crate::node::boot::peer_activity::AskedPeers;
+use crate::node::peer_activity::AskedPeers;
 
 #[derive(Debug)]
 pub(super) struct BootProgress {

@@ -4,6 +4,7 @@
 
 use alloc::boxed::Box;
 use alloc::collections::{BTreeSet, VecDeque};
+use alloc::string::ToString as _;
 use alloc::sync::Arc;
 
 use super::boot_progress::BootProgress;
@@ -15,7 +16,7 @@ use crate::base::time::{Duration, Instant};
 use crate::config::Config;
 use crate::interface::{Request, RequestFailure, Response, View};
 use crate::internal::{Effects, Output};
-use crate::node::boot::Boot;
+use crate::node::boot::{Boot, BootWait};
 use crate::node::replica;
 use crate::state::cluster::identity::{Incarnation, Introduction};
 use crate::state::v3::auth::Users;
@@ -43,6 +44,7 @@ struct PublishedState {
     forcing: Option<LogOwner>,
     is_listening: bool,
     unlisted: BTreeSet<MemberId>,
+    wait: Option<BootWait>,
     fitness: Fitness,
 }
 
@@ -118,6 +120,7 @@ impl EarlyRequests {
             forcing: boot.forcing(),
             is_listening: boot.is_listening(),
             unlisted: boot.unlisted_contacts(),
+            wait: boot.wait().cloned(),
             fitness,
         });
         if self.published != published {
@@ -158,6 +161,7 @@ fn view_before_start(boot: &Boot, fitness: Fitness) -> View {
         offered_entries: boot.offered_entries(),
         forcing: boot.forcing(),
         is_listening: boot.is_listening(),
+        boot_wait: boot.wait().map(BootWait::to_string),
         client_urls: boot.config().advertise_client_urls.clone(),
         fitness,
         ..MemberStatus::default()

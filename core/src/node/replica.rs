@@ -28,7 +28,7 @@ mod durable_file;
 // The groups.
 pub(crate) mod disk;
 mod membership;
-mod participation;
+pub(crate) mod participation;
 mod serving;
 mod ttl;
 

@@ -185,7 +185,7 @@ fn handle_booting(
         Ok(Some(BootResult::StayOut)) => stay_out(early, fx),
         Err(failure) => {
             early.reject_all(fx);
-            let failure = boot::lost_files::with_commands(config, failure);
+            let failure = boot::directory::lost_files::with_commands(config, failure);
             Transition::Exit(Exit::failed(failure, config.layout()))
         }
         Ok(Some(BootResult::Proxy(members))) => {

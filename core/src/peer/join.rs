@@ -83,7 +83,7 @@ impl JoinRequest {
     }
 
     pub(crate) fn shares_url_with(&self, member: &Member) -> bool {
-        member.peer_urls.iter().any(|url| self.has_url(url))
+        member.has_any_peer_url(&self.urls)
     }
 }
 

@@ -3,6 +3,8 @@
 //! A member sends this request before it forms or joins a cluster. The header names are in lower
 //! case, because responses are searched that way.
 
+pub(crate) mod report;
+
 use alloc::collections::BTreeSet;
 use alloc::format;
 use alloc::string::{String, ToString as _};

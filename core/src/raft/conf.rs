@@ -52,17 +52,15 @@ impl Conf {
                 self.voters.insert(id);
             }
             MemberChange::AddLearner(id) => {
-                if planted!(CountLearners) {
+                plant!(CountLearners, {
                     self.voters.insert(id);
                     return;
-                }
+                });
                 self.voters.remove(&id);
                 self.learners.insert(id);
             }
             MemberChange::Remove(id) => {
-                if planted!(CountTheRemoved) {
-                    return;
-                }
+                plant!(CountTheRemoved, return);
                 self.voters.remove(&id);
                 self.learners.remove(&id);
             }

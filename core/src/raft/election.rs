@@ -47,16 +47,23 @@ impl Raft {
         }
     }
 
-    /// Whether this member may become the leader. It may not if it has lost data (`Behind`), or
-    /// while a committed configuration change is not applied: the set of voters is then uncertain.
+    /// Whether this member may become the leader.
     pub(super) fn may_campaign(&self) -> bool {
+        // The vote of a learner, or of a removed member, counts in no quorum.
         self.conf.is_voter(self.settings.id)
+            // It would vote for itself, and may have forgotten another vote, or a committed entry.
             && self.integrity != Integrity::Behind
+            // Its own vote obeys the floor too.
             && self.log.last() >= self.vote_floor
+            // A leader whose state has diverged would spread that in its snapshots.
             && self.is_eligible(self.settings.id)
             && !self.leads()
+            // The snapshot is about to replace its log and its configuration.
             && !self.installing
+            // A leader must first append an entry, so a full disk would block the cluster.
             && !self.disk_full
+            // A configuration takes effect when it is applied. Two changes later, a majority of the old
+            // voters need not overlap with one of the new.
             && self.first_conf_change(self.applied + 1, self.commit).is_none()
     }
 
@@ -65,15 +72,16 @@ impl Raft {
         let transfer = kind == ElectionKind::Transfer;
         let mut votes = BTreeMap::new();
         if pre {
+            // A pre-vote changes no durable state, so it counts at once.
             votes.insert(self.settings.id, true);
         } else {
-            if planted!(CampaignAgain) && self.vote == Some(self.settings.id) {
-                // The term is reused.
-            } else if self.skips_terms && !transfer {
-                self.term += MIN_SKIPPED_TERMS + self.rng.below(9 * MIN_SKIPPED_TERMS);
-            } else {
-                self.term += 1;
-            }
+            // A transfer comes from a live leader, so no older copy has chosen this term.
+            let mut step = match self.skips_terms && !transfer {
+                true => MIN_SKIPPED_TERMS + self.rng.below(9 * MIN_SKIPPED_TERMS),
+                false => 1,
+            };
+            plant!(CampaignAgain if self.vote == Some(self.settings.id), step = 0);
+            self.term += step;
             self.vote = Some(self.settings.id);
             self.clear_reordered();
         }
@@ -114,6 +122,8 @@ impl Raft {
         }
     }
 
+    /// Handles a request for a vote. A learner responds too: the candidate asks only its voters, so this
+    /// member was promoted and has not applied that yet. Without its vote, there may be no quorum.
     pub(super) fn handle_vote(
         &mut self,
         now: Instant,
@@ -122,28 +132,38 @@ impl Raft {
         pre: bool,
         last: LogId,
     ) {
-        if planted!(CountBehind) {
-            // A member that may have lost data votes anyway.
-        } else if self.integrity != Integrity::Sound {
-            // No response is needed, because the candidate retries.
+        // A member that may have lost data could vote twice in a term, or for a log that lacks an entry
+        // which it has acknowledged. It sends no rejection, so the candidate asks again.
+        let mut has_all_data = self.integrity == Integrity::Sound;
+        plant!(CountBehind, has_all_data = true);
+        if !has_all_data {
             return;
         }
-        let can_vote = self.vote == Some(from)
+        let can_vote =
+            // The request is a repeat, so the response may have been lost.
+            self.vote == Some(from)
+            // One vote in each term means one leader. A term that has its leader needs no other.
             || self.vote.is_none() && self.leader.is_none()
+            // A pre-vote is about a later term, in which this member has not voted.
             || pre && term > self.term;
+        // Each majority has a member with all committed entries, so the winner has them too (§5.4.1 of
+        // the paper). The term comes first, because a longer log of an earlier term may lack them.
         let local = self.log.last();
-        let mut up_to_date = (last.term, last.index) >= (local.term, local.index);
-        if planted!(CompareTermsOnly) {
-            up_to_date = last.term >= local.term;
-        }
-        let granted = can_vote && up_to_date && last >= self.vote_floor;
+        let mut is_up_to_date = (last.term, last.index) >= (local.term, local.index);
+        plant!(CompareTermsOnly, is_up_to_date = last.term >= local.term);
+        // That argument fails if the own log is an older copy. The floor stands in for what it lacks.
+        let granted = can_vote && is_up_to_date && last >= self.vote_floor;
+        // A pre-vote promises nothing, so it is neither stored nor a reason to wait.
         if granted && !pre {
             // A candidate may repeat its request, but the vote is reported only once.
             if self.vote.replace(from) != Some(from) {
                 self.notes.push(Note::Voted { term, candidate: from });
             }
+            // A campaign of its own would disturb the election that it has just supported.
             self.reset_election_timer(now);
         }
+        // A granted pre-vote has the candidate's next term, which would drop an earlier one as stale. A
+        // rejection has this member's, so that a candidate which lags learns it.
         let response_term = if granted { term } else { self.term };
         self.send_with_term(from, response_term, Body::VoteResponse { pre, granted });
     }
@@ -156,9 +176,10 @@ impl Raft {
         granted: bool,
     ) {
         let RaftRole::Candidate(candidate) = &mut self.role else { return };
-        if planted!(CountPreVotes) {
-            // A response counts for either kind of election.
-        } else if candidate.pre != pre {
+        // A late response to the pre-vote is no vote: its sender has promised nothing.
+        let mut is_for_this_election = candidate.pre == pre;
+        plant!(CountPreVotes, is_for_this_election = true);
+        if !is_for_this_election {
             return;
         }
         candidate.votes.entry(from).or_insert(granted);

@@ -81,9 +81,7 @@ impl Raft {
                     self.acknowledge(from, self.commit);
                 }
                 let mut hint = self.log.find_conflict_by_term(prev.index, prev.term);
-                if planted!(RejectWithoutHint) {
-                    hint = LogId { term: 0, index: prev.index - 1 };
-                }
+                plant!(RejectWithoutHint, hint = LogId { term: 0, index: prev.index - 1 });
                 let rejection = Body::AppendRejected { index: prev.index, hint };
                 self.send(from, Gate::HardState, rejection);
             }
@@ -131,9 +129,9 @@ impl Raft {
             return;
         }
         let has_data = self.integrity != Integrity::Behind;
-        if planted!(CommitOutOfRange) {
-            // The commit index is trusted.
-        } else if !self.installing && has_data && commit > self.log.last().index {
+        let mut is_beyond_log = commit > self.log.last().index;
+        plant!(CommitOutOfRange, is_beyond_log = false);
+        if is_beyond_log && has_data && !self.installing {
             let cause = format!("its commit index {commit} is beyond the end of the log here");
             self.notes.push(Note::PeerRefused { peer: Some(from), cause });
             return;
@@ -154,9 +152,7 @@ impl Raft {
         assert!(index <= self.log.last().index, "the commit index is within the log");
         if index > self.commit {
             self.commit = index;
-            if planted!(SilentCommit) {
-                return;
-            }
+            plant!(SilentCommit, return);
             let term = self.log.term_at(index).unwrap_or(0);
             self.notes.push(Note::Committed { last: LogId { term, index } });
         }

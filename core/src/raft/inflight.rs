@@ -37,9 +37,10 @@ impl Inflight {
     }
 
     pub(super) fn is_full(&self, limits: &RaftLimits) -> bool {
-        if planted!(ExceedInflight) {
-            return self.appends.len() > limits.inflight || self.bytes >= limits.inflight_bytes;
-        }
+        plant!(
+            ExceedInflight,
+            return self.appends.len() > limits.inflight || self.bytes >= limits.inflight_bytes
+        );
         self.appends.len() >= limits.inflight || self.bytes >= limits.inflight_bytes
     }
 
@@ -91,9 +92,7 @@ impl Inflight {
     /// Whether the missing entries may be resent. Each further resend requires a new rejection,
     /// because a silent follower may hold the entries, but be unable to acknowledge them.
     pub(super) fn may_resend(&self) -> bool {
-        if planted!(ResendOnSilence) {
-            return true;
-        }
+        plant!(ResendOnSilence, return true);
         self.gap.as_ref().is_some_and(|gap| gap.resend.1 == 0 || gap.rejected)
     }
 

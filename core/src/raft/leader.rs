@@ -92,9 +92,7 @@ impl Raft {
             reads: ReadIndexQueue::default(),
         });
         self.leader = Some(self.settings.id);
-        if planted!(SkipNoOp) {
-            return;
-        }
+        plant!(SkipNoOp, return);
         self.append(EntryKind::Normal, Bytes::new());
     }
 
@@ -150,9 +148,8 @@ impl Raft {
         let RaftRole::Leader(leader) = &mut self.role else {
             unreachable!("only a leader appends")
         };
-        if planted!(TwoChangesAtOnce) {
-            // A second change does not wait.
-        } else if kind == EntryKind::ConfChange && leader.pending_change > self.applied {
+        plant!(TwoChangesAtOnce if kind == EntryKind::ConfChange, leader.pending_change = 0);
+        if kind == EntryKind::ConfChange && leader.pending_change > self.applied {
             // Only one change may be pending. etcd turns a second one into an empty entry, and its
             // client times out. Quorate does that only if the queue is full.
             if leader.queued_changes.len() < MAX_QUEUED_CHANGES {
@@ -185,9 +182,7 @@ impl Raft {
     pub(super) fn advance_commit(&mut self) {
         let RaftRole::Leader(leader) = &mut self.role else { return };
         let mut local = self.log.durable();
-        if planted!(CountUnsynced) {
-            local = self.log.last().index;
-        }
+        plant!(CountUnsynced, local = self.log.last().index);
         let matched = |id| match leader.progress.get(&id) {
             Some(progress) if progress.in_quorum => progress.matched,
             None if id == self.settings.id => local,
@@ -195,9 +190,10 @@ impl Raft {
         };
         let index = quorum::committed_index(&self.conf.voters, matched);
         let Some(term) = self.log.term_at(index).filter(|_| index > self.commit) else { return };
-        if planted!(CommitOlderTerm) {
-            // An entry of any term is committed.
-        } else if term != self.term {
+        // An entry of an earlier term can still be replaced, even on a majority (figure 8 of the paper).
+        let mut is_of_own_term = term == self.term;
+        plant!(CommitOlderTerm, is_of_own_term = true);
+        if !is_of_own_term {
             return;
         }
         let committed = (self.commit + 1..=index).filter_map(|i| self.log.get(i));
@@ -230,9 +226,7 @@ impl Raft {
         let context = leader.reads.context();
         for (id, matched) in followers {
             let mut commit = matched.min(self.commit);
-            if planted!(HeartbeatBeyondMatch | CommitOutOfRange) {
-                commit = self.commit;
-            }
+            plant!(HeartbeatBeyondMatch | CommitOutOfRange, commit = self.commit);
             self.send(id, Gate::HardState, Body::Heartbeat { commit, context: context.clone() });
         }
     }
@@ -252,9 +246,7 @@ impl Raft {
         };
         let count = self.conf.voters.iter().filter(is_active).count();
         let mut quorum = count >= quorum::majority(self.conf.voters.len());
-        if planted!(RequireAllVoters) {
-            quorum = count == self.conf.voters.len();
-        }
+        plant!(RequireAllVoters, quorum = count == self.conf.voters.len());
         for (id, progress) in &mut leader.progress {
             progress.was_active = core::mem::take(&mut progress.active);
             if let ProgressState::Snapshot { checks, .. } = &mut progress.state {
@@ -268,9 +260,7 @@ impl Raft {
                 progress.snapshot_index = 0;
             }
         }
-        if planted!(LeadWithoutQuorum) {
-            return;
-        }
+        plant!(LeadWithoutQuorum, return);
         if !quorum {
             self.notes.push(Note::QuorumLost { term: self.term });
             self.become_follower(now, self.term, None);

@@ -170,9 +170,7 @@ impl Log {
             }
             self.push(entry);
         }
-        if planted!(TruncateOnOldAppend) && last < self.last().index {
-            self.truncate(last + 1);
-        }
+        plant!(TruncateOnOldAppend if last < self.last().index, self.truncate(last + 1));
         AppendResult::Taken(last)
     }
 

@@ -68,9 +68,7 @@ impl Progress {
     /// Whether the follower has responded within the last one or two election timeouts. `active`
     /// alone is false for all followers just after a quorum check.
     pub(super) fn is_heard(&self) -> bool {
-        if planted!(ForgetFollowersAtCheck) {
-            return self.active;
-        }
+        plant!(ForgetFollowersAtCheck, return self.active);
         self.active || self.was_active
     }
 
@@ -143,12 +141,10 @@ impl Progress {
         if is_probing_or_replicating && !self.in_quorum && index <= self.matched {
             // A follower that has lost data may lose entries a second time. It then keeps rejecting
             // entries that it had acknowledged, and the leader must probe below them.
+            plant!(IgnoreSecondLoss, return);
+            plant!(TrustStaleRejection, self.matched = 0);
+            plant!(TrustStaleRejection, return self.become_probe(index.min(hint + 1)));
             match &self.regression {
-                _ if planted!(IgnoreSecondLoss) => {}
-                _ if planted!(TrustStaleRejection) => {
-                    self.matched = 0;
-                    self.become_probe(index.min(hint + 1));
-                }
                 Some(regression) if regression.is_due(now) => {
                     self.regression = None;
                     self.matched = 0;
@@ -194,12 +190,11 @@ impl Progress {
     /// follower with an append, even an empty one: after a restart, it may hold everything without
     /// having acknowledged it.
     pub(super) fn poll_retry(&mut self, now: Instant, last: u64) -> bool {
-        let due = if planted!(NeverSendAgain) { false } else { self.backoff.is_due(now) };
+        let mut due = self.backoff.is_due(now);
+        plant!(NeverSendAgain, due = false);
         match &mut self.state {
             ProgressState::Probe { waiting } => {
-                if planted!(ResendOnSilence) {
-                    *waiting &= !due;
-                }
+                plant!(ResendOnSilence, *waiting &= !due);
                 if *waiting && due {
                     self.backoff.arm(now);
                 }

@@ -8,7 +8,8 @@ pub use crate::compat::raft::quorum::*;
 
 /// The size of a majority of `n` voters.
 pub fn majority(n: usize) -> usize {
-    if planted!(ThirdIsMajority) { n.div_ceil(3) } else { n / 2 + 1 }
+    plant!(ThirdIsMajority, return n.div_ceil(3));
+    n / 2 + 1
 }
 
 /// The highest index that a majority of `voters` has `matched`; 0 if there are no voters.
@@ -18,10 +19,9 @@ pub fn committed_index(voters: &BTreeSet<MemberId>, matched: impl Fn(MemberId) -
     }
     let mut indexes: Vec<u64> = voters.iter().map(|&id| matched(id)).collect();
     indexes.sort_unstable();
-    let half = indexes.len().div_ceil(2);
-    let needed = if planted!(HalfCommits) { half } else { majority(indexes.len()) };
+    plant!(HalfCommits, return indexes[indexes.len() / 2]);
     // The indexes ascend, so the voters from here on are a majority that has reached this one.
-    indexes[indexes.len() - needed]
+    indexes[indexes.len() - majority(indexes.len())]
 }
 
 /// The state of an election.

@@ -107,9 +107,7 @@ impl Raft {
         if progress.poll_retry(self.now, self.log.last().index)
             && !self.maybe_send_append(from, send_if_empty)
         {
-            if planted!(KeepInflight) {
-                return self.record_read_ack(from, context);
-            }
+            plant!(KeepInflight, return self.record_read_ack(from, context));
             // An empty append bypasses flow control, and is enough to get a response.
             self.send_entries(from, next, next - 1);
         }

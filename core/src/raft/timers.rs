@@ -56,8 +56,8 @@ impl Raft {
 
     /// Sets the election timer to a random time between one and two election timeouts after `now`.
     pub(crate) fn reset_election_timer(&mut self, now: Instant) {
-        let timeout = self.settings.election_timeout;
-        let timeout = if planted!(CampaignEarly) { timeout / 2 } else { timeout };
+        let mut timeout = self.settings.election_timeout;
+        plant!(CampaignEarly, timeout /= 2);
         self.election_at = now + self.head_start() + timeout + self.random_delay(timeout);
     }
 
@@ -106,9 +106,7 @@ impl Raft {
     /// Whether this member ignores candidates, because it leads or has heard from its leader within
     /// the election timeout.
     pub(super) fn in_lease(&self, now: Instant) -> bool {
-        if planted!(VoteDespiteLeader) {
-            return self.leads();
-        }
+        plant!(VoteDespiteLeader, return self.leads());
         let has_live_leader = self.leader.is_some()
             && !self.leader_closed
             && now.since(self.leader_contact) < self.settings.election_timeout;

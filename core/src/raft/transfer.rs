@@ -96,9 +96,7 @@ impl Raft {
         let Some(transfer) = &mut leader.transfer else { return };
         let to = transfer.to;
         let mut ready = leader.progress.get(&to).is_some_and(|p| p.is_caught_up(last));
-        if planted!(TransferBeforeCatchUp) {
-            ready = true;
-        }
+        plant!(TransferBeforeCatchUp, ready = true);
         if ready && !transfer.timeout_now_sent {
             transfer.timeout_now_sent = true;
             self.send(to, Gate::HardState, Body::TimeoutNow);

@@ -134,6 +134,9 @@ impl Explainer {
                 && now.mono >= self.wait_until
             {
                 self.findings.conclude(BootState::Waiting);
+                if let Some(wait) = self.node.boot_wait() {
+                    self.findings.record_wait(wait);
+                }
             }
             if self.findings.decision.is_some() {
                 self.survey = Some(self.start_survey(now.mono, out));

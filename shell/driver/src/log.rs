@@ -25,7 +25,7 @@ pub use crate::compat::log::*;
 pub(crate) use changes::{open_peer_port, view_changes};
 pub(crate) use names::MemberNames;
 pub use names::OutputLogger;
-pub(crate) use waiting::{describe_forming, describe_wait};
+pub(crate) use waiting::{describe_noticed_wait, describe_wait};
 
 /// Writes one note to the log, using `names` to label the members that it mentions.
 pub(crate) fn note_with_names(note: &Note, names: MemberNames<'_>) {

@@ -45,8 +45,8 @@ impl ReadinessReporter {
     }
 
     pub(crate) fn record_notice(&mut self, notice: &Notice) {
-        if let Notice::FormingBlocked { missing } = notice {
-            self.record(Readiness::Waits, log::describe_forming(missing));
+        if let Some(text) = log::describe_noticed_wait(notice) {
+            self.record(Readiness::Waits, text);
         }
     }
 

@@ -24,7 +24,7 @@ use crate::model::table::digest;
 
 /// Time stands still, and all timeouts are zero. So every timer is due at every tick, recent
 /// contact with a leader prevents no election, and instants carry no information.
-const NOW: Instant = Instant::from_nanos(0);
+pub(crate) const NOW: Instant = Instant::from_nanos(0);
 
 /// An input of a member.
 #[derive(Clone, Debug)]

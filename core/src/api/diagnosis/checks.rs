@@ -78,6 +78,9 @@ pub(super) fn findings(
     histories::check_unlisted(report, leader, results, &mut found);
     links::check_rejections(members, has_quorum, &mut found);
     links::check(members, now, &mut found);
+    if has_quorum {
+        health::check_waiting(report, results, &mut found);
+    }
     health::check(report, members, has_quorum, &mut found);
     if let Some((capacity, source)) = store {
         capacity::check(capacity, source, &mut found);

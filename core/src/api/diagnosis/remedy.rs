@@ -107,10 +107,7 @@ impl fmt::Display for QuorumRemedy {
                 "start the members, or list their client URLs with --endpoints. If all have lost \
                  their data, restore a backup instead: they would form an empty cluster",
             ),
-            Self::StartAwaited => f.write_str(
-                "if the wait lasts, remove its cause: start a missing member or service, correct a flag, \
-                 or open a peer port. If a member with data dials, follow the advice above",
-            ),
+            Self::StartAwaited => f.write_str("if the wait lasts, remove that cause"),
             Self::StartFounders(missing) => {
                 write!(
                     f,

@@ -279,6 +279,12 @@ impl Responses {
         }
     }
 
+    /// What the process waits for, if it has not become a member yet.
+    pub(super) fn boot_wait(&self) -> Option<String> {
+        let waits_for = &self.vars.quorate.as_ref()?.waits_for;
+        (self.vars.raft.term == 0 && !waits_for.is_empty()).then(|| waits_for.join("; "))
+    }
+
     /// Whether the member reports that it takes no part in elections and commits.
     pub(super) fn cannot_vote(&self) -> bool {
         let verdict = self.verdict();

@@ -2,16 +2,17 @@
 
 use alloc::boxed::Box;
 
-use super::discovering::DiscoveryDecision;
-use super::first_log::InitialWal;
-use super::force::ForceNewCluster;
-use super::lost_identity::IdentityRepair;
-use super::probe::{DirProbe, ProbeResult};
-use super::recovery::Recovery;
-use super::restore::{LoadResult, LoadedMember};
+use super::directory::lost_identity::IdentityRepair;
+use super::directory::probe::{DirProbe, ProbeResult};
+use super::directory::recovery::Recovery;
+use super::directory::restore::{LoadResult, LoadedMember};
+use super::directory::stored_member::{StoredMember, StoredMemberReader};
+use super::directory::takeover::{Preflight, SourceProgress};
+use super::sources::discovering::DiscoveryDecision;
 use super::stage::{BootPath, BootStage};
+use super::steps::first_log::InitialWal;
+use super::survey::Role;
 use super::table::BootPlan;
-use super::takeover::{Preflight, SourceProgress};
 use super::{Boot, BootResult, optional_file, refusals, table};
 use crate::base::disk::{DiskError, Op, OpOutput, OpResult, Ticket};
 use crate::base::dns;
@@ -24,7 +25,9 @@ use crate::base::note::Note;
 use crate::base::time::Instant;
 use crate::config::{Config, MemberSource};
 use crate::interface::ListenError;
-use crate::internal::{Effects, NodeTaskResult, Notice, Output};
+use crate::internal::{Effects, NodeTaskResult};
+use crate::node::join_versions::VersionStatus;
+use crate::peer::members::report::PeerReport;
 use crate::state::cluster::identity::Identity;
 use crate::storage::checkpoint::Completion;
 use crate::storage::origin::{Origin, OriginKind};
@@ -50,15 +53,15 @@ impl Boot {
             BootStage::Loading(loader) => {
                 self.advance_loader(now, loader, Completion::Disk(&done), fx)?;
             }
-            BootStage::Forcing(mut forcing) => {
-                if forcing.handle_disk(&self.config, &done, fx.ops)?
+            BootStage::Forcing(mut forcing, write) => {
+                if forcing.handle_disk(&self.config, Some(write), &done, fx.ops)?
                     && let Some(identity) = self.identity
                 {
                     self.log_restart(&forcing.loaded, fx);
                     fx.log(Note::Forced { removed: forcing.rewrite.removed.clone() });
                     self.result = Some(BootResult::Member(Box::new(forcing.into_booted(identity))));
                 } else {
-                    self.stage = BootStage::Forcing(forcing);
+                    self.stage = BootStage::Forcing(forcing, write);
                 }
             }
             BootStage::ReadingIdentity(ticket, path) if ticket == done.ticket => {
@@ -81,12 +84,26 @@ impl Boot {
             BootStage::ReadingOrigin(ticket, identity) if ticket == done.ticket => {
                 let origin = check_origin(&self.config, done.result)?;
                 self.is_origin_damaged = origin.is_none();
-                let origin = self.origin.insert(origin.unwrap_or_default());
-                let mut loader =
-                    Recovery::begin(&self.config, identity, self.is_marked_migrating, fx);
-                loader.has_lost_identity = self.has_lost_identity;
-                loader.first_urls = origin.first_flags.as_ref().map(|it| it.peer_urls.clone());
-                self.stage = BootStage::Loading(Box::new(loader));
+                self.origin = Some(origin.unwrap_or_default());
+                let member = StoredMember {
+                    is_marked_migrating: self.is_marked_migrating,
+                    has_lost_identity: self.has_lost_identity,
+                    is_forced: self.should_force(),
+                    ..StoredMember::new(identity)
+                };
+                self.stage =
+                    BootStage::ReadingRoster(Box::new(StoredMemberReader::begin(member, fx.ops)));
+            }
+            BootStage::ReadingRoster(mut reader) => {
+                self.stage = match reader.handle_disk(&self.config, done)? {
+                    true => self.survey_as_restarter(now, reader.member, fx),
+                    false => BootStage::ReadingRoster(reader),
+                };
+            }
+            // The log is open, so its own operations may still complete.
+            BootStage::AboutToForce(mut force) => {
+                force.handle_disk(&self.config, None, &done, fx.ops)?;
+                self.stage = BootStage::AboutToForce(force);
             }
             BootStage::Discovering(discovering) => {
                 let discovering = discovering.handle_disk(&self.config, now, done, fx)?;
@@ -102,7 +119,7 @@ impl Boot {
                 match reader.handle_disk(&self.config, done, fx.ops)? {
                     SourceProgress::Reading(reader) => self.stage = BootStage::ReadingEtcd(reader),
                     SourceProgress::Declined(disk) => {
-                        self.decide(now, ProbeResult::Dir(disk), fx)?;
+                        self.choose_path(now, ProbeResult::Dir(disk), fx)?;
                     }
                     SourceProgress::Done(plan) => {
                         let preflight = Preflight::begin(&self.config, plan, fx);
@@ -118,12 +135,12 @@ impl Boot {
             }
             BootStage::Probing(mut probe) => match probe.handle_disk(&self.config, done, fx.ops)? {
                 None => self.stage = BootStage::Probing(probe),
-                Some(found) => self.decide(now, found, fx)?,
+                Some(found) => self.choose_path(now, found, fx)?,
             },
             BootStage::Reprobing(mut probe, path) => {
                 match probe.handle_disk(&self.config, done, fx.ops)? {
                     None => self.stage = BootStage::Reprobing(probe, path),
-                    Some(found) => self.decide_again(now, found, path, fx)?,
+                    Some(found) => self.confirm_path(now, found, path, fx)?,
                 }
             }
             stage => {
@@ -158,20 +175,11 @@ impl Boot {
         completion: Completion<'_>,
         fx: &mut Effects<'_>,
     ) -> Result<(), Failure> {
-        self.identity = Some(loader.identity);
-        match loader.handle(now, completion, self.should_force(), fx)? {
+        self.identity = Some(loader.stored.identity);
+        match loader.handle(now, completion, fx)? {
             None => self.stage = BootStage::Loading(loader),
-            Some(LoadResult::Member(loaded)) if self.should_force() => {
-                let mut forcing = ForceNewCluster::begin(
-                    &self.config,
-                    *loaded,
-                    loader.forced_roster.as_ref(),
-                    now,
-                )?;
-                let kind = self.origin.as_ref().map(|origin| &origin.kind);
-                forcing.may_restart =
-                    loader.may_drop_force && !matches!(kind, Some(OriginKind::Duplicate(_)));
-                self.stage = BootStage::Forcing(Box::new(forcing));
+            Some(LoadResult::Member(loaded)) if loader.stored.is_forced => {
+                self.stage = self.survey_as_forcer(now, &loader.stored, *loaded)?;
             }
             Some(LoadResult::Member(loaded)) => self.finish_restart(*loaded, fx),
             Some(LoadResult::Blank(segments)) => self.start_over(now, segments, fx)?,
@@ -179,7 +187,7 @@ impl Boot {
         Ok(())
     }
 
-    fn finish_restart(&mut self, loaded: LoadedMember, fx: &mut Effects<'_>) {
+    pub(super) fn finish_restart(&mut self, loaded: LoadedMember, fx: &mut Effects<'_>) {
         if let Some(identity) = self.identity {
             self.log_restart(&loaded, fx);
             self.result = Some(BootResult::Member(Box::new(loaded.into_booted(identity))));
@@ -190,7 +198,8 @@ impl Boot {
     pub(super) fn should_force(&self) -> bool {
         let kind = self.origin.as_ref().map(|origin| &origin.kind);
         let is_left = kind == Some(&OriginKind::Forced { is_flag_left: true });
-        self.config.force_new_cluster && (!is_left || planted!(ForceAtEveryStart))
+        plant!(ForceAtEveryStart, return self.config.force_new_cluster);
+        self.config.force_new_cluster && !is_left
     }
 
     /// Handles the success of a disk operation that returns no data.
@@ -242,8 +251,8 @@ impl Boot {
         Ok(())
     }
 
-    /// Decides again, now that the lock keeps other processes out of the directory.
-    fn decide_again(
+    /// Consults the boot table again, now that the lock keeps other processes out of the directory.
+    fn confirm_path(
         &mut self,
         now: Instant,
         found: ProbeResult,
@@ -253,14 +262,13 @@ impl Boot {
         let is_unchanged = match (&found, &path) {
             (ProbeResult::Etcd(source), BootPath::TakeOver(plan)) => *source == plan.source,
             (ProbeResult::Etcd(_), _) => false,
-            // Consult the boot decision table again. `BootPlan::First` means a first start.
             (ProbeResult::Dir(disk), _) => match (table::decide(disk, &self.config)?, &path) {
                 (
                     BootPlan::First(_),
                     BootPath::Form(_)
                     | BootPath::Join(_)
                     | BootPath::AwaitPlace
-                    | BootPath::Announce(_)
+                    | BootPath::Announce
                     | BootPath::Discover(_),
                 )
                 | (BootPlan::Proxy, BootPath::Proxy(_)) => true,
@@ -274,7 +282,7 @@ impl Boot {
             return self.advance(now, path, fx);
         }
         // Another process used the directory between the two probes.
-        self.decide(now, found, fx)
+        self.choose_path(now, found, fx)
     }
 
     /// Handles the result of a DNS lookup.
@@ -285,6 +293,9 @@ impl Boot {
         answer: dns::DnsResult,
         fx: &mut Effects<'_>,
     ) -> Result<(), Failure> {
+        if let Some(survey) = &mut self.survey {
+            survey.handle_dns(now, call, &answer);
+        }
         match &mut self.stage {
             BootStage::CheckingList(check) => {
                 check.lookups.handle_dns(call, answer);
@@ -292,16 +303,15 @@ impl Boot {
                     self.advance(now, BootPath::Form(cluster), fx)?;
                 }
             }
-            BootStage::Joining(join) => join.handle_dns(now, call, answer, fx)?,
             BootStage::SearchingSrv(srv, params) => {
                 if let Some(listed) = srv.handle_dns(now, call, answer, fx)? {
                     let params = params.clone();
                     self.use_srv_list(now, listed, params, fx)?;
-                } else if let (Some(search), Some((own, peers))) =
-                    (&mut self.search, srv.take_partial_list())
+                } else if let Some((own, peers)) = srv.take_partial_list()
+                    && let Some(Role::Applicant(applicant, _)) = self.role_mut()
                 {
-                    search.set_own_urls(now, &own);
-                    search.set_founders(now, peers.chunks(1));
+                    applicant.set_list(&own, peers.chunks(1));
+                    applicant.is_list_partial = true;
                 }
             }
             BootStage::Forming(cluster, _) => {
@@ -362,10 +372,7 @@ impl Boot {
         }
         // An earlier attempt may have written the identity. The directory is still the same, so it
         // keeps its incarnation.
-        if planted!(DrawAgain) && !is_restart {
-            // Bug: regenerate the incarnation.
-            stored = None;
-        }
+        plant!(DrawAgain if !is_restart, stored = None);
         let identity = Identity::try_next(stored.as_deref(), &self.config.entropy)?;
         if is_restart {
             // A refused start changes nothing, so the identity is written once the member runs.
@@ -390,52 +397,35 @@ impl Boot {
         outcome: Result<CallResponse, CallError>,
         fx: &mut Effects<'_>,
     ) -> Result<(), Failure> {
+        if let Some(survey) = self.survey.as_mut().filter(|survey| survey.has_sent(call)) {
+            survey.handle_report(now, call, PeerReport::of(&outcome), fx);
+            return Ok(());
+        }
         // Only a takeover depends on the kind of an error. The other stages print its message.
         let result = outcome.clone().map_err(|error| error.message);
-        if let Some(search) = &mut self.search {
-            search.are_founders_empty =
-                matches!(&self.stage, BootStage::Forming(_, it) if it.are_founders_empty(now));
-            if !self.stage.allows_search() {
-                search.discard_response(now, call);
-            } else if let Some(found) = search.handle_response(now, call, &result, fx) {
-                return self.finish_search(now, found, fx);
-            }
-        }
         match core::mem::replace(&mut self.stage, BootStage::Finished) {
-            BootStage::Forming(cluster, mut forming) => {
-                let decision = forming.handle_response(now, call, result);
-                self.stage = self.after_forming(now, cluster, forming, decision, fx)?;
-            }
             BootStage::CheckingTakeover(mut preflight) => {
                 preflight.handle_response(call, outcome);
                 self.advance_preflight(now, preflight, fx)?;
             }
-            BootStage::Forcing(mut forcing) => match forcing.handle_response(call, &result) {
-                Ok(()) => self.stage = BootStage::Forcing(forcing),
-                // The flag may be rolled out to all members. If this one stayed down, the next
-                // would find no quorum, and remove the others.
-                Err(Refusal { message: cause, .. }) if forcing.may_restart => {
-                    let data_dir = self.config.data_dir.clone();
-                    fx.out.push(Output::Notice(Notice::ForceDeclined { cause, data_dir }));
-                    self.finish_restart(forcing.loaded, fx);
-                }
-                Err(refusal) => return Err(refusal.into()),
-            },
             BootStage::Loading(mut recovery) => {
-                recovery.handle_response(now, call, &result, fx)?;
+                recovery.handle_response(now, call, &result, fx);
                 self.stage = BootStage::Loading(recovery);
             }
-            BootStage::Joining(mut join) => match join.handle_response(now, call, result, fx)? {
-                None => self.stage = BootStage::Joining(join),
-                Some(joined) => {
-                    self.join_version = join.migration_version();
+            BootStage::CheckingVersion(mut versions, joined) => {
+                if versions.handle_response(now, call, result)? == VersionStatus::Compatible {
+                    self.join_version = versions.migration_version();
                     self.advance(now, BootPath::Join(joined), fx)?;
+                } else {
+                    self.stage = BootStage::CheckingVersion(versions, joined);
                 }
-            },
+            }
             BootStage::RequestingMemberAdd(mut enroll) => {
                 match enroll.handle_response(now, call, result, fx)? {
                     None => self.stage = BootStage::RequestingMemberAdd(enroll),
-                    Some(list) => self.stage = self.join(list, &self.config.name, fx)?,
+                    Some(list) => {
+                        self.stage = self.survey_as_joiner(now, list, &self.config.name.clone())?
+                    }
                 }
             }
             BootStage::Discovering(mut discovery) => {

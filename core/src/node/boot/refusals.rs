@@ -9,6 +9,7 @@ use crate::base::failure::{Failure, Remedy, Text};
 use crate::base::id::{LogOwner, MemberId};
 use crate::base::member::Member;
 use crate::base::units::format_bytes;
+use crate::base::url::Url;
 use crate::config::Config;
 use crate::interface::ListenError;
 use crate::state::cluster::Cluster;
@@ -120,6 +121,34 @@ pub(super) fn already_bootstrapped(owner: LogOwner, name: &str, dir: &str) -> Re
              it with -initial-cluster-state existing. quorate join -replace does all that",
         )
         .hint(NO_QUORUM_HINT)
+}
+
+/// Another process with this directory's member ID and nonce responds at `url`.
+pub(super) fn already_running(member: MemberId, url: &Url, dir: &str) -> Refusal {
+    Refusal::new(format!("member {member} is already running at {url}"))
+        .hint(format!("{dir} belongs to that member too, so one of the two is a clone"))
+        .hint("to add this machine, give it an empty directory, and its own -name and URLs")
+        .hint("to move the member, stop the other process, and then copy its directory again")
+}
+
+/// The cluster has removed a member before its first start. The caller adds the remedy.
+pub(super) fn no_longer_member(owner: LogOwner, members: &[Member]) -> Refusal {
+    Refusal::new(format!("member {} is no longer in cluster {}", owner.member, owner.cluster))
+        .hint(format!("the cluster consists of {}", describe_members(members)))
+}
+
+/// A member has stopped as a removed one, although its peers list it.
+pub(super) fn still_member(id: MemberId) -> Refusal {
+    Refusal::new(format!("member {id} was told that it is removed, but its peers still list it"))
+        .hint("a proxy may have responded in place of a peer, or the peers lag")
+        .hint("start it again, and keep its data directory; nothing was changed")
+}
+
+/// Auth is off, and the file of `-root-password-file` cannot be read.
+pub(crate) fn no_root_password(error: &str) -> Refusal {
+    Refusal::new(error)
+        .hint("auth is off, so this member needs a readable file with root's password")
+        .hint("to serve clients without auth, remove -root-password-file")
 }
 
 /// There is a log, but no identity file.

@@ -3,24 +3,25 @@
 use alloc::boxed::Box;
 use alloc::vec::Vec;
 
-use super::discovering::DiscoveryBoot;
-use super::enroll::Enrollment;
-use super::first_log::InitialWal;
-use super::force::ForceNewCluster;
-use super::forming::ClusterFormation;
-use super::join::{ClusterJoin, JoinInfo};
-use super::list_check::ListCheck;
-use super::lost_identity::IdentityRepair;
-use super::new_cluster::{ClusterParams, NewCluster};
-use super::probe::DirProbe;
-use super::recovery::Recovery;
-use super::set_aside::SetAside;
-use super::srv::SrvSearch;
-use super::takeover::{Preflight, SourceReader, Takeover, TakeoverPlan};
+use super::directory::lost_identity::IdentityRepair;
+use super::directory::probe::DirProbe;
+use super::directory::recovery::Recovery;
+use super::directory::stored_member::{StoredMember, StoredMemberReader};
+use super::directory::takeover::{Preflight, SourceReader, Takeover, TakeoverPlan};
+use super::sources::discovering::DiscoveryBoot;
+use super::sources::enroll::Enrollment;
+use super::sources::list_check::ListCheck;
+use super::sources::new_cluster::{ClusterParams, NewCluster};
+use super::sources::srv::SrvSearch;
+use super::steps::first_log::InitialWal;
+use super::steps::force::ForceNewCluster;
+use super::steps::set_aside::SetAside;
+use super::survey::listing::JoinInfo;
 use crate::base::disk::{AtomicWrite, Ticket};
 use crate::base::id::LogOwner;
 use crate::base::member::Member;
 use crate::base::time::Instant;
+use crate::node::join_versions::VersionCheck;
 use crate::state::cluster::identity::Identity;
 use crate::state::cluster::list::InitialCluster;
 
@@ -41,12 +42,11 @@ pub(super) enum BootStage {
     /// Asks a running cluster to add this member (`quorate join`). `Joining`, in contrast, is for a
     /// member that has already been added.
     RequestingMemberAdd(Box<Enrollment>),
-    /// Requests the members of a running cluster, and compares them with the initial cluster.
-    Joining(Box<ClusterJoin>),
+    /// Awaits the decision for a member that was added, or that asks for a place and may not form.
+    Joining,
+    CheckingVersion(Box<VersionCheck>, JoinInfo),
     /// Gets the member list from a discovery service.
     Discovering(Box<DiscoveryBoot>),
-    /// Waits for the result of the search for a place, because this member may not form a cluster.
-    AwaitingPlace,
     SettingAside(SetAside),
     Listening(BootPath),
     Locking(Ticket, BootPath),
@@ -59,22 +59,28 @@ pub(super) enum BootStage {
     ReadingIdentity(Ticket, BootPath),
     RepairingIdentity(Box<IdentityRepair>),
     WritingIdentity(AtomicWrite, Identity, BootPath),
-    Forming(NewCluster, ClusterFormation),
+    /// Awaits the decision for a founder.
+    Forming(NewCluster, Identity),
     /// Records the incarnations (data directory IDs) of the other members.
     WritingPeerIncarnations(AtomicWrite, NewCluster),
     /// Records the members of the cluster that this member joins.
     WritingJoinedMembers(AtomicWrite, Identity, JoinInfo),
     CreatingLog(Box<InitialWal>),
     ReadingOrigin(Ticket, Identity),
-    /// An ordinary restart: loads the snapshot and the WAL.
+    ReadingRoster(Box<StoredMemberReader>),
+    /// Awaits the decision for a member with data.
+    Restarting(Box<StoredMember>),
+    /// Loads the snapshot and the WAL.
     Loading(Box<Recovery>),
-    /// Queries the peers, then rewrites the log for `-force-new-cluster`.
-    Forcing(Box<ForceNewCluster>),
+    /// Awaits the decision for `-force-new-cluster`.
+    AboutToForce(Box<ForceNewCluster>),
+    /// Writes the removals of the other members.
+    Forcing(Box<ForceNewCluster>, Ticket),
     /// The boot sequence has a result, or was refused.
     Finished,
 }
 
-/// The decision how to start, with the data that it needs.
+/// What a start does once its ports are bound, its directory is locked, and it has an identity.
 #[derive(Debug)]
 pub(super) enum BootPath {
     /// Restart from the WAL.
@@ -90,7 +96,7 @@ pub(super) enum BootPath {
     /// Set the files of a removed or damaged member aside, then start as an empty one.
     SetAside,
     /// Tell the peers that this voter has no data, and continue to wait for their responses.
-    Announce(Box<ClusterJoin>),
+    Announce,
     /// Become a proxy of these members or, if the list is empty, of the cluster in the flags.
     Proxy(InitialCluster),
     /// Register with a discovery service, and form a new cluster of the registered members.
@@ -105,20 +111,25 @@ impl BootPath {
 }
 
 impl BootStage {
-    /// Whether a search for a place may run, and end this stage. No disk operation is in flight.
-    pub(super) const fn allows_search(&self) -> bool {
-        matches!(self, Self::SearchingSrv(..) | Self::Forming(..) | Self::AwaitingPlace)
+    /// Whether a decision may end this stage. It has no disk operation of its own in flight.
+    pub(super) const fn awaits_decision(&self) -> bool {
+        matches!(
+            self,
+            Self::SearchingSrv(..)
+                | Self::Forming(..)
+                | Self::Joining
+                | Self::Restarting(_)
+                | Self::AboutToForce(_)
+        )
     }
 
     /// When the next wake is due.
     pub(super) fn deadline(&self) -> Option<Instant> {
         match self {
             Self::Idle => Some(Instant::default()),
-            Self::Forming(_, forming) => forming.deadline(),
-            Self::Forcing(forcing) => forcing.deadline(),
             Self::Loading(recovery) => recovery.deadline(),
             Self::RequestingMemberAdd(enroll) => enroll.deadline(),
-            Self::Joining(join) => join.deadline(),
+            Self::CheckingVersion(versions, _) => versions.deadline(),
             Self::Discovering(discovering) => discovering.deadline(),
             Self::SearchingSrv(srv, _) => srv.deadline(),
             _ => None,
@@ -131,7 +142,6 @@ impl BootStage {
             Self::Forming(cluster, _) | Self::WritingPeerIncarnations(_, cluster) => {
                 Some(cluster.local_ids())
             }
-            Self::Joining(join) => join.local_ids(),
             Self::WritingJoinedMembers(_, _, joined) => Some(joined.owner),
             Self::CreatingLog(initial_wal) => Some(initial_wal.owner),
             Self::Loading(recovery) => recovery.local_ids(),

@@ -1,4 +1,6 @@
-//! The boot decision as a table: contents of the data directory × what the flags request.
+//! The kind of a start, as a table: contents of the data directory × what the flags request.
+//!
+//! The table asks no peer. Whether the start may proceed is decided afterwards, in `decision.rs`.
 
 use alloc::boxed::Box;
 use alloc::format;

@@ -226,7 +226,7 @@ fn damaged_root_password_is_logged_with_its_real_path() {
 }
 
 #[test]
-fn wait_to_form_is_a_notice_only_after_a_contact_from_an_unlisted_member() {
+fn wait_to_form_is_blocked_only_after_a_contact_from_an_unlisted_member() {
     let list = "default=http://localhost:2380,b=http://b:1";
     for contact in [None, Some(MemberId(9))] {
         let settings = Settings::new().flag("initial-cluster", list);
@@ -234,7 +234,9 @@ fn wait_to_form_is_a_notice_only_after_a_contact_from_an_unlisted_member() {
             run_with_contact(settings, DirLayout::Member, &mut MockDisk::default(), contact);
         let wait = notes.iter().find(|note| matches!(note, Note::WaitingToForm { .. }));
         match (contact, wait, &notices[..]) {
-            (None, Some(note), []) => assert_eq!(Notice::in_released_note(note), None),
+            (None, None, [notice @ Notice::FoundersMissing { .. }]) => {
+                assert_eq!(Notice::in_released_note(&notice.clone().into()), None);
+            }
             (Some(_), None, [notice @ Notice::FormingBlocked { .. }]) => {
                 let released = Note::from(notice.clone());
                 assert_eq!(Notice::in_released_note(&released).as_ref(), Some(notice));

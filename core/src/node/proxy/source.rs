@@ -15,7 +15,7 @@ use crate::base::url::Url;
 use crate::config::{Config, Discovery, MemberSource, SrvDiscovery};
 use crate::discovery::{DiscoveryClient, DiscoveryStatus};
 use crate::internal::Effects;
-use crate::node::boot::srv::SrvSearch;
+use crate::node::boot::sources::srv::SrvSearch;
 use crate::state::cluster::list::InitialCluster;
 
 /// The source of peer URLs that the flags configure.

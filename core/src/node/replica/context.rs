@@ -28,6 +28,7 @@ use crate::base::time::{Duration, Instant, Now};
 use crate::config::{BoundsReached, Config, RuntimeFlags};
 use crate::interface::{IndexStamp, RequestFailure, Response};
 use crate::internal::{Exit, Output};
+use crate::peer::members::report::ClusterKey;
 use crate::proto::log::{LeaseCheckpointRequest, Proposal, RaftRequest, RequestHeader};
 use crate::proto::maintenance::AlarmRequest;
 use crate::raft::{EntryKind, ProposeResult, Raft};
@@ -129,6 +130,11 @@ impl InternalRequest for ClusterEntry {
 }
 
 impl Context {
+    /// What identifies this member's cluster.
+    pub(crate) fn cluster_key(&self) -> ClusterKey {
+        ClusterKey { id: self.owner.cluster, nonce: self.state.cluster.nonce }
+    }
+
     pub(super) fn new(
         config: Arc<Config>,
         owner: LogOwner,

@@ -76,7 +76,7 @@ impl Replica {
             Input::Abandoned { id } => self.clients.abandon(cx, id),
             Input::Disk(done) => self.handle_disk(owner, &done, fx),
             Input::Http { call, result } if owner == Some(Owner::LogComparison) => {
-                self.log_comparison.handle_response(cx, call, result);
+                self.log_comparison.handle_response(cx, call, &result);
             }
             Input::Http { call, result } => {
                 self.handle_response(owner, call, result.map_err(|error| error.message), fx);

@@ -10,5 +10,5 @@ pub(super) mod corruption;
 pub(super) mod data_loss;
 mod detached;
 pub(super) mod lifecycle;
-pub(super) mod log_comparison;
+pub(crate) mod log_comparison;
 mod verdict;

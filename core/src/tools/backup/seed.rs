@@ -20,9 +20,12 @@ use crate::base::tls::TlsRole;
 use crate::base::url::{Scheme, Url};
 use crate::config::security::CertSource;
 use crate::config::{Config, MemberSource, grammar};
-use crate::node::boot::members_response::{ConfirmedBy, MembersResponse};
+use crate::node::boot::decision::decide;
+use crate::node::boot::decision::facts::{Facts, Founding, Peer, PeerState};
+use crate::node::boot::decision::outcome::Decision;
 use crate::peer::headers::{CLUSTER_ID, NO_RECEIVER, PEER_URLS, RAFT_TO, STREAM_PREFIX};
-use crate::peer::members::{CONFIRM_QUERY, UNLISTED_HEADER};
+use crate::peer::members::CONFIRM_QUERY;
+use crate::peer::members::report::{ConfirmedBy, EmptyPeer, PeerReport};
 use crate::state::cluster::list::InitialCluster;
 use crate::storage::disk_state::{DiskState, ROOT, classify_dir, find_file};
 use crate::storage::wal::location::LOCATION_FILE;
@@ -193,10 +196,8 @@ impl Seed {
         let mut has_quorum_and_lists_us = |url: &Url| {
             let request =
                 Call::get(format!("{url}/members?{CONFIRM_QUERY}"), TlsRole::Peer, TIMEOUT);
-            let response = call(&request).and_then(|response| MembersResponse::parse(&response));
-            let Ok(MembersResponse::Running(info)) = response else { return false };
-            let mut listed = info.members.iter().flat_map(|member| &member.peer_urls);
-            info.confirmed_by == ConfirmedBy::Quorum && listed.any(|url| own.contains(url))
+            let PeerReport::Running(info) = PeerReport::of(&call(&request)) else { return false };
+            info.confirmed_by == ConfirmedBy::Quorum && info.member_at(own).is_some()
         };
         self.list.iter().count() == 1 && caller.peer_urls.iter().any(&mut has_quorum_and_lists_us)
     }
@@ -208,30 +209,41 @@ impl Seed {
         let Some(own_urls) = own_urls(&self.list, &self.name) else {
             return SeedStep::Skip("only the first founder restores, and the others join".into());
         };
-        let mut ask = |url: &Url| {
-            let response = call(&Call::get(format!("{url}/members"), TlsRole::Peer, TIMEOUT))?;
-            let unlisted = response.header(UNLISTED_HEADER).filter(|ids| !ids.is_empty());
-            match (MembersResponse::parse(&response)?, unlisted) {
-                (MembersResponse::Empty { .. }, Some(ids)) => {
-                    Err(format!("member {ids} has dialled it{HAS_DATA}"))
-                }
-                (state, _) => Ok(state),
-            }
-        };
+        // This command may lack the token, so it cannot derive the IDs. It numbers the founders instead.
+        // It listens for longer than any of them, before it asks again.
+        let (others, peers, callers) = Default::default();
+        let mut founding = Founding { others, peers, callers, has_listened: true };
         let mut missing = Vec::new();
-        for (name, urls) in self.list.iter().skip(1) {
-            let Some(response) = urls.iter().map(&mut ask).reduce(Result::or) else { continue };
-            match response {
-                Ok(MembersResponse::Empty { .. }) => {}
-                Ok(MembersResponse::Running(info)) => {
-                    return SeedStep::Skip(format!("{name} has data of cluster {}", info.cluster));
+        for (id, (name, urls)) in (1..).map(MemberId).zip(self.list.iter().skip(1)) {
+            founding.others.push(id);
+            for url in urls {
+                let request = Call::get(format!("{url}/members"), TlsRole::Peer, TIMEOUT);
+                match PeerReport::of(&call(&request)) {
+                    PeerReport::Running(info) => {
+                        return SeedStep::Skip(format!(
+                            "{name} has data of cluster {}",
+                            info.cluster
+                        ));
+                    }
+                    PeerReport::Empty(EmptyPeer { callers, .. }) => {
+                        let state =
+                            PeerState::Empty { is_listening: false, is_dialled: callers.is_some() };
+                        founding.peers.push(Peer { id: Some(id), state });
+                        missing.extend(
+                            callers.map(|ids| {
+                                format!("{name}: member {ids} has dialled it{HAS_DATA}")
+                            }),
+                        );
+                    }
+                    report => missing.push(format!("{name}: {}", report.describe())),
                 }
-                Err(cause) => missing.push(format!("{name}: {cause}")),
             }
         }
-        match missing.is_empty() {
-            true => SeedStep::Restore(InitialCluster::alone(&self.name, own_urls).expose()),
-            false => SeedStep::Wait(missing.join("; ")),
+        match decide(&Facts::Found(founding)) {
+            Decision::Form => {
+                SeedStep::Restore(InitialCluster::alone(&self.name, own_urls).expose())
+            }
+            _ => SeedStep::Wait(missing.join("; ")),
         }
     }
 }

@@ -12,6 +12,8 @@ use crate::base::error::Refusal;
 use crate::base::id::{ClusterId, MemberId};
 use crate::base::note::Note;
 use crate::base::repair::RepairEvent;
+use crate::node::boot::BootWait;
+use crate::node::boot::decision::outcome::WaitCause;
 use crate::storage::disk_state::DiskState;
 
 /// What a start would do.
@@ -292,6 +294,21 @@ impl Findings {
         }
         self.decision = Some(decision);
         self.reason = reason;
+    }
+
+    /// Records why the node waits. A dry run binds no port, so no URL can lead to it.
+    pub(super) fn record_wait(&mut self, wait: &BootWait) {
+        if wait.cause == WaitCause::OwnUrlSilent {
+            self.mark_applying();
+            self.hints =
+                ["it replaces the member at its peer URL, once that URL leads to it".into()].into();
+            return;
+        }
+        if wait.cause == WaitCause::MoveUnannounced {
+            self.reason = "its data directory may be a clone".into();
+        }
+        let missing = wait.missing.iter().map(|(peer, cause)| format!("{peer}: {cause}"));
+        self.hints = missing.chain(wait.remedy.clone()).collect();
     }
 
     /// Records that the peers no longer list this member.

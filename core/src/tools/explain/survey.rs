@@ -11,11 +11,9 @@ use crate::base::member::{Member, display_name};
 use crate::base::time::{Duration, Instant};
 use crate::base::tls::TlsRole;
 use crate::internal::{Input, Output};
-use crate::node::boot::peer_poll::PeerPoll;
-use crate::node::boot::versions;
-use crate::peer::members::{STATE_FORMING, STATE_HEADER};
-use crate::state::cluster::identity::Introduction;
-use crate::state::cluster::json;
+use crate::node::join_versions;
+use crate::peer::members::report;
+use crate::peer::poll::PeerPoll;
 
 const TIMEOUT: Duration = Duration::from_secs(2);
 
@@ -95,9 +93,7 @@ impl Survey {
         let Some((index, query)) = self.poll.finish(call) else { return };
         let Some(peer) = peers.get_mut(index) else { return };
         let parsed = result.map_err(|error| error.message).and_then(|response| match query {
-            SurveyQuery::Members => {
-                parse_members(peer, &response).map(|listed| self.count_listing(&response, &listed))
-            }
+            SurveyQuery::Members => self.record_members(peer, &response),
             SurveyQuery::Version => parse_version(peer, &response),
         });
         if let Err(cause) = parsed {
@@ -105,32 +101,36 @@ impl Survey {
         }
     }
 
-    fn count_listing(&mut self, response: &CallResponse, members: &[Member]) {
-        let Some(local) = self.local else { return };
-        if response.header("x-etcd-cluster-id") == Some(&local.cluster.to_string()) {
-            let listed = members.iter().any(|member| member.id == local.member);
-            self.listed_by += usize::from(listed);
-            self.unlisted_by += usize::from(!listed);
-        }
+    fn record_members(
+        &mut self,
+        peer: &mut PeerReport,
+        response: &CallResponse,
+    ) -> Result<(), String> {
+        let (cluster, members) = match report::PeerReport::parse(response) {
+            report::PeerReport::Empty(empty) => {
+                (peer.is_forming, peer.is_quorate) = (true, true);
+                (empty.cluster, empty.founders)
+            }
+            report::PeerReport::Running(info) => {
+                // Only Quorate reports an incarnation (the random ID of its data directory).
+                peer.is_quorate = info.incarnation.is_some();
+                match self.local.filter(|local| local.cluster == info.cluster) {
+                    Some(local) if info.member(local.member).is_some() => self.listed_by += 1,
+                    Some(_) => self.unlisted_by += 1,
+                    None => {}
+                }
+                (info.cluster, info.members)
+            }
+            other => return Err(other.describe()),
+        };
+        peer.cluster = cluster.to_string();
+        peer.members = members.iter().map(|member| display_name(&member.name, member.id)).collect();
+        Ok(())
     }
-}
-
-fn parse_members(peer: &mut PeerReport, response: &CallResponse) -> Result<Vec<Member>, String> {
-    if response.status != 200 {
-        return Err(format!("unexpected response: {}", response.summary()));
-    }
-    peer.cluster = response.header("x-etcd-cluster-id").unwrap_or_default().into();
-    let members = json::decode_members(&response.body).map_err(|error| error.to_string())?;
-    peer.members = members.iter().map(|member| display_name(&member.name, member.id)).collect();
-    peer.is_forming = response.header(STATE_HEADER) == Some(STATE_FORMING);
-    // Only Quorate reports an incarnation (the random ID of its data directory).
-    peer.is_quorate =
-        Introduction::read(|name| response.header(name)).incarnation.is_some() || peer.is_forming;
-    Ok(members)
 }
 
 fn parse_version(peer: &mut PeerReport, response: &CallResponse) -> Result<(), String> {
-    let version = versions::server_version(response)?;
+    let version = join_versions::server_version(response)?;
     peer.version = version.map_or_else(String::new, |version| version.to_string());
     Ok(())
 }

@@ -12,7 +12,7 @@ use crate::base::disk::DirEntry;
 use crate::base::error::Refusal;
 use crate::base::failure::Failure;
 use crate::base::id::{LogId, LogOwner};
-use crate::node::boot::dry_run::DirImage;
+use crate::node::boot::directory::dry_run::DirImage;
 use crate::raft::Snapshot;
 use crate::state::cluster::identity::Identity;
 use crate::state::v3::keyspace::segment::SegmentId;

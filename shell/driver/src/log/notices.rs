@@ -3,14 +3,18 @@
 use quorate_core::internal::Notice;
 use tracing::{error, info, warn};
 
-use super::{describe_forming, format_prefixes};
+use super::{describe_noticed_wait, format_prefixes};
 
 const MEMORY_REMEDY: &str = "delete keys and compact, or give all members more memory";
 
 pub(crate) fn log_notice(notice: &Notice) {
     match notice {
-        Notice::FormingBlocked { missing } => {
-            info!(event = "bootstrap_waiting", "{}", describe_forming(missing));
+        Notice::FoundersMissing { .. } | Notice::FormingBlocked { .. } => {
+            info!(
+                event = "bootstrap_waiting",
+                "{}",
+                describe_noticed_wait(notice).unwrap_or_default()
+            );
         }
         Notice::FoundersAbsent { founders, members } => warn!(
             event = "founders_absent",

@@ -2,10 +2,7 @@
 
 use quorate_core::base::member::{Member, display_name};
 use quorate_core::base::note::Note;
-
-const FORMING_REMEDY: &str = "; start all listed members with the same list. With \
-    -initial-cluster-state new and -initial-cluster-form majority, a majority does not wait, but \
-    forms a second cluster if a missing member has data";
+use quorate_core::internal::Notice;
 
 /// Describes what a member is waiting for. Returns `None` if the log event is not about waiting.
 #[expect(clippy::wildcard_enum_match_arm, reason = "`note_with_names` logs the other notes")]
@@ -27,7 +24,7 @@ pub(crate) fn describe_wait(note: &Note) -> Option<String> {
         Note::WaitingForRecords { missing, .. } => {
             format!("waiting for the list of members in DNS: {}", missing.join("; "))
         }
-        Note::WaitingToForm { missing } => describe_forming(missing) + FORMING_REMEDY,
+        Note::WaitingToForm { missing } => describe_forming(missing),
         Note::WaitingToComeLate { missing } => format!(
             "the cluster was formed without this member. Before it joins, every voter must confirm \
              that it has never seen this member: waiting for {}; start those voters, or remove \
@@ -63,8 +60,15 @@ pub(crate) fn describe_wait(note: &Note) -> Option<String> {
     })
 }
 
-/// Describes the wait to form the cluster, without a remedy.
-pub(crate) fn describe_forming(missing: &[(String, String)]) -> String {
+/// Like [`describe_wait`], for a notice.
+pub(crate) fn describe_noticed_wait(notice: &Notice) -> Option<String> {
+    if let Notice::FoundersMissing { missing, remedy } = notice {
+        return Some(format!("{}; {remedy}", describe_forming(missing)));
+    }
+    describe_wait(&notice.as_wait()?)
+}
+
+fn describe_forming(missing: &[(String, String)]) -> String {
     format!("waiting to form the cluster: {}", format_causes(missing))
 }
 

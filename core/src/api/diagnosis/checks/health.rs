@@ -2,9 +2,11 @@
 
 use alloc::collections::BTreeMap;
 use alloc::format;
+use alloc::string::ToString as _;
 use alloc::vec::Vec;
 
 use super::{FindingList, Severity};
+use crate::api::diagnosis::remedy::QuorumRemedy;
 use crate::api::diagnosis::report::{ClusterReport, MemberReport};
 use crate::api::diagnosis::responses::{EndpointResult, Responses};
 use crate::api::health::HealthProblem;
@@ -45,6 +47,11 @@ fn check_member(
             | HealthProblem::CertificateExpiring => continue,
             // These only follow from another finding.
             HealthProblem::NoLeader | HealthProblem::Starting if !has_quorum => continue,
+            HealthProblem::NoLeader | HealthProblem::Starting
+                if responses.boot_wait().is_some() =>
+            {
+                continue;
+            }
             HealthProblem::NoLeader if verdict.has(HealthProblem::DirectoryLost) => continue,
             HealthProblem::Starting if verdict.has(HealthProblem::NoLeader) => continue,
             HealthProblem::DiskFull => condition.map_or("", |condition| &condition.disk_full),
@@ -76,6 +83,23 @@ fn check_member(
         found.warn(
             format!("{name} fails its health check: {cause}"),
             "wait if it is catching up. Otherwise check its log, its disk, and its link to the leader",
+        );
+    }
+}
+
+/// Reports the own cause of each process that waits beside a working cluster.
+pub(super) fn check_waiting(
+    report: &ClusterReport,
+    results: &[EndpointResult],
+    found: &mut FindingList,
+) {
+    for EndpointResult { url, outcome, .. } in results {
+        let Some(cause) = outcome.as_ref().ok().and_then(Responses::boot_wait) else { continue };
+        let listed = report.members.iter().find(|member| member.url == *url);
+        let name = listed.map_or(url.as_str(), MemberReport::label);
+        found.warn(
+            format!("{name} has not joined the cluster, and waits for {cause}"),
+            QuorumRemedy::StartAwaited.to_string(),
         );
     }
 }

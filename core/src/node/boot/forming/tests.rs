@@ -1,20 +1,26 @@
 //! Tests how cluster formation combines the responses of all peers.
 
 use alloc::borrow::ToOwned as _;
+use alloc::format;
 use alloc::string::ToString as _;
 use alloc::vec;
 
 use bytes::Bytes;
 
 use super::*;
+use crate::base::url::Url;
 use crate::peer::members::{
-    MEMBER_HEADER, STATE_FORMED, STATE_FORMING, STATE_HEADER, UNLISTED_HEADER,
+    LISTENING_HEADER, MEMBER_HEADER, STATE_FORMED, STATE_FORMING, STATE_HEADER, UNLISTED_HEADER,
 };
 use crate::state::cluster::json;
 use crate::state::cluster::list::InitialCluster;
 
 const LIST: &str = "a=http://a:1,b=http://b:1,c=http://c:1";
 const TOKEN: &str = "t";
+
+const MIN_LISTEN_TIME: Duration = Duration::from_millis(300);
+const RETRY_INTERVAL: Duration = Duration::from_millis(100);
+const REPORT_INTERVAL: Duration = Duration::from_secs(5);
 
 /// Member `c`, which polls `a` and `b`.
 struct Harness {
@@ -258,53 +264,6 @@ fn late_start_follows_moved_peer_and_forgets_removed_voter() {
 }
 
 #[test]
-fn late_start_finds_its_cluster_through_an_added_member() {
-    let mut harness = Harness::begin();
-    let d = added("d", 0xd, false);
-    harness.forming.record_contact_at(Instant::default(), d.id, d.peer_urls.clone());
-    harness.send_due_requests();
-    let current: Vec<Member> =
-        members().into_iter().filter(|it| it.id == id("c")).chain([d]).collect();
-    assert_eq!(harness.respond_formed("d", MemberId(0xd), &current), FormDecision::Late);
-}
-
-#[test]
-fn founder_waits_for_a_caller_whose_next_dial_was_lost() {
-    for election_seconds in [1, 4, 50] {
-        let election_timeout = Duration::from_secs(election_seconds);
-        let slack = election_timeout - Duration::from_secs(1);
-        let mut forming = Harness::begin().forming.with_peer_slack(slack);
-        let (dialled, urls) = (Instant::default(), Url::parse_list("http://x:1").unwrap());
-        forming.record_foreign_call(dialled, MemberId(7), &urls, true);
-        let next_dial = dialled + election_timeout * 2 + RETRY_INTERVAL;
-        assert!(!forming.may_form(next_dial), "{election_seconds}");
-        assert!(forming.may_form(next_dial + Duration::from_secs(1)), "{election_seconds}");
-    }
-}
-
-#[test]
-fn auto_joining_founder_listens_while_a_dial_may_hang() {
-    for slack in [0, 4, 9, 49].map(Duration::from_secs) {
-        let forming = Harness::begin().forming.with_peer_slack(slack).with_auto_join(true);
-        let hanging_until = Instant::default() + Duration::from_millis(1800) + slack;
-        assert!(!forming.may_form(hanging_until), "{slack:?}");
-        assert!(forming.may_form(hanging_until + Duration::from_secs(2)), "{slack:?}");
-    }
-}
-
-#[test]
-fn founder_stops_waiting_once_each_caller_has_stated_another_token() {
-    let (mut forming, now) = (Harness::begin().forming, after_listen());
-    let urls = Url::parse_list("http://x:1").unwrap();
-    for (caller, may_share_token, may_form) in
-        [(7, true, false), (8, true, false), (7, false, false), (9, false, false), (8, false, true)]
-    {
-        forming.record_foreign_call(now, MemberId(caller), &urls, may_share_token);
-        assert_eq!(forming.may_form(now), may_form, "{caller} {may_share_token}");
-    }
-}
-
-#[test]
 fn peer_that_has_lost_its_whole_log_is_no_witness_of_a_removal() {
     let mut harness = Harness::begin();
     assert_eq!(harness.respond_formed("a", id("a"), &[]), FormDecision::Wait);
@@ -319,7 +278,6 @@ fn founders_wait_until_the_last_one_has_listened() {
         harness.respond_empty_with("b", now, (LISTENING_HEADER, "true")),
         FormDecision::Wait
     );
-    assert!(!harness.forming.are_founders_empty(now));
     harness.send_due_requests();
     assert_eq!(harness.respond_empty("b", now, ""), FormDecision::Form);
 }

@@ -13,10 +13,9 @@ use crate::base::owner::Owner;
 use crate::base::tls::TlsRole;
 use crate::base::url::Url;
 use crate::internal::Effects;
-use crate::node::boot::members_response::ClusterInfo;
-use crate::node::boot::peer_poll::PeerPoll;
 use crate::node::replica::context::Context;
-use crate::peer::members::{LINKS_HEADER, parse_links};
+use crate::peer::members::report::PeerReport;
+use crate::peer::poll::PeerPoll;
 
 /// The poll needs no timer, because a leader wakes for each heartbeat.
 #[derive(Clone, Debug, Serialize, Deserialize)]
@@ -68,13 +67,12 @@ impl LearnerLinks {
         result: &Result<CallResponse, String>,
     ) {
         let Some((key @ (learner, _), ())) = self.poll.finish(call) else { return };
-        let info = ClusterInfo::of(cx.owner.cluster, result);
+        let report = PeerReport::of(result);
+        let info = report.running_in(cx.cluster_key());
         let has_responded = info.is_some_and(|it| it.responder.is_none_or(|id| id == learner));
-        let linked = result.as_ref().ok().and_then(|it| it.header(LINKS_HEADER)).map(parse_links);
+        let linked = info.and_then(|info| info.links.as_ref());
         let is_confirmed = has_responded
-            && has_linked_majority(learner, &self.voters, |voter| {
-                is_linked(linked.as_ref(), voter)
-            });
+            && has_linked_majority(learner, &self.voters, |voter| is_linked(linked, voter));
         if let Some(state) = self.poll.peer_mut(&key) {
             *state = is_confirmed;
         }

@@ -6,8 +6,9 @@
 //!
 //! Which of the two is the earlier one? A cluster forms only with a response from each founder's
 //! address. So the process that has formed this one, and has had that address ever since, knows that
-//! the other is older, and exits. Any later process may have the real data, on a volume that was
-//! mounted late. It only names both clusters.
+//! the other is older. It exits if a majority of the other runs, because both could then commit writes.
+//! One forgotten machine stops nothing. Any later process may have the real data, on a volume that was
+//! mounted late. In both cases, the founder only names the two clusters.
 //!
 //! A restore or a forced start replaces a cluster on purpose, so such a directory never asks.
 
@@ -22,23 +23,25 @@ use serde::{Deserialize, Serialize};
 use crate::base::disk::{DiskOps, OpResult};
 use crate::base::http::{Call, CallResponse};
 use crate::base::id::{CallId, MemberId};
-use crate::base::member::Member;
 use crate::base::owner::Owner;
 use crate::base::retry::Retry;
 use crate::base::time::{Duration, Instant};
 use crate::base::tls::TlsRole;
 use crate::base::url::Url;
 use crate::internal::{Effects, Exit};
-use crate::node::boot::members_response::ClusterInfo;
 use crate::node::boot::refusals;
 use crate::node::replica::context::{Context, Start};
 use crate::node::replica::durable_file::{DurableFile, DurableFileKind, WriteEvent};
+use crate::peer::members::report::{ClusterInfo, ClusterKey, ClusterMatch, PeerReport};
 use crate::state::cluster::Cluster;
 use crate::state::cluster::identity::Nonce;
 use crate::state::cluster::list::describe_members;
 use crate::storage::origin::{DuplicateCluster, Origin, OriginKind};
 
 const CALL_TIMEOUT: Duration = Duration::from_secs(5);
+
+/// How long a member of another cluster counts as running after a response. It keeps dialling.
+const RIVAL_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// Limits the calls that unknown senders can cause.
 const MAX_CALLS: usize = 16;
@@ -47,6 +50,8 @@ const MAX_CALLS: usize = 16;
 pub(crate) struct OriginCheck {
     /// The recent calls: the sender, and for a finished call, when that sender may be asked again.
     calls: BTreeMap<CallId, (MemberId, Retry)>,
+    /// The members of another cluster that have responded recently, and when.
+    rivals: BTreeMap<MemberId, Instant>,
     file: DurableFile,
     /// Whether this process has created the log.
     is_first_process: bool,
@@ -55,7 +60,7 @@ pub(crate) struct OriginCheck {
 impl Default for OriginCheck {
     fn default() -> Self {
         let file = DurableFile::new(DurableFileKind::Origin, Retry::default());
-        Self { calls: BTreeMap::new(), file, is_first_process: false }
+        Self { calls: BTreeMap::new(), rivals: BTreeMap::new(), file, is_first_process: false }
     }
 }
 
@@ -100,7 +105,7 @@ impl OriginCheck {
         }
     }
 
-    /// Returns the sender and a warning, if it is in another cluster that may be the later one.
+    /// Returns the sender and a warning, if it is in another cluster to which this one does not yield.
     pub(crate) fn handle_response(
         &mut self,
         cx: &mut Context,
@@ -110,15 +115,17 @@ impl OriginCheck {
         let (sender, retry) = self.calls.get_mut(&call)?;
         retry.schedule(cx.now);
         let sender = *sender;
-        let OriginKind::Formed { founders } = cx.origin.kind else { return None };
-        let remote = ClusterInfo::of(cx.owner.cluster, result)?;
+        let OriginKind::Formed { .. } = cx.origin.kind else { return None };
+        let report = PeerReport::of(result);
+        let remote = report.running().filter(|remote| remote.cluster == cx.owner.cluster)?;
         let local = &cx.state.cluster;
-        if !is_rival(local, founders, sender, &remote) {
-            return None;
-        }
+        let rival = find_rival(local, sender, remote)?;
+        let has_majority = self.record_rival(cx.now, cx.config.peer_slack(), rival, remote);
         let other_members = describe_members(&remote.members);
         let local_members = describe_members(&local.iter().cloned().collect::<Vec<_>>());
-        if self.is_first_process || planted!(YieldAfterRestart) {
+        let mut is_later = self.is_first_process;
+        plant!(YieldAfterRestart, is_later = true);
+        if is_later && has_majority {
             let id = cx.owner.cluster.to_string();
             let clusters = DuplicateCluster { id, earlier_members: other_members, local_members };
             self.set_kind(cx, OriginKind::Duplicate(clusters));
@@ -139,6 +146,19 @@ impl OriginCheck {
             Nonce::describe_age(remote.nonce)
         );
         Some((sender, cause))
+    }
+
+    /// Returns whether a majority of the `remote` cluster now runs.
+    fn record_rival(
+        &mut self,
+        now: Instant,
+        slack: Duration,
+        id: MemberId,
+        remote: &ClusterInfo,
+    ) -> bool {
+        self.rivals.retain(|_, at| now.since(*at) < RIVAL_TIMEOUT + slack * 2);
+        self.rivals.insert(id, now);
+        remote.has_majority(|voter| self.rivals.contains_key(&voter))
     }
 
     pub(crate) fn deadline(&self) -> Option<Instant> {
@@ -167,61 +187,65 @@ impl OriginCheck {
     }
 }
 
-/// Whether the response of `sender` shows another cluster with the ID of the `local` one, which has a
-/// nonce.
-fn is_rival(local: &Cluster, founders: usize, sender: MemberId, remote: &ClusterInfo) -> bool {
-    let is_unknown = |id| !local.members.contains_key(&id) && !local.removed.contains(&id);
-    let is_sender = |member: &&Member| member.id == remote.responder.unwrap_or(sender);
-    let Some(sender) = remote.members.iter().find(is_sender) else { return false };
-    let is_other_cluster = match remote.nonce {
-        Some(nonce) => Some(nonce) != local.nonce,
-        // A new member of the local cluster applies the nonce before its own client URLs.
-        None => !sender.client_urls.is_empty(),
-    };
-    // One forgotten machine must not stop several founders, unless it can commit writes.
-    is_unknown(sender.id) && is_other_cluster && (founders == 1 || remote.has_majority(is_unknown))
+/// The member that has sent a response, if that shows another cluster with the ID of the `local` one.
+fn find_rival(local: &Cluster, sender: MemberId, remote: &ClusterInfo) -> Option<MemberId> {
+    let sender = remote.member(remote.responder.unwrap_or(sender))?;
+    let is_known = local.members.contains_key(&sender.id) || local.removed.contains(&sender.id);
+    let is_other_cluster =
+        match remote.compare(ClusterKey { id: remote.cluster, nonce: local.nonce }) {
+            ClusterMatch::Same => false,
+            ClusterMatch::Other => true,
+            // A new member of the local cluster applies the nonce before its own client URLs.
+            ClusterMatch::Unproven => sender.has_started(),
+        };
+    (is_other_cluster && !is_known).then_some(sender.id)
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::base::id::ClusterId;
-    use crate::node::boot::members_response::ConfirmedBy;
+    use crate::base::member::Member;
+    use crate::state::cluster::json;
 
-    /// Whether the founders yield to the last of `size` members. Their own nonce is 1.
-    fn yields(founders: usize, size: usize, nonce: Option<u8>, has_started: bool) -> bool {
-        let member = |id: usize| {
-            let (name, peer_urls) = Default::default();
-            let client_urls = Vec::from_iter(has_started.then(|| "http://h:1".into()));
-            Member { id: MemberId(id as u64), name, peer_urls, client_urls, learner: false }
-        };
-        let local =
-            Cluster { nonce: Some(Nonce::new(&[1; 32])), ..(1..=founders).map(member).collect() };
-        let remote = ClusterInfo {
-            responder: None,
-            cluster: ClusterId(1),
-            nonce: nonce.map(|byte| Nonce::new(&[byte; 32])),
-            members: (1..=size).map(member).collect(),
-            confirmed_by: ConfirmedBy::Mixed,
-            can_vote: true,
-            revision: None,
-            incarnations_header: String::new(),
-        };
-        is_rival(&local, founders, member(size).id, &remote)
+    fn member(id: u64, has_started: bool) -> Member {
+        let (name, peer_urls) = Default::default();
+        let client_urls = Vec::from_iter(has_started.then(|| "http://h:1".into()));
+        Member { id: MemberId(id), name, peer_urls, client_urls, learner: false }
+    }
+
+    /// The response of a cluster with the members 1 to `size`.
+    fn remote(size: u64, nonce: Option<u8>, has_started: bool) -> ClusterInfo {
+        let members = Vec::from_iter((1..=size).map(|id| member(id, has_started)));
+        let headers = [("x-etcd-cluster-id".into(), "1".into())].into();
+        let response =
+            CallResponse { status: 200, headers, body: json::encode_members(&members).into() };
+        let mut info = PeerReport::parse(&response).running().unwrap().clone();
+        info.nonce = nonce.map(|byte| Nonce::new(&[byte; 32]));
+        info
     }
 
     #[test]
-    fn sole_founder_yields_only_to_another_cluster() {
-        assert!(yields(1, 2, Some(2), true));
-        assert!(yields(1, 2, None, true), "the sender runs etcd");
-        assert!(!yields(1, 2, Some(1), true), "the founder lags");
-        assert!(!yields(1, 2, None, false), "the sender has just joined");
-        assert!(!yields(1, 1, Some(2), true), "the sender is a copy of the founder");
+    fn sole_founder_recognizes_only_another_cluster() {
+        let local = Cluster {
+            nonce: Some(Nonce::new(&[1; 32])),
+            ..[member(1, true)].into_iter().collect()
+        };
+        let is_rival = |size, nonce, has_started| {
+            find_rival(&local, MemberId(size), &remote(size, nonce, has_started)).is_some()
+        };
+        assert!(is_rival(2, Some(2), true));
+        assert!(is_rival(2, None, true), "the sender runs etcd");
+        assert!(!is_rival(2, Some(1), true), "the founder lags");
+        assert!(!is_rival(2, None, false), "the sender has just joined");
+        assert!(!is_rival(1, Some(2), true), "the sender is a copy of the founder");
     }
 
     #[test]
-    fn several_founders_yield_only_to_a_possible_quorum() {
-        assert!(!yields(2, 4, Some(2), true));
-        assert!(yields(2, 5, Some(2), true));
+    fn founder_yields_only_to_a_majority_that_runs_at_one_time() {
+        let (mut check, remote) = (OriginCheck::default(), remote(3, Some(2), true));
+        for (second, id, yields) in [(0, 2, false), (1, 2, false), (60, 3, false), (61, 2, true)] {
+            let now = Instant::default() + Duration::from_secs(second);
+            assert_eq!(check.record_rival(now, Duration::ZERO, MemberId(id), &remote), yields);
+        }
     }
 }

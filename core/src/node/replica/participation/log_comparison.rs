@@ -9,7 +9,7 @@
 //! disappears cannot block an election. A member with lost data stays marked on its disk until a
 //! leader has restored it, so after a crash it compares again.
 
-mod rules;
+pub(crate) mod rules;
 
 use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::format;
@@ -27,16 +27,13 @@ use crate::base::time::{Duration, Instant};
 use crate::base::tls::TlsRole;
 use crate::base::url::Url;
 use crate::internal::{CallError, Effects, Notice, Output};
-use crate::node::boot::members_response::ClusterInfo;
-use crate::node::boot::peer_activity::{self, PeerActivity};
-use crate::node::boot::peer_poll::PeerPoll;
+use crate::node::peer_activity::{self, PeerActivity};
 use crate::node::replica::context::{Context, Start};
 use crate::node::replica::membership::peers::KnownPeers;
-use crate::peer::members::{LOG_HEADER, STATE_HEADER};
-use crate::peer::records::STATE_REPAIRING;
+use crate::peer::members::report::{ClusterInfo, ClusterMatch, PeerReport};
+use crate::peer::poll::PeerPoll;
 use crate::raft::Integrity;
-use crate::state::cluster::identity::Introduction;
-use rules::{MemberLog, Outcome};
+use rules::{Circumstances, MemberLog, Outcome};
 
 /// Limits the calls that unknown senders can cause.
 const MAX_URLS: usize = 64;
@@ -92,17 +89,10 @@ enum LastCall {
 
 /// The summary of this member's log.
 pub(crate) fn summarize(cx: &Context, has_lost_data: bool) -> LogSummary {
-    let (log, index) = (cx.raft.log(), cx.raft.commit());
     LogSummary {
-        term: cx.raft.term(),
-        is_leader: cx.raft.leads(),
-        is_ready: cx.ready,
-        last: log.last(),
-        committed: LogId { term: log.term_at(index).unwrap_or(0), index },
-        term_starts: log.term_starts().collect(),
-        has_lost_data,
         is_discarded: cx.is_restoring,
         members_index: cx.members_index(),
+        ..rules::summarize(&cx.raft, cx.ready, has_lost_data)
     }
 }
 
@@ -247,13 +237,21 @@ impl LogComparison {
         }
         logs.insert(cx.owner.member, &own);
 
-        let did_override = core::mem::take(&mut self.overrides_loss);
         let outcome = rules::compare(&logs);
         self.is_waiting = outcome == Outcome::Incomplete;
-        self.may_fork = self.is_waiting && !rules::has_ready_member(&logs);
-        self.vote_floor = rules::least_floor(&logs, cx.owner.member);
+        if matches!(outcome, Outcome::Prefer(_) | Outcome::Require { is_optional: true, .. }) {
+            self.complete_since.get_or_insert(cx.now);
+        }
         let patience = cx.config.election_timeout * PREFERENCE_TIMEOUTS;
-        let mut may_prefer = || cx.now.since(*self.complete_since.get_or_insert(cx.now)) < patience;
+        let circumstances = Circumstances {
+            may_prefer: self.complete_since.is_none_or(|since| cx.now.since(since) < patience),
+            has_asked_all,
+            knows_peers: cx.members().members.len() != 1,
+            did_override: self.overrides_loss,
+        };
+        let stance = rules::stance(&logs, cx.owner.member, circumstances);
+        (self.vote_floor, self.may_fork) = (stance.vote_floor, stance.skips_terms);
+        self.overrides_loss = stance.overrides_loss;
         match outcome {
             Outcome::Incomplete => {
                 let awaited = self.repairing.filter(|(_, until)| cx.now < *until);
@@ -268,26 +266,15 @@ impl LogComparison {
                 );
                 peers.refuse(cx, peer, cause, fx);
             }
-            Outcome::Prefer(last) => {
+            Outcome::Prefer(_) => {
                 if self.first_campaign == FirstCampaign::NotDue
                     && rules::first_candidate(&logs) == Some(cx.owner.member)
                 {
                     self.first_campaign = FirstCampaign::Due;
                 }
-                if may_prefer() {
-                    self.vote_floor = last;
-                }
             }
-            Outcome::Require { is_optional: true, .. } if !may_prefer() => {}
-            // The peer that has noticed the loss is missing from this list, and will call.
-            Outcome::Require { .. } if logs.len() == 1 && cx.members().members.len() == 1 => {}
-            Outcome::Require { newest, last, term, is_final, is_optional } => {
-                self.vote_floor = last;
-                // A learner that has not responded yet may have a newer log.
-                self.overrides_loss = has_lost_data
-                    && (did_override || is_final && has_asked_all)
-                    && !planted!(WaitDespiteAllLogs);
-                if self.overrides_loss && !did_override {
+            Outcome::Require { newest, last, is_optional, .. } => {
+                if let Some(term) = stance.leaves_terms_up_to {
                     cx.raft.skip_past_term(cx.now, term);
                     cx.observe_leader();
                     let warning = if is_optional {
@@ -318,28 +305,31 @@ impl LogComparison {
         &mut self,
         cx: &Context,
         call: CallId,
-        result: Result<CallResponse, CallError>,
+        result: &Result<CallResponse, CallError>,
     ) {
         let Some(poll) = &mut self.poll else { return };
         let Some((url, ())) = poll.finish(call) else { return };
-        self.activity.insert(url.clone(), PeerActivity::of(&result));
-        let result = &result.map_err(|error| error.message);
-        if let Some(last) = parse_repairing(cx, result) {
+        let report = PeerReport::of(result);
+        self.activity.insert(url.clone(), PeerActivity::of(&report));
+        if let PeerReport::Repairing { nonce, last: Some(last) } = report
+            && cx.cluster_key().compare(None, nonce) == ClusterMatch::Same
+        {
             let repair_time = REPAIR_TIME + cx.config.peer_slack() * 2;
             let until = cx.now + repair_time + cx.config.election_timeout * PREFERENCE_TIMEOUTS;
             let (newest, _) = self.repairing.get_or_insert((last, until));
             *newest = last.max(*newest);
         }
-        let outcome = parse(cx, result).map_or(LastCall::Failed, |(member, summary, info)| {
-            if summary.conflicts_with(&summarize(cx, false)) {
-                self.conflicting.insert(member);
-            } else {
-                self.conflicting.remove(&member);
-            }
-            // An older copy does not know the members that were added since.
-            add_peers(poll, cx, &info.members);
-            LastCall::Succeeded(member, MemberLog::new(summary, &info.members))
-        });
+        let outcome =
+            member_log(cx, &report).map_or(LastCall::Failed, |(member, summary, info)| {
+                if summary.conflicts_with(&summarize(cx, false)) {
+                    self.conflicting.insert(member);
+                } else {
+                    self.conflicting.remove(&member);
+                }
+                // An older copy does not know the members that were added since.
+                add_peers(poll, cx, &info.members);
+                LastCall::Succeeded(member, MemberLog::new(summary, &info.members))
+            });
         poll.insert(url.clone(), outcome);
         if cx.has_leader() {
             poll.retry_at(url, cx.now + cx.config.election_timeout);
@@ -360,26 +350,14 @@ fn add_peers<'a>(
     }
 }
 
-/// Parses the response of a member of this cluster. A copy may be older than the cluster's nonce.
-fn parse(
+/// The log of a member of this cluster. A copy may be older than the cluster's nonce.
+fn member_log<'a>(
     cx: &Context,
-    result: &Result<CallResponse, String>,
-) -> Option<(MemberId, LogSummary, ClusterInfo)> {
-    let info = ClusterInfo::of(cx.owner.cluster, result)?;
-    let cluster = &cx.state.cluster;
-    let is_foreign = info.nonce.zip(cluster.nonce).is_some_and(|(remote, local)| remote != local);
-    let member = info.responder.filter(|id| !is_foreign && !cluster.removed.contains(id))?;
-    let summary = serde_json::from_str(result.as_ref().ok()?.header(LOG_HEADER)?).ok()?;
-    Some((member, summary, info))
-}
-
-/// Returns the last entry of a member of this cluster that is repairing its files.
-fn parse_repairing(cx: &Context, result: &Result<CallResponse, String>) -> Option<LogId> {
-    let response =
-        result.as_ref().ok().filter(|it| it.header(STATE_HEADER) == Some(STATE_REPAIRING))?;
-    let nonce = Introduction::read(|name| response.header(name)).nonce?;
-    let summary: LogSummary = serde_json::from_str(response.header(LOG_HEADER)?).ok()?;
-    (cx.state.cluster.nonce == Some(nonce)).then_some(summary.last)
+    report: &'a PeerReport,
+) -> Option<(MemberId, LogSummary, &'a ClusterInfo)> {
+    let info = report.running_in(cx.cluster_key())?;
+    let member = info.responder.filter(|id| !cx.state.cluster.removed.contains(id))?;
+    Some((member, info.log.clone()?, info))
 }
 
 fn describe_preference(cx: &Context, newest: MemberId, last: LogId) -> String {

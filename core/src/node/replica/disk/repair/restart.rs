@@ -17,8 +17,9 @@ use crate::base::id::CallId;
 use crate::base::owner::Owner;
 use crate::base::time::{Duration, Instant};
 use crate::internal::{DamagedValue, Effects, Output, RestartCause};
-use crate::node::boot::repair_calls::{QuorumPoll, RETRY_INTERVAL};
+use crate::node::repair_calls::{QuorumPoll, RETRY_INTERVAL};
 use crate::node::replica::context::Context;
+use crate::peer::members::report::ConfirmedBy;
 use crate::storage::disk_state::{DIVERGED, IDENTITY, ROOT, find_file};
 use crate::storage::roster;
 
@@ -101,7 +102,8 @@ impl RestartCheck {
         fx: &mut Effects<'_>,
     ) {
         let RestartStep::Polling(poll) = &mut self.step else { return };
-        let Some(info) = poll.handle_response(call, result) else { return };
+        let info = poll.handle_response(call, result);
+        let Some(info) = info.filter(|it| it.confirmed_by == ConfirmedBy::Quorum) else { return };
         // This member applies no more entries, so it has missed the latest membership changes.
         poll.add_members(&info.members);
         if info.has_majority(|voter| poll.has_confirmed(voter)) {

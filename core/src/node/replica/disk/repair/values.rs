@@ -17,7 +17,7 @@ use crate::base::retry::Retry;
 use crate::base::thresholds::{Threshold, Thresholds};
 use crate::base::time::Instant;
 use crate::internal::Effects;
-use crate::node::boot::repair_calls::{REPORT_INTERVAL, RETRY_INTERVAL, RecordFetch, peer_urls};
+use crate::node::repair_calls::{REPORT_INTERVAL, RETRY_INTERVAL, RecordFetch, peer_urls};
 use crate::node::replica::context::Context;
 use crate::node::replica::disk::snapshots::Snapshots;
 use crate::state::cluster::identity::Incarnation;

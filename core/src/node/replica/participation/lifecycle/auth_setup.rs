@@ -12,9 +12,9 @@
 
 use serde::{Deserialize, Serialize};
 
-use crate::base::error::Refusal;
 use crate::base::time::Instant;
 use crate::internal::{Effects, Exit, Notice, Output};
+use crate::node::boot::refusals;
 use crate::node::replica::context::Context;
 use crate::proto::auth::{
     EmptyRequest, RoleAddRequest, RoleRequest, UserAddRequest, UserGrantRoleRequest, UserRequest,
@@ -108,9 +108,7 @@ impl AuthSetup {
         if let Some(error) = self.file_error(cx).filter(|_| is_due) {
             self.is_done = cx.state.users.as_image().enabled();
             if !self.is_done {
-                let refusal = Refusal::new(error)
-                    .hint("auth is off, so this member needs a readable file with root's password")
-                    .hint("to serve clients without auth, remove -root-password-file");
+                let refusal = refusals::no_root_password(error);
                 cx.exit.get_or_insert_with(|| Exit::refused(refusal));
             }
             return;

@@ -1,7 +1,8 @@
 //! Detects a member that was started on the data directory of another.
 //!
 //! The data directory determines the member ID. On the wrong directory, a process would act as the
-//! other member, at the wrong address. So a member may be renamed, but not to a peer's name.
+//! other member, at the wrong address. So a peer's name is refused if the peer URL differs too. The
+//! name alone proves nothing: some playbooks derive it from the order of an inventory.
 //!
 //! The log lacks the names that are not published yet. Until it has all, the flags of the
 //! directory's first start decide: another name together with other peer URLs means another member.
@@ -9,11 +10,13 @@
 use alloc::format;
 use alloc::string::String;
 
+use crate::base::command_line::quote;
 use crate::base::error::Refusal;
 use crate::base::id::MemberId;
+use crate::base::member::Member;
 use crate::config::Config;
 use crate::internal::Exit;
-use crate::node::boot::member_flags;
+use crate::node::boot::{changed_peer_urls, member_flags};
 use crate::node::replica::context::Context;
 use crate::state::cluster::Cluster;
 use crate::storage::origin::MemberFlags;
@@ -44,23 +47,37 @@ pub(crate) fn refuse_swapped_directory(cx: &mut Context) {
                  and the peer URLs differ too"
             ))
             .hint(SWAP_BACK_HINT)
-            .hint(format!("if this is member {owner}, start it with -name {owner}"))
+            .hint(format!("if this is member {owner}, start it with -name {}", quote(owner)))
             .hint("a member that has moved can be renamed once all members have started");
             cx.exit = Some(Exit::refused(refusal));
         }
         return;
     };
+    if cx.members().members.get(&local).is_some_and(|own| is_at_own_address(&cx.config, first, own))
+    {
+        return;
+    }
     let refusal = Refusal::new(format!(
         "the data directory {dir} belongs to member {owner} ({local}), but -name {name} belongs to \
          member {other}"
     ))
     .hint(SWAP_BACK_HINT)
-    .hint(format!("if this is member {owner}, start it with -name {owner}"))
+    .hint(format!("if this is member {owner}, start it with -name {}", quote(&owner)))
     .hint(format!(
         "if the directory of member {name} is lost, remove {other} from the cluster and add it \
          again, then start it with an empty directory and -initial-cluster-state existing"
     ));
     cx.exit = Some(Exit::refused(refusal));
+}
+
+/// Whether the flags place this process where the cluster has the directory's member.
+fn is_at_own_address(config: &Config, first: Option<&MemberFlags>, own: &Member) -> bool {
+    if config.given_peer_urls().is_none() {
+        // A restart needs no peer URL in its flags. The client URLs then tell the machines apart.
+        let is_own = |url: &str| own.client_urls.iter().any(|it| it == url);
+        return config.advertise_client_urls.iter().any(|url| is_own(url.as_str()));
+    }
+    changed_peer_urls(config, first).is_none_or(|urls| own.has_any_peer_url(&urls))
 }
 
 /// Whether `flags` may be those of a peer, although the names in `cluster` show no conflict.
@@ -94,7 +111,6 @@ fn find_name_conflict(
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::base::member::Member;
 
     #[test]
     fn swap_is_detected_only_by_name_of_another_member() {

@@ -12,16 +12,41 @@ use serde::{Deserialize, Serialize};
 use crate::base::id::{LogId, MemberId};
 use crate::base::log_summary::LogSummary;
 use crate::base::member::Member;
+use crate::base::time::Instant;
+use crate::raft::Raft;
 use crate::raft::quorum::majority;
 
 /// A member's log, and the voters that it knows.
 #[derive(Clone, Debug, Serialize, Deserialize)]
-pub(super) struct MemberLog {
+pub struct MemberLog {
     summary: LogSummary,
     voters: BTreeSet<MemberId>,
 }
 
+/// The part of a member's summary that its Raft state determines.
+pub(super) fn summarize(raft: &Raft, is_ready: bool, has_lost_data: bool) -> LogSummary {
+    let (log, index) = (raft.log(), raft.commit());
+    LogSummary {
+        term: raft.term(),
+        is_leader: raft.leads(),
+        is_ready,
+        last: log.last(),
+        committed: LogId { term: log.term_at(index).unwrap_or(0), index },
+        term_starts: log.term_starts().collect(),
+        has_lost_data,
+        ..LogSummary::default()
+    }
+}
+
 impl MemberLog {
+    /// The log of a member in the model checker.
+    pub fn of(raft: &Raft, is_ready: bool, has_lost_data: bool) -> Self {
+        Self {
+            summary: summarize(raft, is_ready, has_lost_data),
+            voters: raft.conf().voters.clone(),
+        }
+    }
+
     pub(super) fn new<'a>(
         summary: LogSummary,
         members: impl IntoIterator<Item = &'a Member>,
@@ -56,11 +81,78 @@ pub(super) enum Outcome {
     Conflict { newest: MemberId, other: MemberId },
 }
 
+/// What a member knows besides the logs.
+#[derive(Clone, Copy, Debug)]
+pub struct Circumstances {
+    /// Whether the newest log is still preferred. Its member may be unable to lead, so that must end.
+    pub may_prefer: bool,
+    /// Whether a call to each known URL has ended, those of the learners too.
+    pub has_asked_all: bool,
+    /// Whether its own member list has another member.
+    pub knows_peers: bool,
+    /// [`Stance::overrides_loss`] of its last stance.
+    pub did_override: bool,
+}
+
+/// How a member without a leader takes part in elections.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
+pub struct Stance {
+    /// The entry that a candidate must have reached.
+    pub vote_floor: LogId,
+    /// Whether its own campaign skips terms.
+    pub skips_terms: bool,
+    /// Whether it votes, although it has lost data.
+    pub overrides_loss: bool,
+    /// Before that, it must leave the terms in which it may have forgotten a vote.
+    pub leaves_terms_up_to: Option<u64>,
+}
+
+impl Stance {
+    /// Makes the Raft of a member in the model checker obey. A replica does that with its verdict.
+    pub fn impose(self, now: Instant, raft: &mut Raft) {
+        raft.set_vote_floor(self.vote_floor);
+        raft.set_skips_terms(self.skips_terms);
+        if let Some(term) = self.leaves_terms_up_to {
+            raft.skip_past_term(now, term);
+        }
+    }
+}
+
+/// Decides the stance of the member `local`, whose own log is among the `logs`.
+pub fn stance(
+    logs: &BTreeMap<MemberId, &MemberLog>,
+    local: MemberId,
+    known: Circumstances,
+) -> Stance {
+    let (outcome, own) = (compare(logs), &logs[&local].summary);
+    // Without a ready member, all voters of a campaign may be older copies. A voter that has not
+    // responded may then have used the next term already.
+    let skips_terms = !has_ready_member(logs) && outcome == Outcome::Incomplete;
+    let least = Stance { vote_floor: least_floor(logs, local), skips_terms, ..Stance::default() };
+    match outcome {
+        Outcome::Incomplete | Outcome::Conflict { .. } => least,
+        Outcome::Prefer(_) | Outcome::Require { is_optional: true, .. } if !known.may_prefer => {
+            least
+        }
+        Outcome::Prefer(last) => Stance { vote_floor: last, ..least },
+        // The peer that has noticed the loss is missing from this list, and will call.
+        Outcome::Require { .. } if logs.len() == 1 && !known.knows_peers => least,
+        Outcome::Require { last, term, is_final, .. } => {
+            // A learner that has not responded yet may have a newer log.
+            let mut overrides_loss =
+                own.has_lost_data && (known.did_override || is_final && known.has_asked_all);
+            plant!(WaitDespiteAllLogs, overrides_loss = false);
+            let leaves_terms_up_to = (overrides_loss && !known.did_override).then_some(term);
+            Stance { vote_floor: last, skips_terms, overrides_loss, leaves_terms_up_to }
+        }
+    }
+}
+
 /// The floor of the member `local` in any case: the newest entry that it knows to be committed. Raft
 /// elects no log that ends before it, unless members have lost data. So this delays no correct election.
 ///
 /// A peer with another history, or without this voter, must not keep this one from electing a leader.
-pub(super) fn least_floor(logs: &Logs<'_>, local: MemberId) -> LogId {
+fn least_floor(logs: &Logs<'_>, local: MemberId) -> LogId {
     let Some(own) = logs.get(&local) else { return LogId::default() };
     let related = logs
         .values()
@@ -68,7 +160,7 @@ pub(super) fn least_floor(logs: &Logs<'_>, local: MemberId) -> LogId {
     related.map(|log| log.summary.committed).max().unwrap_or_default()
 }
 
-pub(super) fn has_ready_member(logs: &Logs<'_>) -> bool {
+fn has_ready_member(logs: &Logs<'_>) -> bool {
     logs.values().any(|log| log.summary.is_ready)
 }
 

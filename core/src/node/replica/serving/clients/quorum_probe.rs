@@ -16,7 +16,7 @@ use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
 use crate::base::http::{Call, CallResponse};
-use crate::base::id::{CallId, ClusterId, MemberId};
+use crate::base::id::{CallId, MemberId};
 use crate::base::links::{has_linked_majority, is_linked};
 use crate::base::owner::Owner;
 use crate::base::retry::Retry;
@@ -24,10 +24,8 @@ use crate::base::time::{Duration, Instant};
 use crate::base::tls::TlsRole;
 use crate::internal::Effects;
 use crate::node::replica::context::Context;
-use crate::peer::members::{
-    CONFIRM_QUERY, CONFIRMED_BY_QUORUM, CONFIRMED_HEADER, LINKS_HEADER, MEMBER_HEADER,
-    UNCONFIRMED_AS_MIXED, parse_links,
-};
+use crate::peer::members::CONFIRM_QUERY;
+use crate::peer::members::report::{ConfirmedBy, PeerReport};
 use crate::state::entry::conf_change::{ConfChange, ConfChangeKind};
 
 /// The voters have this long to respond, plus the time of an election. By default, the refusal then
@@ -118,17 +116,16 @@ impl QuorumProbe {
 
     pub(super) fn handle_response(&mut self, cx: &Context, call: CallId, response: &CallResponse) {
         let Some(voter) = self.calls.remove(&call) else { return };
-        let cluster = response.header("x-etcd-cluster-id").and_then(ClusterId::parse_hex);
-        let is_confirmed = match response.header(MEMBER_HEADER) {
+        let report = PeerReport::parse(response);
+        let Some(info) = report.running_in(cx.cluster_key()) else { return };
+        let is_confirmed = match info.responder {
             Some(responder) => {
-                let confirmation = response.header(CONFIRMED_HEADER);
-                MemberId::parse_hex(responder) == Some(voter)
-                    && matches!(confirmation, Some(CONFIRMED_BY_QUORUM | UNCONFIRMED_AS_MIXED))
+                responder == voter && !matches!(info.confirmed_by, ConfirmedBy::Responder(_))
             }
             None => !cx.mode().is_pure(),
         };
-        if response.status == 200 && cluster == Some(cx.owner.cluster) && is_confirmed {
-            self.record(cx, voter, response.header(LINKS_HEADER).map(parse_links));
+        if is_confirmed {
+            self.record(cx, voter, info.links.clone());
         }
     }
 

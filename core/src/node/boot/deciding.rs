@@ -1,0 +1,294 @@
+//! Begins the survey for each kind of start, and carries out the [decision](super::decision).
+
+use alloc::boxed::Box;
+use core::mem;
+
+use super::decision::decide;
+use super::decision::outcome::{Decision, RefusalCause, WaitCause};
+use super::directory::recovery::Recovery;
+use super::directory::restore::LoadedMember;
+use super::directory::stored_member::StoredMember;
+use super::sources::new_cluster::NewCluster;
+use super::stage::{BootPath, BootStage};
+use super::steps::first_log::InitialWal;
+use super::steps::force::ForceNewCluster;
+use super::survey::founder::{Founder, OtherList};
+use super::survey::joiner::{Joiner, Locator};
+use super::survey::restart::{Forcer, Restarter};
+use super::survey::{Role, Survey, SurveySettings};
+use super::{Boot, BootResult, changed_peer_urls, refusals};
+use crate::base::error::Refusal;
+use crate::base::failure::Failure;
+use crate::base::time::Instant;
+use crate::config::FormPolicy;
+use crate::internal::{Effects, Notice, Output};
+use crate::node::join_versions::VersionCheck;
+use crate::state::cluster::identity::Identity;
+use crate::state::cluster::list::InitialCluster;
+use crate::storage::origin::OriginKind;
+use crate::storage::peers::write_initial;
+
+impl Boot {
+    pub(super) fn begin_survey(&mut self, now: Instant, role: Role) {
+        let settings = SurveySettings {
+            data_dir: self.config.data_dir.clone(),
+            slack: self.config.peer_slack(),
+            election_timeout: self.config.election_timeout,
+        };
+        self.survey = Some(Box::new(Survey::new(role, settings, now)));
+    }
+
+    pub(super) fn role_mut(&mut self) -> Option<&mut Role> {
+        self.survey.as_mut().map(|survey| &mut survey.role)
+    }
+
+    pub(super) fn survey_as_founder(
+        &mut self,
+        now: Instant,
+        cluster: NewCluster,
+        identity: Identity,
+        fx: &mut Effects<'_>,
+    ) -> BootStage {
+        let (owner, members) = (cluster.local_ids(), cluster.members());
+        self.log_first_start(owner, &members, fx);
+        let auto_joins = matches!(self.role_mut(), Some(Role::Applicant(..)));
+        let is_hasty =
+            cluster.params.form == FormPolicy::Majority && !cluster.may_join && members.len() > 1;
+        let founder = Founder {
+            listens_until: now
+                + Founder::listen_time(members.len(), self.config.peer_slack(), auto_joins),
+            local: cluster.local.clone(),
+            members,
+            cluster: owner.cluster,
+            incarnation: identity.incarnation,
+            may_join: cluster.may_join && !auto_joins,
+            srv_token: self.srv_refresh.is_some().then(|| cluster.params.token.clone()),
+        };
+        match self.role_mut() {
+            Some(Role::Applicant(_, slot)) => *slot = Some(founder),
+            _ if is_hasty => self.begin_survey(now, Role::HastyFounder),
+            _ => self.begin_survey(now, Role::Founder(founder)),
+        }
+        BootStage::Forming(cluster, identity)
+    }
+
+    /// Asks the members of `list`, on which this member is called `name`.
+    pub(super) fn survey_as_joiner(
+        &mut self,
+        now: Instant,
+        list: InitialCluster,
+        name: &str,
+    ) -> Result<BootStage, Refusal> {
+        // The token does not matter here: the cluster has assigned the IDs already.
+        list.check(name, "")?;
+        let joiner = Joiner::new(name, Locator::Listed(list), self.incarnation());
+        self.begin_survey(now, Role::Joiner(joiner));
+        Ok(BootStage::Joining)
+    }
+
+    /// A forced start loads its files first, because only the log has all of its peers.
+    pub(super) fn survey_as_restarter(
+        &mut self,
+        now: Instant,
+        stored: StoredMember,
+        fx: &mut Effects<'_>,
+    ) -> BootStage {
+        match self.restarter(&stored).filter(|_| !stored.is_forced) {
+            Some(restarter) => {
+                self.begin_survey(now, Role::Restarter(restarter));
+                BootStage::Restarting(Box::new(stored))
+            }
+            None => BootStage::Loading(Recovery::begin(&self.config, stored, fx)),
+        }
+    }
+
+    fn restarter(&self, stored: &StoredMember) -> Option<Restarter> {
+        let first = self.origin.as_ref().and_then(|origin| origin.first_flags.as_ref());
+        Restarter::new(
+            stored.roster.as_ref()?,
+            &self.config.name,
+            changed_peer_urls(&self.config, first),
+        )
+    }
+
+    pub(super) fn survey_as_forcer(
+        &mut self,
+        now: Instant,
+        stored: &StoredMember,
+        loaded: LoadedMember,
+    ) -> Result<BootStage, Refusal> {
+        let force = ForceNewCluster::prepare(&self.config, loaded, stored.roster_after_reset())?;
+        let is_duplicate =
+            self.origin.as_ref().is_some_and(|it| matches!(it.kind, OriginKind::Duplicate(_)));
+        let fallback = self.restarter(stored).filter(|_| !is_duplicate && !stored.needs_peers());
+        let forcer = Forcer::new(force.loaded.owner, force.nonce, &force.peers, fallback);
+        self.begin_survey(now, Role::Forcer(Box::new(forcer)));
+        Ok(BootStage::AboutToForce(Box::new(force)))
+    }
+
+    /// Decides from the current facts, and asks the peers that are due.
+    pub(super) fn run_survey(&mut self, now: Instant, fx: &mut Effects<'_>) -> Result<(), Failure> {
+        let Some(survey) = self.survey.as_mut().filter(|_| self.stage.awaits_decision()) else {
+            return Ok(());
+        };
+        survey.advance(now);
+        match decide(&survey.facts(now)) {
+            Decision::Wait(cause) => {
+                fx.out.extend(survey.record_wait(cause).map(|wait| wait.log_event()));
+                survey.ask(now, |call| fx.http(call));
+                self.become_reachable(now, cause, fx)
+            }
+            Decision::Apply(offer) => {
+                survey.apply(offer, fx);
+                survey.ask(now, |call| fx.http(call));
+                Ok(())
+            }
+            Decision::AdoptList(peer) => {
+                let list = survey.other_list(peer);
+                self.adopt_list(now, list, fx)
+            }
+            Decision::Refuse(cause) => {
+                // A removed member reports its removal in place of any other failure.
+                self.rejoin.take_if(|_| cause == RefusalCause::StillMember);
+                Err(survey.describe_refusal(cause).into())
+            }
+            decision => {
+                let survey = self.survey.take().expect("the survey has just decided");
+                self.carry_out(now, decision, *survey, fx)
+            }
+        }
+    }
+
+    /// Ports are bound as late as possible, so that a refusal leaves no trace. Two waits cannot end
+    /// without them.
+    fn become_reachable(
+        &mut self,
+        now: Instant,
+        cause: WaitCause,
+        fx: &mut Effects<'_>,
+    ) -> Result<(), Failure> {
+        match cause {
+            // The missing voter may be joining too, and wait to hear that this one has no data.
+            WaitCause::VotersMissing if self.identity.is_none() => {
+                plant!(JoinWithoutListening, return Ok(()));
+                self.advance(now, BootPath::Announce, fx)
+            }
+            WaitCause::OwnUrlSilent if !self.is_bound_and_locked => {
+                self.advance(now, BootPath::AwaitPlace, fx)
+            }
+            _ => Ok(()),
+        }
+    }
+
+    fn adopt_list(
+        &mut self,
+        now: Instant,
+        list: OtherList,
+        fx: &mut Effects<'_>,
+    ) -> Result<(), Failure> {
+        let BootStage::Forming(own, identity) = mem::replace(&mut self.stage, BootStage::Joining)
+        else {
+            unreachable!("only a founder adopts a list")
+        };
+        match list {
+            OtherList::Earlier(list) => {
+                let earlier = NewCluster::new(list, own.params, &own.local.name)?;
+                self.stage = self.survey_as_founder(now, earlier, identity, fx);
+            }
+            OtherList::Current(found) => {
+                let joiner =
+                    Joiner::new(&self.config.name, Locator::Found(found), self.incarnation());
+                self.begin_survey(now, Role::Joiner(joiner));
+            }
+        }
+        self.run_survey(now, fx)
+    }
+
+    /// Takes the step that ends the survey. Each needs the stage in which its evidence was gathered.
+    fn carry_out(
+        &mut self,
+        now: Instant,
+        decision: Decision,
+        survey: Survey,
+        fx: &mut Effects<'_>,
+    ) -> Result<(), Failure> {
+        self.stage = match (decision, mem::replace(&mut self.stage, BootStage::Finished)) {
+            (Decision::Restart, BootStage::Restarting(stored)) => {
+                BootStage::Loading(Recovery::begin(&self.config, *stored, fx))
+            }
+            (Decision::Restart, BootStage::AboutToForce(force)) => {
+                let cause = refusals::peers_have_quorum(force.loaded.owner, &[], &[]).message;
+                let data_dir = self.config.data_dir.clone();
+                fx.out.push(Output::Notice(Notice::ForceDeclined { cause, data_dir }));
+                self.finish_restart(force.loaded, fx);
+                BootStage::Finished
+            }
+            (Decision::Force, BootStage::AboutToForce(mut force)) => {
+                let write = force.write_log(fx.ops);
+                BootStage::Forcing(force, write)
+            }
+            (Decision::Form | Decision::StartLate, BootStage::Forming(cluster, identity)) => {
+                assert!(
+                    decision == Decision::StartLate || survey.unlisted().is_empty(),
+                    "no cluster forms after a member with its ID has dialled"
+                );
+                // A new cluster has auth off, so it cannot do without `-root-password-file`.
+                if let (Decision::Form, Some(error)) =
+                    (decision, &self.config.first_start.root_password_error)
+                {
+                    return Err(refusals::no_root_password(error).into());
+                }
+                self.begin_first_log(&survey, cluster, identity, fx)
+            }
+            (Decision::Join(peer), BootStage::Joining) => {
+                let joined = survey.listed_place(peer);
+                let peers = joined.members.iter().filter(|it| it.id != joined.owner.member);
+                BootStage::CheckingVersion(Box::new(VersionCheck::new(peers, now)), joined)
+            }
+            (Decision::JoinAsAdmitted, _) => {
+                let path = BootPath::Join(survey.into_granted_place());
+                plant!(JoinWithOldIdentityFile, return self.advance(now, path, fx));
+                let Some(identity) = self.identity else { return self.advance(now, path, fx) };
+                // A founder wrote the file before a wait of any length. No peer can repair it, and the
+                // scrubber's first pass is late, because it relies on the start.
+                BootStage::WritingIdentity(identity.write(fx.ops), identity, path)
+            }
+            (Decision::SetAside, _) => {
+                assert!(
+                    self.rejoin.is_some(),
+                    "only the files of a removed or damaged member move"
+                );
+                return self.advance(now, BootPath::SetAside, fx);
+            }
+            (Decision::StayOut, _) => {
+                self.result = Some(BootResult::StayOut);
+                BootStage::Finished
+            }
+            (decision, _) => {
+                unreachable!("{decision:?} does not follow from the facts of this stage")
+            }
+        };
+        Ok(())
+    }
+
+    fn begin_first_log(
+        &self,
+        survey: &Survey,
+        cluster: NewCluster,
+        identity: Identity,
+        fx: &mut Effects<'_>,
+    ) -> BootStage {
+        let has_asked = !matches!(survey.role, Role::HastyFounder);
+        let incarnations = survey.incarnations();
+        if has_asked && cluster.list.len() > 1 || !incarnations.is_empty() {
+            return BootStage::WritingPeerIncarnations(
+                write_initial(incarnations, fx.ops),
+                cluster,
+            );
+        }
+        let mut initial_wal = InitialWal::begin(&self.config, &cluster, identity, fx.ops);
+        // Peers that were not asked may not be ready to vote, so the election timeout must pass first.
+        initial_wal.campaign &= has_asked;
+        BootStage::CreatingLog(Box::new(initial_wal))
+    }
+}

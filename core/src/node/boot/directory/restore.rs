@@ -1,0 +1,564 @@
+//! Loads a restarting member from disk: first the WAL, then the snapshot to start from.
+
+use alloc::boxed::Box;
+use alloc::collections::{BTreeMap, BTreeSet, VecDeque};
+use alloc::format;
+use alloc::sync::Arc;
+use alloc::vec::Vec;
+
+use bytes::Bytes;
+
+use super::lost_files;
+use crate::base::disk::{DirEntry, DiskError, DiskErrorKind, DiskOps, OpOutput, OpResult, Ticket};
+use crate::base::failure::{Defect, Failure, Text};
+use crate::base::id::{LogId, LogOwner};
+use crate::base::member::Member;
+use crate::base::note::Note;
+use crate::config::Config;
+use crate::node::boot::{
+    BootOutcome, BootRepairs, Listing, RestoredSnapshot, list_dir, read_file, refusals,
+};
+use crate::raft::{Entry, EntryKind, HardState, Log, Snapshot};
+use crate::state::cluster::identity::Identity;
+use crate::state::cluster::version::Version;
+use crate::state::entry::command::ClockUpdate;
+use crate::state::v2::store::{Command, LeaderClock};
+use crate::state::v3::keyspace::segment::{EncodedSegment, SegmentId};
+use crate::storage::checkpoint::{
+    self, CheckpointIo, Completion, SegmentError, SegmentFiles, SegmentVerifier, StoredFile,
+};
+use crate::storage::disk_state::{JOIN_MEMBERS, ROOT};
+use crate::storage::join_members;
+use crate::storage::origin::Origin;
+use crate::storage::snap::{self, SnapshotCandidate, SnapshotDir};
+use crate::storage::wal::{self, RecoveredWal, Wal, WalReader};
+
+/// Loads a member from disk, one file at a time.
+#[derive(Debug)]
+pub(crate) struct MemberLoader {
+    config: Arc<Config>,
+    /// The directories of the WAL, the snapshots, the checkpoint segments and the small files.
+    listings: [Listing; 4],
+    /// The member list that was saved when this member joined. Empty if there is no such file.
+    join_file: (Ticket, Option<Bytes>),
+    step: Option<LoadStep>,
+    pub(crate) rebuilt: RebuiltSegments,
+    /// The newest intact snapshot file that lists a damaged segment.
+    pub(crate) incomplete: Option<LogId>,
+}
+
+/// The segments that stand in for the damaged ones of a snapshot.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct RebuiltSegments {
+    pub(crate) snapshot: Option<LogId>,
+    pub(crate) segments: BTreeMap<SegmentId, EncodedSegment>,
+    /// That snapshot, if it is a peer's state and has no file here.
+    pub(crate) adopted: Option<Snapshot>,
+}
+
+impl RebuiltSegments {
+    /// The state of a peer, if this log continues it.
+    fn adopted_for(&self, log: &RecoveredWal) -> Option<&Snapshot> {
+        let mut ids = log.entries.iter().map(Entry::id).chain([log.base]);
+        self.adopted.as_ref().filter(|state| ids.any(|id| id == state.last))
+    }
+
+    fn get(&self, snapshot: LogId, id: SegmentId) -> Option<&EncodedSegment> {
+        if self.snapshot == Some(snapshot) { self.segments.get(&id) } else { None }
+    }
+}
+
+#[derive(Debug)]
+enum LoadStep {
+    Log(Ticket, WalReader),
+    Snapshots {
+        ticket: Ticket,
+        candidate: SnapshotCandidate,
+        found: RecoveryState,
+    },
+    /// Reads the next older snapshot, to learn which segments must be kept for it.
+    Fallback(Ticket, RecoveryState),
+    /// Verifies the segments of an intact snapshot file.
+    Segments {
+        verifier: SegmentVerifier,
+        snapshot: Snapshot,
+        found: RecoveryState,
+    },
+}
+
+/// The recovered WAL, and the snapshots that may match it.
+#[derive(Debug)]
+struct RecoveryState {
+    recovered: RecoveredWal,
+    candidates: VecDeque<SnapshotCandidate>,
+    /// The newest intact snapshot, and its verified segments.
+    readable: Option<Snapshot>,
+    segments: BTreeMap<SegmentId, Bytes>,
+    /// The corrupt segments that made a newer snapshot unusable, and those that the older one lacks.
+    damaged: BTreeSet<SegmentId>,
+    /// The intact snapshot files that list such a segment.
+    incomplete: Vec<LogId>,
+    /// The segments of the snapshot before `readable`. `None` if that snapshot is unreadable.
+    fallback: Option<Vec<SegmentId>>,
+}
+
+#[derive(Debug)]
+pub(crate) enum LoadResult {
+    Member(Box<LoadedMember>),
+    /// The segment files of a WAL without entries. An earlier start exited before its first entries
+    /// were durable, so it never took part in a cluster.
+    Blank(Vec<Arc<str>>),
+}
+
+/// A member that was read from disk.
+#[derive(Debug)]
+pub(crate) struct LoadedMember {
+    pub(crate) owner: LogOwner,
+    pub(crate) wal: Wal,
+    pub(crate) snap_dir: SnapshotDir,
+    pub(crate) segments: SegmentFiles,
+    pub(crate) hard: HardState,
+    pub(crate) log: Log,
+    pub(crate) snapshot: Option<RestoredSnapshot>,
+    /// The member list saved at the join, as long as the log is empty.
+    pub(crate) join_members: Vec<Member>,
+    join_version: Option<Version>,
+    pub(crate) notes: Vec<Note>,
+    pub(crate) repairs: BootRepairs,
+}
+
+impl LoadedMember {
+    pub(crate) fn into_booted(self, identity: Identity) -> BootOutcome {
+        BootOutcome {
+            owner: self.owner,
+            identity,
+            origin: Origin::default(),
+            is_marked_migrating: false,
+            is_first_start: false,
+            wal: self.wal,
+            snap_dir: self.snap_dir,
+            segments: self.segments,
+            hard: self.hard,
+            log: self.log,
+            snapshot: self.snapshot,
+            campaign: false,
+            join_members: self.join_members,
+            join_version: self.join_version,
+            repairs: self.repairs,
+        }
+    }
+}
+
+impl MemberLoader {
+    pub(crate) fn begin(config: &Arc<Config>, ops: &mut DiskOps) -> Self {
+        Self {
+            config: config.clone(),
+            listings: [wal::DIR, snap::DIR, checkpoint::SEGMENT_DIR, ROOT]
+                .map(|dir| list_dir(dir, ops)),
+            join_file: (read_file(JOIN_MEMBERS.into(), ops), None),
+            step: None,
+            rebuilt: RebuiltSegments::default(),
+            incomplete: None,
+        }
+    }
+
+    /// Handles the result of a disk operation or a background task.
+    ///
+    /// # Errors
+    /// A file could not be read, or is damaged.
+    pub(crate) fn handle(
+        &mut self,
+        completion: Completion<'_>,
+        io: &mut impl CheckpointIo,
+    ) -> Result<Option<LoadResult>, Failure> {
+        match (self.step.take(), completion) {
+            (Some(LoadStep::Segments { mut verifier, snapshot, mut found }), _) => {
+                match verifier.handle(completion, io) {
+                    Ok(()) => self.verify(verifier, snapshot, found, io.disk_ops()),
+                    Err(SegmentError::Disk(error)) => Err(self.read_failure(&error)),
+                    Err(SegmentError::Damaged(id)) => {
+                        found.damaged.insert(id);
+                        found.incomplete.push(snapshot.last);
+                        self.incomplete.get_or_insert(snapshot.last);
+                        self.read_snapshot(found, io.disk_ops())
+                    }
+                }
+            }
+            (step, Completion::Disk(done)) => {
+                self.step = step;
+                self.handle_disk(done, io)
+            }
+            (step, Completion::Work(..)) => {
+                self.step = step;
+                Ok(None)
+            }
+        }
+    }
+
+    fn read_failure(&self, error: &DiskError) -> Failure {
+        if error.kind.is_resource_exhausted() {
+            return refusals::disk(&self.config.data_dir, error).into();
+        }
+        // A bad sector reads as zeros. An error leaves open whether the file is intact, so it must not
+        // make the member discard its log.
+        Failure::new(format!("cannot read the data directory: {}", error.message))
+            .with_defect(Defect::Unreadable)
+    }
+
+    fn handle_disk(
+        &mut self,
+        done: &OpResult,
+        io: &mut impl CheckpointIo,
+    ) -> Result<Option<LoadResult>, Failure> {
+        let ops = io.disk_ops();
+        if self.join_file == (done.ticket, None) && is_not_found(done) {
+            self.join_file.1 = Some(Bytes::new());
+            self.start_replay(ops)?;
+            return Ok(None);
+        }
+        // The verifier of an abandoned snapshot may still have reads of missing segments in flight.
+        if let Some(LoadStep::Snapshots { ticket, .. }) = &self.step
+            && *ticket != done.ticket
+            && is_not_found(done)
+        {
+            return Ok(None);
+        }
+        let found = done.result.clone().map_err(|error| self.read_failure(&error))?;
+        match (self.step.take(), found) {
+            (None, OpOutput::Entries(entries)) => {
+                if let Some(slot) = self.listings.iter_mut().find(|(t, _)| *t == done.ticket) {
+                    slot.1 = Some(entries);
+                }
+                self.start_replay(ops)?;
+                Ok(None)
+            }
+            (None, OpOutput::Bytes(file)) if self.join_file.0 == done.ticket => {
+                self.join_file.1 = Some(file);
+                self.start_replay(ops)?;
+                Ok(None)
+            }
+            (Some(LoadStep::Log(ticket, mut replay)), OpOutput::Bytes(bytes))
+                if ticket == done.ticket =>
+            {
+                replay.try_feed(&bytes)?;
+                self.read_log(replay, ops)
+            }
+            (Some(LoadStep::Snapshots { ticket, candidate, found }), OpOutput::Bytes(bytes))
+                if ticket == done.ticket =>
+            {
+                let Some(snapshot) = found.decode(&candidate, &bytes)? else {
+                    return self.read_snapshot(found, ops);
+                };
+                let mut verifier = SegmentVerifier::default();
+                let listed = checkpoint::listed_segments(&snapshot.data).into_iter();
+                verifier
+                    .add(listed.filter(|id| self.rebuilt.get(snapshot.last, *id).is_none()), io);
+                self.verify(verifier, snapshot, found, io.disk_ops())
+            }
+            (Some(LoadStep::Fallback(ticket, mut found)), OpOutput::Bytes(bytes))
+                if ticket == done.ticket =>
+            {
+                let older = snap::decode(&bytes).ok().map(|(_, older)| older);
+                let fallback = older.as_ref().map(|it| checkpoint::listed_segments(&it.data));
+                // The scrubber later verifies the segments that exist, but knows no others. Only the
+                // second newest snapshot keeps its segments, and only if the log continues it.
+                let is_kept = |older: &Snapshot| {
+                    found.recovered.marks.iter().rev().nth(1) == Some(&older.last)
+                        && older.last.index >= found.recovered.base.index
+                };
+                if older.as_ref().is_some_and(is_kept) {
+                    let files = self.listings[2].1.iter().flatten();
+                    let present =
+                        BTreeSet::from_iter(files.filter_map(|it| SegmentId::parse(&it.name)));
+                    found
+                        .damaged
+                        .extend(fallback.iter().flatten().filter(|id| !present.contains(id)));
+                }
+                self.finish(RecoveryState { fallback, ..found }, ops).map(Some)
+            }
+            (step, _) => {
+                self.step = step;
+                Ok(None)
+            }
+        }
+    }
+
+    /// Starts reading the WAL, once all listings have arrived.
+    fn start_replay(&mut self, ops: &mut DiskOps) -> Result<(), Failure> {
+        if let [(_, Some(segments)), (_, Some(snapshots)), (_, Some(others)), (_, Some(root))] =
+            &self.listings
+            && self.join_file.1.is_some()
+        {
+            // Skipping old segments pays off only if `-max-wals` retains them.
+            let retains_segments = self.config.storage.segments > 0;
+            let from = if retains_segments { snap::oldest_needed(snapshots) } else { None };
+            let replay = WalReader::open(segments, true)?.skip_to(from.unwrap_or_default());
+            if replay.is_empty() {
+                lost_files::check_unused(&self.config, [root, snapshots, others])?;
+            }
+            let loaded = self.read_log(replay, ops)?;
+            assert!(loaded.is_none(), "a log is read before its member is restored");
+        }
+        Ok(())
+    }
+
+    fn read_log(
+        &mut self,
+        replay: WalReader,
+        ops: &mut DiskOps,
+    ) -> Result<Option<LoadResult>, Failure> {
+        if let Some(path) = replay.next_file() {
+            self.step = Some(LoadStep::Log(read_file(path, ops), replay));
+            return Ok(None);
+        }
+        let recovered = replay.try_finish()?.ok_or_else(|| {
+            Failure::damaged(
+                Text::file(wal::DIR).then(": the log disappeared while it was being read"),
+            )
+        })?;
+        let snapshots = self.listings[1].1.as_deref().unwrap_or_default();
+        let is_marked = |candidate: &SnapshotCandidate| recovered.marks.contains(&candidate.id);
+        let candidates = snap::candidates(snapshots).into_iter().filter(is_marked).collect();
+        let (segments, damaged, incomplete) = Default::default();
+        let fallback = Some(Vec::new());
+
+        let readable = self.rebuilt.adopted_for(&recovered).cloned();
+        let found = RecoveryState {
+            recovered,
+            candidates,
+            readable,
+            segments,
+            damaged,
+            incomplete,
+            fallback,
+        };
+        if found.readable.is_some() {
+            self.finish(found, ops).map(Some)
+        } else {
+            self.read_snapshot(found, ops)
+        }
+    }
+
+    /// Continues with `snapshot` once its segments are verified.
+    fn verify(
+        &mut self,
+        mut verifier: SegmentVerifier,
+        snapshot: Snapshot,
+        found: RecoveryState,
+        ops: &mut DiskOps,
+    ) -> Result<Option<LoadResult>, Failure> {
+        if verifier.is_done() {
+            let mut found = RecoveryState {
+                readable: Some(snapshot),
+                segments: verifier.take_segments(),
+                ..found
+            };
+            let has_segments = self.listings[2].1.as_ref().is_some_and(|files| !files.is_empty());
+            if has_segments && let Some(older) = found.candidates.pop_front() {
+                self.step = Some(LoadStep::Fallback(read_file(older.path, ops), found));
+                return Ok(None);
+            }
+            return self.finish(found, ops).map(Some);
+        }
+        self.step = Some(LoadStep::Segments { verifier, snapshot, found });
+        Ok(None)
+    }
+
+    /// Reads the next older snapshot, or finishes if none is left.
+    fn read_snapshot(
+        &mut self,
+        mut found: RecoveryState,
+        ops: &mut DiskOps,
+    ) -> Result<Option<LoadResult>, Failure> {
+        if let Some(candidate) = found.candidates.pop_front() {
+            let ticket = read_file(candidate.path.clone(), ops);
+            self.step = Some(LoadStep::Snapshots { ticket, candidate, found });
+            return Ok(None);
+        }
+        self.finish(found, ops).map(Some)
+    }
+
+    fn finish(&self, found: RecoveryState, ops: &mut DiskOps) -> Result<LoadResult, Failure> {
+        let RecoveryState {
+            mut recovered, readable, segments, damaged, incomplete, fallback, ..
+        } = found;
+        let [log_files, snapshot_files, segment_files, root] =
+            self.listings.each_ref().map(|(_, files)| files.as_deref().unwrap_or_default());
+        if is_blank(&recovered) {
+            lost_files::check_unused(&self.config, [root, snapshot_files, segment_files])?;
+            let path = |entry: &DirEntry| Arc::from(format!("{}/{}", wal::DIR, entry.name));
+            // `-wal-dir` also has the lock of this process, and may have files of the operator.
+            let is_own =
+                |name: &str| wal::name::parse(name, "wal").is_some() || name == wal::SPARE_NAME;
+            let segments = log_files.iter().filter(|entry| is_own(&entry.name));
+            return Ok(LoadResult::Blank(segments.map(path).collect()));
+        }
+        let adopted = self.rebuilt.adopted_for(&recovered).map(|state| state.last);
+        let usable = Vec::from_iter(recovered.marks.iter().copied().chain(adopted));
+        let choice =
+            snap::choose_among(recovered.base, &usable, Vec::from_iter(readable), &incomplete);
+        lost_files::check_end(&self.config, root, &recovered, choice.is_ok())?;
+        let choice = choice.map_err(|failure| match recovered.damage().last() {
+            Some((_, cause)) if damaged.is_empty() => cause.clone(),
+            _ => with_corrupt_segments(failure, &damaged),
+        })?;
+        let skipped = choice.skipped.iter().map(|id| Note::SnapshotSkipped { last: *id });
+        let layout = self.config.layout();
+        let causes =
+            damaged.iter().map(|id| Note::SegmentDamaged { path: layout.path(&id.path()) });
+        let mut notes: Vec<Note> = causes.chain(skipped).collect();
+        let base = choice.snapshot.as_ref().map(|snapshot| snapshot.last).unwrap_or_default();
+        let is_rebuilt = self.rebuilt.snapshot == Some(base);
+        let mut rebuilt = Vec::new();
+        if is_rebuilt {
+            // These segments exist only in memory, so the running member must write them.
+            for (old, new) in &self.rebuilt.segments {
+                rebuilt.extend([if adopted.is_some() { new.id } else { *old }, new.id]);
+            }
+        }
+        let logs = recovered.damage().iter().map(|(path, _)| StoredFile::Log((**path).into()));
+        // An adopted state replaces all snapshots, and must be saved itself.
+        let unreadable = if adopted.is_some() { &usable } else { &choice.skipped };
+        let unreadable = unreadable.iter().filter(|id| !incomplete.contains(id));
+        let damaged_segments = damaged.clone();
+        let damaged: Vec<_> = (damaged.into_iter().chain(rebuilt).map(StoredFile::Segment))
+            .chain(unreadable.copied().map(StoredFile::Snapshot))
+            .chain(logs)
+            .collect();
+        let mut snapshot = choice
+            .snapshot
+            .map(|file| restore_state(file, &segments, &self.rebuilt))
+            .transpose()?;
+        let lacks_clock = |restored: &&mut RestoredSnapshot| {
+            let store = &restored.content.state.store;
+            store.has_ttl() && store.leader_clock() == LeaderClock::default()
+        };
+        if let Some(restored) = snapshot.as_mut().filter(lacks_clock) {
+            restored.clock = clock_at(&recovered.entries, base.index);
+        }
+        let all_entries = recovered.entries.clone();
+        let mut entries = recovered.try_log_after(base)?;
+        plant!(LoseTailBehindSnapshot if base.index > 0, entries.clear());
+        if let Some(wal::TornTail { file, at, cut }) = recovered.tail.clone() {
+            notes.push(Note::TornTail { file, at, cut });
+        }
+        let owner = recovered.owner;
+        let hard = recovered.hard_state;
+        let marks = recovered.marks.clone();
+        let wal = recovered.into_wal(self.config.wal_entropy(), self.config.wal_segment_bytes, ops);
+        let snap_dir =
+            SnapshotDir::with_max_files(self.config.storage.snapshots, snapshot_files, &marks, ops);
+        let catalog = snapshot.as_ref().and_then(|restored| restored.content.catalog.as_ref());
+        let mut segments = SegmentFiles::new(segment_files, catalog, ops);
+        segments.set_previous(fallback);
+        if !choice.skipped.is_empty() || is_rebuilt {
+            segments.keep_all(damaged_segments);
+        }
+        let log = Log::new(base, entries);
+        let mut join_members = match &self.join_file.1 {
+            Some(file) if log.last().index == 0 && !file.is_empty() => join_members::decode(file)?,
+            _ => Vec::new(),
+        };
+        plant!(ForgetJoinedMembers, join_members.clear());
+        let loaded = LoadedMember {
+            owner,
+            wal,
+            snap_dir,
+            segments,
+            hard,
+            log,
+            snapshot,
+            join_members,
+            join_version: self.join_file.1.as_deref().and_then(join_members::version),
+            notes,
+            repairs: BootRepairs {
+                damaged,
+                is_adopted: adopted.is_some(),
+                entries: all_entries,
+                ..BootRepairs::default()
+            },
+        };
+        Ok(LoadResult::Member(Box::new(loaded)))
+    }
+}
+
+fn is_not_found(done: &OpResult) -> bool {
+    matches!(&done.result, Err(error) if error.kind == DiskErrorKind::NotFound)
+}
+
+impl RecoveryState {
+    /// Decodes a snapshot file. Returns `None` if it is corrupt.
+    fn decode(
+        &self,
+        candidate: &SnapshotCandidate,
+        bytes: &Bytes,
+    ) -> Result<Option<Snapshot>, Failure> {
+        match snap::decode(bytes) {
+            Ok((owner, snapshot))
+                if owner == self.recovered.owner && snapshot.last == candidate.id =>
+            {
+                Ok(Some(snapshot))
+            }
+            Err(error @ snap::SnapError::Version(_)) => {
+                Err(Failure::new(Text::file(&candidate.path).then(format!(": {error}")))
+                    .hint("it was written by a later release of quorate: use that release"))
+            }
+            _ => Ok(None),
+        }
+    }
+}
+
+fn is_blank(recovered: &RecoveredWal) -> bool {
+    plant!(KeepBlankLog, return false);
+    recovered.hard_state == HardState::default()
+        && recovered.base == LogId::default()
+        && recovered.entries.is_empty()
+        && recovered.marks.is_empty()
+}
+
+/// Names the corrupt segments that made every snapshot unusable.
+fn with_corrupt_segments(mut failure: Failure, damaged: &BTreeSet<SegmentId>) -> Failure {
+    for id in damaged {
+        let segment = Text::file(&id.path()).then(" is missing or damaged");
+        failure.message = failure.message.then(": ").then(segment);
+    }
+    failure
+}
+
+fn restore_state(
+    snapshot: Snapshot,
+    segments: &BTreeMap<SegmentId, Bytes>,
+    rebuilt: &RebuiltSegments,
+) -> Result<RestoredSnapshot, Failure> {
+    let find = |id| match rebuilt.get(snapshot.last, id) {
+        Some(segment) => Some((segment.id, &segment.bytes)),
+        None => Some((id, segments.get(&id)?)),
+    };
+    let content = checkpoint::load_with(&snapshot.data, find).map_err(|cause| {
+        let index = snapshot.last.index;
+        let prefix = Text::from(format!("the snapshot at entry {index} cannot be read: "));
+        Failure::damaged(prefix.then(cause))
+    })?;
+    Ok(RestoredSnapshot { last: snapshot.last, conf: snapshot.conf, content, clock: Vec::new() })
+}
+
+/// The last update of each kind to the leader's clock, up to `index`.
+fn clock_at(entries: &[Entry], index: u64) -> Vec<ClockUpdate> {
+    let until = entries.partition_point(|entry| entry.index <= index);
+    let mut time = None;
+    let mut distance = None;
+    for entry in entries[..until].iter().rev().filter(|entry| entry.kind == EntryKind::Normal) {
+        match Command::decode(&entry.data).ok().and_then(|request| request.clock_update()) {
+            Some(update @ ClockUpdate::Time(_)) => time = time.or(Some(update)),
+            Some(update @ ClockUpdate::Distance(_)) => distance = distance.or(Some(update)),
+            None => {}
+        }
+        if time.is_some() && distance.is_some() {
+            break;
+        }
+    }
+    time.into_iter().chain(distance).collect()
+}
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,344 @@
+//! The reading of the observations by a process that asks a running cluster for a place.
+//!
+//! It asks the founders, its callers, the members that those list, and its own URLs, at which its old
+//! process may still run.
+
+use alloc::collections::BTreeMap;
+use alloc::string::String;
+use alloc::vec::Vec;
+use core::slice;
+
+use super::listing::JoinInfo;
+use super::observations::{MAX_CALLERS, Observations, Query, Target};
+use crate::base::id::{CallId, ClusterId, MemberId};
+use crate::base::time::{Duration, Instant};
+use crate::base::url::Url;
+use crate::config::flags::DEFAULT_CLUSTER_TOKEN;
+use crate::config::{Config, RejoinCause};
+use crate::node::boot::decision::facts::{
+    Application, Entry, Facts, Founding, Offer, OfferSource, OwnUrl, PeerState, Search,
+};
+use crate::peer::join::{JoinRequest, process_id};
+use crate::peer::members::report::{
+    ClusterInfo, ClusterKey, ClusterMatch, ConfirmedBy, PeerReport,
+};
+
+/// How long a founder that has never started tries to do so under its first ID.
+const LATE_START_TIMEOUT: Duration = Duration::from_secs(3);
+
+/// How long a removed or damaged member asks in vain.
+const REJOIN_TIMEOUT: Duration = Duration::from_secs(10);
+
+#[derive(Debug)]
+pub(crate) struct Applicant {
+    pub(super) request: JoinRequest,
+    /// `None` for a removed member without `-auto-join`, which only asks whether it was added again.
+    pub(super) token: Option<String>,
+    rejoin: Option<RejoinCause>,
+    /// The ID of a removed member, if its files name it.
+    pub(crate) old_id: Option<MemberId>,
+    /// The peer URLs of each member in the list or in the SRV records.
+    pub(super) founders: Vec<Vec<Url>>,
+    /// Whether some SRV records are still being resolved.
+    pub(crate) is_list_partial: bool,
+    pub(super) contacts: BTreeMap<Url, Contact>,
+    pub(super) admission: Admission,
+    /// See [`Config::peer_slack`].
+    slack: Duration,
+    started: Instant,
+    last_report: Instant,
+    first_consent: Option<Instant>,
+}
+
+/// Why a URL is asked, and what is remembered of its earlier responses.
+#[derive(Debug)]
+pub(super) struct Contact {
+    pub(super) reason: Reason,
+    pub(super) has_data: bool,
+}
+
+#[derive(Clone, Copy, Debug)]
+pub(super) enum Reason {
+    Own,
+    Founder,
+    /// This cluster has listed it last.
+    Member(ClusterKey),
+    Caller {
+        id: MemberId,
+        had_founders: bool,
+        has_other_token: bool,
+    },
+}
+
+/// The progress of the [`Application`].
+#[derive(Debug)]
+pub(super) enum Admission {
+    None,
+    Pending(CallId, ClusterKey),
+    Failed,
+    Granted(JoinInfo),
+}
+
+impl Applicant {
+    pub(crate) fn new(config: &Config, rejoin: Option<RejoinCause>, now: Instant) -> Self {
+        let (name, process) = (config.name.clone(), process_id(&config.entropy));
+        Self {
+            request: JoinRequest { name, process, ..JoinRequest::default() },
+            token: config.auto_join_token(),
+            rejoin,
+            old_id: None,
+            founders: Vec::new(),
+            is_list_partial: false,
+            contacts: BTreeMap::new(),
+            admission: Admission::None,
+            slack: config.peer_slack(),
+            started: now,
+            last_report: now,
+            first_consent: None,
+        }
+    }
+
+    /// Sets the peer URLs of this member, of which the first ones stay, and those of each founder.
+    pub(crate) fn set_list<'a>(&mut self, own: &[Url], founders: impl Iterator<Item = &'a [Url]>) {
+        if self.request.urls.is_empty() {
+            self.request.urls = own.to_vec();
+        }
+        self.is_list_partial = false;
+        self.founders = founders.map(<[Url]>::to_vec).collect();
+        for url in [self.request.urls.clone(), self.founders.concat()].concat() {
+            self.add_contact(url, Reason::Founder);
+        }
+    }
+
+    fn add_contact(&mut self, url: Url, reason: Reason) {
+        let is_own = self.request.has_url(&url);
+        // Each request names this member's URLs, so no peer can be asked before they are known.
+        if self.request.urls.is_empty() || is_own && self.token.is_none() {
+            return;
+        }
+        let reason = if is_own { Reason::Own } else { reason };
+        let contact = self.contacts.entry(url).or_insert(Contact { reason, has_data: false });
+        if let (Reason::Member(_), Reason::Member(_)) = (contact.reason, reason) {
+            contact.reason = reason;
+        }
+    }
+
+    /// Asks a caller too, because all founders may be down.
+    pub(super) fn add_caller(&mut self, id: MemberId, urls: &[Url]) {
+        let callers =
+            self.contacts.values().filter(|it| matches!(it.reason, Reason::Caller { .. }));
+        let reason = Reason::Caller { id, had_founders: false, has_other_token: false };
+        for url in urls.iter().take(MAX_CALLERS.saturating_sub(callers.count())) {
+            self.add_contact(url.clone(), reason);
+        }
+    }
+
+    /// Asks the members of a trusted cluster too, because only its leader can consent.
+    pub(super) fn add_members(&mut self, now: Instant, info: &ClusterInfo) {
+        for url in info.members.iter().flat_map(|member| &member.peer_urls) {
+            self.add_contact(url.clone(), Reason::Member(info.key()));
+        }
+        self.request.is_standby |= info.offers_standby;
+        if info.confirmed_by == ConfirmedBy::Quorum {
+            self.first_consent.get_or_insert(now);
+        }
+    }
+
+    pub(super) fn targets(&self) -> Vec<Target> {
+        self.contacts.keys().map(|url| (Query::Place, url.clone())).collect()
+    }
+
+    pub(super) fn remember(&mut self, now: Instant, url: &Url, report: &PeerReport) {
+        self.last_report = now;
+        let has_founder = report.running().is_some_and(|info| {
+            self.has_other_founder(info) || info.member_at(&self.request.urls).is_some()
+        });
+        let Some(Contact { reason, has_data }) = self.contacts.get_mut(url) else { return };
+        match reason {
+            // The member may only be out of reach.
+            _ if matches!(report, PeerReport::Silent(_)) => {}
+            Reason::Caller { had_founders, has_other_token, .. } => {
+                *had_founders |= has_founder;
+                *has_other_token =
+                    matches!(report, PeerReport::Denied { has_other_token: true, .. });
+                // A caller that restarts responds like an empty process, and may have other flags.
+                *has_data |= report.shows_data() && !*has_other_token;
+            }
+            Reason::Own | Reason::Founder | Reason::Member(_) => *has_data = report.shows_data(),
+        }
+        plant!(FormBesideOriginal if matches!(reason, Reason::Own), *has_data = false);
+    }
+
+    /// Ends the application, if this is its response.
+    pub(super) fn finish_application(&mut self, call: CallId, report: &PeerReport) {
+        let Admission::Pending(pending, cluster) = self.admission else { return };
+        if pending != call {
+            return;
+        }
+        let mut granted =
+            report.running_in(cluster).filter(|it| it.confirmed_by == ConfirmedBy::Quorum);
+        plant!(JoinAfterRefusal, granted = report.running());
+        let joined =
+            granted.and_then(|it| Some(JoinInfo::new(it, it.member_at(&self.request.urls)?.id)));
+        self.admission = joined.map_or(Admission::Failed, Admission::Granted);
+    }
+
+    /// Whether the caller at `urls` has said that it has another token.
+    pub(super) fn is_stranger(&self, urls: &[Url]) -> bool {
+        let mut known = urls.iter().filter_map(|url| self.contacts.get(url));
+        known.any(|it| matches!(it.reason, Reason::Caller { has_other_token: true, .. }))
+    }
+
+    pub(super) fn callers_with_data(&self) -> impl Iterator<Item = MemberId> {
+        self.contacts.values().filter_map(|contact| match contact.reason {
+            Reason::Caller { id, .. } if contact.has_data => Some(id),
+            _ => None,
+        })
+    }
+
+    pub(crate) fn has_seen_data(&self) -> bool {
+        self.contacts.values().any(|contact| contact.has_data)
+    }
+
+    pub(super) fn facts(
+        &self,
+        now: Instant,
+        seen: &Observations,
+        founding: Option<Founding>,
+    ) -> Facts {
+        let search = self.search(now, seen, founding.as_ref());
+        // Only a call that has ended shows that the process has had its chance to ask.
+        let mut is_out_of_time = self.last_report >= self.started + REJOIN_TIMEOUT + self.slack;
+        plant!(LatchDamage if self.rejoin == Some(RejoinCause::Damaged), is_out_of_time = false);
+        match self.rejoin {
+            None => Facts::AutoJoin { search, founding },
+            Some(RejoinCause::Removed) => Facts::Removed { search, is_out_of_time },
+            Some(RejoinCause::Damaged) => Facts::Damaged { search, is_out_of_time },
+        }
+    }
+
+    pub(super) fn search(
+        &self,
+        now: Instant,
+        seen: &Observations,
+        founding: Option<&Founding>,
+    ) -> Search {
+        let own = seen.rows(Query::Place).filter(|(url, _)| self.is_own(url));
+        let own = own.map(|(_, report)| match report {
+            None => OwnUrl::Unheard,
+            Some(PeerReport::Silent(_)) => OwnUrl::Silent,
+            Some(PeerReport::Own) => OwnUrl::ThisProcess,
+            Some(_) => OwnUrl::OtherProcess,
+        });
+        let late_start_until = self.first_consent.unwrap_or(now) + LATE_START_TIMEOUT + self.slack;
+        Search {
+            offers: self.offers(seen).map(|(url, info)| self.offer(now, seen, url, info)).collect(),
+            own_url: own.max().unwrap_or(OwnUrl::Silent),
+            application: match self.admission {
+                Admission::None => Application::None,
+                Admission::Pending(..) => Application::Pending,
+                Admission::Failed => Application::Failed,
+                Admission::Granted(_) => Application::Granted,
+            },
+            has_own_token: self.token.as_deref() != Some(DEFAULT_CLUSTER_TOKEN),
+            has_seen_data: self.has_seen_data(),
+            are_founders_empty: founding.is_some_and(are_founders_empty),
+            may_start_late: self.rejoin.is_none() && now < late_start_until,
+            has_ended: self.token.is_none()
+                && !self.request.urls.is_empty()
+                && seen.rows(Query::Place).all(|(_, report)| report.is_some()),
+        }
+    }
+
+    pub(super) fn is_own(&self, url: &Url) -> bool {
+        self.contacts.get(url).is_some_and(|contact| matches!(contact.reason, Reason::Own))
+    }
+
+    /// The responses behind [`Search::offers`].
+    pub(super) fn offers<'a>(
+        &self,
+        seen: &'a Observations,
+    ) -> impl Iterator<Item = (&'a Url, &'a ClusterInfo)> {
+        seen.running(Query::Place).filter(|(url, _)| !self.is_own(url))
+    }
+
+    pub(super) fn offer(
+        &self,
+        now: Instant,
+        seen: &Observations,
+        url: &Url,
+        info: &ClusterInfo,
+    ) -> Offer {
+        let source = match self.contacts[url].reason {
+            Reason::Member(lister) if info.compare(lister) == ClusterMatch::Other => {
+                OfferSource::ListedByOtherCluster
+            }
+            Reason::Own | Reason::Founder | Reason::Member(_) => OfferSource::Listed,
+            Reason::Caller { had_founders, .. } => {
+                let mut with_data = self.contacts.iter().filter(|(_, it)| it.has_data);
+                OfferSource::Caller {
+                    had_founders,
+                    is_only_cluster: with_data
+                        .all(|(url, _)| info.member_at(slice::from_ref(url)).is_some()),
+                    is_dialling: seen
+                        .dials
+                        .values()
+                        .any(|it| it.urls.contains(url) && now < it.until),
+                }
+            }
+        };
+        let listed = info.member_at(&self.request.urls);
+        let entry = match listed {
+            _ if self.old_id.is_some_and(|id| info.member(id).is_some()) => Entry::OldId,
+            None => Entry::Absent,
+            Some(member) if member.has_started() => Entry::Started,
+            Some(member) if member.learner => Entry::UnstartedLearner,
+            Some(_) => Entry::UnstartedVoter,
+        };
+        // A member that has run could be the removed one, unless that has a known ID. And only
+        // `-auto-join` could replace it.
+        let may_replace = self.token.is_some() && self.old_id.is_some();
+        let is_new = listed.is_some_and(|it| {
+            may_replace || !it.has_started() && info.incarnation_of(it.id).is_none()
+        });
+        // A list may have grown by this member. The cluster then has no member outside it.
+        let shared = self.founders_in(info);
+        let expected = match shared == info.members.len() {
+            true => self.other_founders().count(),
+            false => self.founders.len(),
+        };
+        Offer {
+            source,
+            is_consent: info.confirmed_by == ConfirmedBy::Quorum,
+            entry,
+            is_added_again: is_new && entry != Entry::OldId,
+            has_listed_id: info.cluster == self.listed_cluster_id(),
+            has_other_founder: self.has_other_founder(info),
+            has_most_founders: shared * 2 > expected,
+        }
+    }
+
+    fn other_founders(&self) -> impl Iterator<Item = &Vec<Url>> {
+        self.founders.iter().filter(|urls| !urls.iter().any(|url| self.is_own(url)))
+    }
+
+    fn has_other_founder(&self, info: &ClusterInfo) -> bool {
+        self.other_founders().any(|urls| info.member_at(urls).is_some())
+    }
+
+    pub(super) fn founders_in(&self, info: &ClusterInfo) -> usize {
+        self.founders.iter().filter(|urls| info.member_at(urls).is_some()).count()
+    }
+
+    /// The ID of the cluster that the founders form.
+    pub(super) fn listed_cluster_id(&self) -> ClusterId {
+        let token = self.token.as_deref().unwrap_or(DEFAULT_CLUSTER_TOKEN);
+        ClusterId::derive(self.founders.iter().map(|urls| MemberId::derive(urls, token)))
+    }
+}
+
+fn are_founders_empty(Founding { others, peers, has_listened, .. }: &Founding) -> bool {
+    let empty =
+        peers.iter().filter(|it| matches!(it.state, PeerState::Empty { is_listening: false, .. }));
+    *has_listened && others.iter().all(|id| empty.clone().any(|peer| peer.id == Some(*id)))
+}

@@ -1,0 +1,123 @@
+//! Words the cause of a refusal: both sides of the comparison, and the remedy for this member.
+
+use alloc::format;
+use alloc::vec::Vec;
+
+use super::founder::Founder;
+use super::joiner::{Joiner, Locator};
+use super::observations::Query;
+use super::{Role, Survey};
+use crate::base::error::Refusal;
+use crate::base::id::LogOwner;
+use crate::node::boot::decision::outcome::RefusalCause;
+use crate::node::boot::refusals;
+use crate::peer::members::report::ClusterInfo;
+use crate::state::cluster::list::{describe_members, spelling_mismatch};
+
+impl Survey {
+    /// Describes a `cause` that follows from the current facts.
+    pub(crate) fn describe_refusal(&self, cause: RefusalCause) -> Refusal {
+        self.try_describe_refusal(cause).expect("the observations have the evidence for a refusal")
+    }
+
+    fn try_describe_refusal(&self, cause: RefusalCause) -> Option<Refusal> {
+        let (seen, dir) = (&self.seen, &self.settings.data_dir);
+        Some(match (&self.role, cause) {
+            (Role::Restarter(it), RefusalCause::AlreadyRunning) => {
+                refusals::already_running(it.recorded.id, it.original(seen)?, dir)
+            }
+            (Role::Forcer(it), RefusalCause::PeerForced) => {
+                refusals::peer_is_forced(it.owner, it.rival?)
+            }
+            (Role::Forcer(it), RefusalCause::PeersHaveQuorum(peer)) => {
+                let members = &it.survivors.values().nth(peer)?.members;
+                let running = members.iter().filter(|member| it.survivors.contains_key(&member.id));
+                refusals::peers_have_quorum(it.owner, &Vec::from_iter(running.cloned()), members)
+            }
+            (Role::Founder(it), RefusalCause::DataLost(peer)) => {
+                let info = seen.evidence(Query::Members, peer);
+                let owner = LogOwner { member: it.find_in(info)?.0.id, cluster: info.cluster };
+                refusals::already_bootstrapped(owner, &it.local.name, dir)
+            }
+            (Role::Founder(it), RefusalCause::OtherCluster(peer)) => {
+                other_cluster(it, seen.evidence(Query::Members, peer))
+            }
+            (Role::Founder(it), RefusalCause::NotListed(peer)) => {
+                let info = seen.evidence(Query::Members, peer);
+                refusals::no_longer_member(it.owner(), &info.members).hint(
+                    remedy_for_own_urls(it, info).unwrap_or(
+                        "member IDs are never reused: add a new member, and start it with the new \
+                         list and -initial-cluster-state existing",
+                    ),
+                )
+            }
+            (Role::Joiner(it), RefusalCause::DataLost(peer)) => {
+                refusals::already_bootstrapped(it.evidence(seen, peer).ok()?.owner, &it.name, dir)
+            }
+            (Role::Joiner(it), RefusalCause::NotListed(peer)) => it.evidence(seen, peer).err()?,
+            (Role::Joiner(it), RefusalCause::NoCluster) => self.no_cluster(it),
+            (Role::Applicant(it, _), RefusalCause::StillMember) => {
+                refusals::still_member(it.old_id?)
+            }
+            _ => return None,
+        })
+    }
+
+    fn no_cluster(&self, joiner: &Joiner) -> Refusal {
+        let refusal = Refusal::new(
+            "cannot fetch cluster info from peer urls: could not retrieve cluster information from \
+             the given urls",
+        );
+        if let (Locator::Listed(list), []) = (&joiner.locator, &*joiner.peers()) {
+            return refusal
+                .hint(format!("-initial-cluster lists only {}: {list}", joiner.name))
+                .hint("list all members of the cluster to join");
+        }
+        let rows = self.seen.rows(Query::Confirmed);
+        let causes =
+            rows.filter_map(|(url, it)| Some(format!("{url}/members: {}", it?.describe())));
+        causes.fold(refusal, Refusal::hint).hint(
+            "start at least one of these members; to form a new cluster, use -initial-cluster-state new",
+        )
+    }
+}
+
+fn other_cluster(founder: &Founder, info: &ClusterInfo) -> Refusal {
+    let (remote, local) = (info.cluster, founder.cluster);
+    let refusal = Refusal::new(format!(
+        "conflicting cluster ID to the target cluster ({remote} != {local}). Exiting."
+    ));
+    let refusal = spelling_mismatch(&founder.listed_urls(), &info.members)
+        .into_iter()
+        .fold(refusal, Refusal::hint)
+        .hint(format!("the target cluster consists of {}", describe_members(&info.members)))
+        .hint(format!("the flags of this member give the cluster ID {local}"));
+    if founder.earlier_list(info).is_some() {
+        return refusal.hint(format!(
+            "the cluster was formed before DNS had a record for {}: add this member to the \
+             cluster, then start it with -initial-cluster-state existing",
+            founder.local.name
+        ));
+    }
+    let was_added = founder.entry_at_own_urls(info).is_some_and(|entry| entry.name.is_empty());
+    refusal.hint(if was_added {
+        START_AS_ADDED
+    } else {
+        "compare -initial-cluster and -initial-cluster-token with those of the running members; with \
+         correct flags, this member can still start on its data directory"
+    })
+}
+
+const START_AS_ADDED: &str = "this member's peer URLs were added to that cluster: start it with the \
+    list that 'member add' has printed, and -initial-cluster-state existing";
+
+/// The remedy for a removed founder whose URLs the cluster has under a later ID.
+fn remedy_for_own_urls(founder: &Founder, info: &ClusterInfo) -> Option<&'static str> {
+    Some(match founder.entry_at_own_urls(info)?.has_started() {
+        false => START_AS_ADDED,
+        true => {
+            "a later member has run at these peer URLs: start it with its -data-dir, or with \
+             'quorate join -replace' if that is lost"
+        }
+    })
+}

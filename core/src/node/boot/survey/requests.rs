@@ -1,0 +1,111 @@
+//! The calls of the survey, with their pauses and timeouts.
+
+use alloc::format;
+use alloc::string::ToString as _;
+use alloc::vec::Vec;
+
+use super::applicant::{Admission, Applicant};
+use super::observations::{Query, Target};
+use super::{Role, Survey, TICK};
+use crate::base::http::{Call, Method};
+use crate::base::id::CallId;
+use crate::base::note::Note;
+use crate::base::time::{Duration, Instant};
+use crate::base::tls::TlsRole;
+use crate::base::url::Url;
+use crate::internal::Effects;
+use crate::peer::join::JOIN_PATH;
+use crate::peer::members::CONFIRM_QUERY;
+
+/// Covers two membership changes.
+const ADMISSION_TIMEOUT: Duration = Duration::from_secs(15);
+
+impl Survey {
+    /// Starts the calls that are due through `send`.
+    pub(crate) fn ask(&mut self, now: Instant, mut send: impl FnMut(Call) -> CallId) {
+        for target in self.poll.take_due(now) {
+            let call = send(self.request(&target));
+            self.poll.track(call, target, ());
+        }
+    }
+
+    fn request(&self, target @ (query, url): &Target) -> Call {
+        let mut url = match (query, self.applicant()) {
+            (Query::Members, _) => format!("{url}/members"),
+            (Query::Identity, _) => format!("{url}/members?own-url"),
+            (Query::Place, Some(Applicant { request, token: Some(token), .. })) => {
+                format!("{url}{JOIN_PATH}?{}", request.encode(token))
+            }
+            (Query::Confirmed | Query::Place, _) => format!("{url}/members?{CONFIRM_QUERY}"),
+        };
+        plant!(JoinUnconfirmed if matches!(self.role, Role::Joiner(_)), url = url.replace(CONFIRM_QUERY, ""));
+        Call::get(url, TlsRole::Peer, self.timeout(target))
+    }
+
+    /// The node adds the slack for distant peers to each of these.
+    fn timeout(&self, (query, url): &Target) -> Duration {
+        match (query, &self.role) {
+            // These two are short, because an own URL may still lead to a machine that is gone.
+            (Query::Identity, _) => self.settings.election_timeout - self.settings.slack,
+            (Query::Place, Role::Applicant(it, _)) if it.is_own(url) => Duration::from_secs(1),
+            (_, Role::Forcer(_)) => TICK * self.forced_ticks_left().max(1),
+            // As in etcd.
+            (Query::Confirmed, _) => Duration::from_secs(10),
+            (Query::Place, _) | (_, Role::Restarter(_)) => Duration::from_secs(5),
+            // This leaves time for one lost SYN.
+            (Query::Members, _) => Duration::from_secs(2),
+        }
+    }
+
+    /// The pause between the end of a call and the next one. `None` if its end starts no other.
+    pub(super) fn pause_after(&self, query: Query) -> Option<Duration> {
+        match (query, &self.role) {
+            (Query::Identity, _) | (_, Role::Forcer(_)) => None,
+            (_, Role::Applicant(it, _)) if it.token.is_none() => None,
+            (_, Role::Restarter(_)) => Some(Duration::from_secs(1)),
+            (Query::Confirmed, _) => Some(Duration::from_millis(500)),
+            (Query::Place, _) => Some(Duration::from_millis(250)),
+            // Short, because all founders wait for the last one.
+            (Query::Members, _) => Some(Duration::from_millis(100)),
+        }
+    }
+
+    /// Silence lets a forced start proceed, so it asks at each tick, even while a call hangs.
+    pub(super) fn repeat_forced_calls(&mut self, now: Instant) {
+        if matches!(self.role, Role::Forcer(_)) {
+            for target in self.seen.reports.keys().filter(|(query, _)| *query != Query::Identity) {
+                self.poll.retry_at(target.clone(), now);
+            }
+        }
+    }
+
+    /// Asks the leader that has made this offer to admit the process.
+    pub(crate) fn apply(&mut self, offer: usize, fx: &mut Effects<'_>) {
+        let Role::Applicant(applicant, _) = &mut self.role else {
+            unreachable!("no other role applies")
+        };
+        let (leader, info) =
+            applicant.offers(&self.seen).nth(offer).expect("a decision names an offer");
+        let (leader, cluster): (Url, _) = (leader.clone(), info.key());
+        let replaces = info.member_at(&applicant.request.urls).map(|member| member.id);
+        if matches!(applicant.admission, Admission::None) || applicant.request.replaces != replaces
+        {
+            let place =
+                replaces.map(|old| format!(", in place of member {old}")).unwrap_or_default();
+            let cause = format!("it is the leader, and agrees to add a learner{place}");
+            fx.log(Note::WaitingToJoin { missing: Vec::from([(leader.to_string(), cause)]) });
+        }
+        applicant.request.replaces = replaces;
+
+        let target = (Query::Place, leader);
+        let call = fx.http(Call {
+            method: Method::Post,
+            timeout: ADMISSION_TIMEOUT,
+            ..self.request(&target)
+        });
+        self.poll.track(call, target, ());
+        if let Role::Applicant(applicant, _) = &mut self.role {
+            applicant.admission = Admission::Pending(call, cluster);
+        }
+    }
+}

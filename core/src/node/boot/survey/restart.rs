@@ -1,0 +1,173 @@
+//! The reading of the observations by a member that has data: at a restart, and at a forced start.
+
+use alloc::collections::BTreeMap;
+use alloc::string::String;
+use alloc::vec::Vec;
+
+use super::observations::{Observations, Query, Target};
+use crate::base::id::{LogOwner, MemberId};
+use crate::base::member::Member;
+use crate::base::url::Url;
+use crate::node::boot::decision::facts::{Facts, OwnUrl, Survivor};
+use crate::peer::members::report::{
+    ClusterInfo, ClusterKey, ClusterMatch, ConfirmedBy, PeerReport,
+};
+use crate::state::cluster::identity::Nonce;
+use crate::storage::roster::Roster;
+
+/// A member as its directory records it, beside the flags of this start.
+#[derive(Debug)]
+pub(crate) struct Restarter {
+    cluster: ClusterKey,
+    pub(super) recorded: Member,
+    peers: Vec<Member>,
+    /// `-name`
+    pub(super) name: String,
+    /// The peer URLs in the flags, if they are new.
+    new_urls: Option<Vec<Url>>,
+}
+
+impl Restarter {
+    /// Returns `None` unless the `roster` has this member and a peer. A copy of a single member disturbs
+    /// no cluster. `urls` are the peer URLs in the flags, if they have changed since the first start.
+    pub(crate) fn new(roster: &Roster, name: &str, urls: Option<Vec<Url>>) -> Option<Self> {
+        plant!(StartClone, return None);
+        let mut peers = roster.members();
+        let recorded = peers.remove(peers.iter().position(|it| it.id == roster.owner.member)?);
+        let new_urls = urls.filter(|urls| !recorded.has_any_peer_url(urls));
+        let cluster = ClusterKey { id: roster.owner.cluster, nonce: Some(roster.nonce) };
+        (!peers.is_empty()).then(|| Self { cluster, recorded, peers, name: name.into(), new_urls })
+    }
+
+    /// Whether the flags have the recorded name, and move the member nowhere else.
+    fn is_in_place(&self) -> bool {
+        self.name == self.recorded.name && self.new_urls.is_none()
+    }
+
+    /// The new URLs, if the name is new too. With a name that is, or may be, a peer's, the directory
+    /// was swapped instead, which the replica refuses.
+    pub(super) fn moved_to(&self) -> Option<&[Url]> {
+        let mut members = self.peers.iter().chain([&self.recorded]);
+        let is_renamed = members.all(|it| it.has_started() && it.name != self.name);
+        self.new_urls.as_deref().filter(|_| is_renamed)
+    }
+
+    pub(super) fn targets(&self) -> Vec<Target> {
+        if self.moved_to().is_none() {
+            return self
+                .recorded
+                .peer_urls
+                .iter()
+                .map(|url| (Query::Identity, url.clone()))
+                .collect();
+        }
+        let urls = self.peers.iter().flat_map(|peer| &peer.peer_urls);
+        urls.map(|url| (Query::Members, url.clone())).collect()
+    }
+
+    pub(super) fn facts(&self, seen: &Observations) -> Facts {
+        let has_moved_unannounced = self.moved_to().is_some_and(|urls| {
+            let running = seen.running(Query::Members).map(|(_, info)| info);
+            let mut lists = running.filter(|info| info.compare(self.cluster) == ClusterMatch::Same);
+            // The ID of a removed member is of no use to a clone.
+            lists.all(|info| {
+                info.member(self.recorded.id).is_some_and(|it| !it.has_any_peer_url(urls))
+            })
+        });
+        Facts::Restart { own_url: self.own_url(seen), has_moved_unannounced }
+    }
+
+    fn own_url(&self, seen: &Observations) -> OwnUrl {
+        if self.original(seen).is_some() {
+            OwnUrl::SameMember
+        } else if seen.rows(Query::Identity).any(|(_, report)| report.is_none()) {
+            OwnUrl::Unheard
+        } else {
+            OwnUrl::Silent
+        }
+    }
+
+    /// The own URL at which this member already runs. This process lists no members yet, so it cannot
+    /// take its own response for another's.
+    pub(super) fn original<'a>(&self, seen: &'a Observations) -> Option<&'a Url> {
+        let is_same = |info: &ClusterInfo| {
+            info.responder == Some(self.recorded.id)
+                && info.compare(self.cluster) == ClusterMatch::Same
+        };
+        seen.running(Query::Identity).find(|(_, info)| is_same(info)).map(|(url, _)| url)
+    }
+}
+
+/// A member with a new `-force-new-cluster`.
+#[derive(Debug)]
+pub(crate) struct Forcer {
+    pub(super) owner: LogOwner,
+    cluster: ClusterKey,
+    /// The ordinary start that this one becomes if the peers have a quorum.
+    fallback: Option<Restarter>,
+    /// The member that was last listed at each URL.
+    peers: BTreeMap<Url, MemberId>,
+    /// The last response of each peer of this cluster. Later silence does not take it back.
+    pub(super) survivors: BTreeMap<MemberId, ClusterInfo>,
+    /// A peer that is being forced too.
+    pub(super) rival: Option<MemberId>,
+}
+
+impl Forcer {
+    pub(crate) fn new(
+        owner: LogOwner,
+        nonce: Option<Nonce>,
+        members: &[Member],
+        fallback: Option<Restarter>,
+    ) -> Self {
+        let cluster = ClusterKey { id: owner.cluster, nonce };
+        let fallback = fallback.filter(Restarter::is_in_place);
+        let (peers, survivors) = Default::default();
+        let mut forcer = Self { owner, cluster, fallback, peers, survivors, rival: None };
+        forcer.add_peers(members);
+        forcer
+    }
+
+    fn add_peers(&mut self, members: &[Member]) {
+        for peer in members.iter().filter(|member| member.id != self.owner.member) {
+            self.peers.extend(peer.peer_urls.iter().map(|url| (url.clone(), peer.id)));
+        }
+    }
+
+    pub(super) fn targets(&self) -> Vec<Target> {
+        let both = |url: &Url| [Query::Members, Query::Confirmed].map(|query| (query, url.clone()));
+        let own = self.fallback.iter().flat_map(Restarter::targets);
+        self.peers.keys().flat_map(both).chain(own).collect()
+    }
+
+    pub(super) fn remember(&mut self, url: &Url, report: &PeerReport) {
+        if let PeerReport::Forcing(LogOwner { member, cluster }) = *report
+            && cluster == self.owner.cluster
+            && member != self.owner.member
+        {
+            self.rival = Some(member);
+        }
+        let Some(info) = report.running_in(self.cluster) else { return };
+        let id = info.responder.unwrap_or(self.peers[url]);
+        // Each peer is asked in two ways, and only one of them can be confirmed.
+        if self.survivors.get(&id).is_none_or(|last| last.confirmed_by != ConfirmedBy::Quorum) {
+            self.survivors.insert(id, info.clone());
+        }
+        self.add_peers(&info.members);
+    }
+
+    pub(super) fn facts(&self, seen: &Observations, has_listened: bool) -> Facts {
+        let survivor = |(id, info): (&MemberId, &ClusterInfo)| Survivor {
+            voter: info.can_vote.then_some(*id),
+            voters: info.members.iter().filter(|it| !it.learner).map(|it| it.id).collect(),
+            is_confirmed: info.confirmed_by == ConfirmedBy::Quorum,
+        };
+        Facts::Force {
+            own_url: self.fallback.as_ref().map_or(OwnUrl::Silent, |it| it.own_url(seen)),
+            may_restart: self.fallback.is_some(),
+            survivors: self.survivors.iter().map(survivor).collect(),
+            is_peer_forced: self.rival.is_some(),
+            has_listened: has_listened || self.peers.is_empty(),
+        }
+    }
+}

@@ -1,0 +1,358 @@
+//! Words the cause of a wait, with the remedy that this member's flags allow.
+//!
+//! The log, the status, `explain` and the errors of clients all print this one description.
+
+use alloc::format;
+use alloc::string::{String, ToString as _};
+use alloc::vec::Vec;
+use core::fmt;
+
+use super::applicant::{Applicant, Reason};
+use super::founder::Founder;
+use super::joiner::Joiner;
+use super::observations::Query;
+use super::restart::Restarter;
+use super::{Role, Survey};
+use crate::base::command_line::quote;
+use crate::base::member::Member;
+use crate::base::note::Note;
+use crate::base::url::Url;
+use crate::internal::{Notice, Output};
+use crate::node::boot::decision::facts::{Offer, OfferSource, PeerState, Search};
+use crate::node::boot::decision::outcome::{Doubt, WaitCause};
+use crate::node::boot::decision::{accepts, doubt};
+use crate::node::boot::name_or_id;
+use crate::peer::members::report::{ClusterInfo, ConfirmedBy, PeerReport};
+use crate::state::cluster::list::{describe_members, spelling_mismatch};
+
+const NO_RESPONSE: &str = "no response yet";
+
+const SAME_ID_CALLER: &str = "it contacted this member for the same cluster, but is not on \
+    the list: it was added after that cluster had formed, and may be the last member with its \
+    data. To join that cluster, start this member with -initial-cluster-state existing. If that \
+    cluster has no quorum, start the other member with -force-new-cluster. To discard its data, \
+    stop the other member and start this one again";
+
+const OTHER_ID_CALLER: &str = "dials this address for a cluster with another ID, as after a \
+    restore. If this member was in that cluster and has lost its data, start it with 'quorate join \
+    -replace'. If that cluster has an outdated address, remove that member from it, or from the \
+    caller's -initial-cluster. If it has no quorum, first start the caller with \
+    -force-new-cluster, or stop it to discard its data";
+
+/// Only a restart forgets a caller with data.
+const DISCARD_CALLER: &str = "It has dialled this address, and has shown data, so no new cluster \
+    forms. To form one nevertheless, stop that member or end its dials, and then restart all founders";
+
+/// The most peers that an error for a client names. The log names all of them.
+const MAX_NAMED_PEERS: usize = 5;
+
+type Missing = Vec<(String, String)>;
+
+/// Why a process has not started yet.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) struct BootWait {
+    pub(crate) cause: WaitCause,
+    /// The peers or URLs that cause the wait, each with its state, and any remedy of its own.
+    pub(crate) missing: Missing,
+    /// The remedy for all of them.
+    pub(crate) remedy: Option<String>,
+    is_founder: bool,
+}
+
+impl BootWait {
+    pub(crate) fn log_event(&self) -> Output {
+        let missing = self.missing.clone();
+        match (self.cause, self.remedy.clone()) {
+            (_, Some(remedy)) => Output::Notice(Notice::FoundersMissing { missing, remedy }),
+            (WaitCause::CallerMayHaveData, _) => Output::Notice(Notice::FormingBlocked { missing }),
+            (WaitCause::VotersMissing, _) if self.is_founder => {
+                Output::Note(Note::WaitingToComeLate { missing })
+            }
+            _ => Output::Note(Note::WaitingToJoin { missing }),
+        }
+    }
+}
+
+impl fmt::Display for BootWait {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let named = self.missing.iter().take(MAX_NAMED_PEERS);
+        f.write_str(
+            &Vec::from_iter(named.map(|(peer, cause)| format!("{peer} ({cause})"))).join(", "),
+        )?;
+        self.remedy.as_ref().map_or(Ok(()), |remedy| write!(f, "; {remedy}"))
+    }
+}
+
+impl Survey {
+    pub(super) fn describe_wait(&self, cause: WaitCause) -> BootWait {
+        use WaitCause::{CallerMayHaveData, FoundersMissing, Listening, VotersMissing};
+        let mut remedy = None;
+        let missing = match (&self.role, self.founder(), cause) {
+            (_, Some(_), Listening) => Vec::new(),
+            (_, Some(founder), VotersMissing) => self.missing_voters(founder),
+            (_, Some(founder), CallerMayHaveData) => {
+                [self.missing_voters(founder), self.callers_of(founder)].concat()
+            }
+            (_, Some(founder), FoundersMissing) => {
+                let missing = self.missing_voters(founder);
+                remedy = Some(self.remedy_for_founders(founder, &missing));
+                missing
+            }
+            (Role::Applicant(applicant, _), ..) => self.obstacles_to_admission(applicant, cause),
+            (Role::Joiner(joiner), ..) => self.obstacles_to_joining(joiner),
+            (Role::Restarter(restarter), ..) => Vec::from_iter(self.unannounced_move(restarter)),
+            (Role::Founder(_) | Role::HastyFounder | Role::Forcer(_), ..) => Vec::new(),
+        };
+        BootWait { cause, missing, remedy, is_founder: self.founder().is_some() }
+    }
+
+    /// The reports from the URLs of a member.
+    fn reports_of<'a>(&'a self, member: &'a Member) -> impl Iterator<Item = &'a PeerReport> {
+        let rows = self.seen.rows(Query::Members);
+        rows.filter(|(url, _)| member.peer_urls.contains(url)).filter_map(|(_, report)| report)
+    }
+
+    fn missing_voters(&self, founder: &Founder) -> Missing {
+        let peers = founder.facts(self.now, &self.seen, Vec::new()).peers;
+        let lists =
+            || peers.iter().filter_map(|it| it.state.listing()).filter(|it| it.place.is_free());
+        let is_late = lists().next().is_some();
+        let is_missing = |voter: &&Member| match is_late {
+            true => {
+                !accepts(&peers, voter.id) && lists().any(|it| it.other_voters.contains(&voter.id))
+            }
+            false => !peers
+                .iter()
+                .any(|it| it.id == Some(voter.id) && matches!(it.state, PeerState::Empty { .. })),
+        };
+        let mut voters: Vec<&Member> = founder.voters(&self.seen).filter(is_missing).collect();
+        voters.sort_by_key(|voter| voter.id);
+        voters.dedup_by_key(|voter| voter.id);
+        let describe = |voter: &Member| {
+            let report =
+                self.reports_of(voter).min_by_key(|it| matches!(it, PeerReport::Silent(_)));
+            (
+                name_or_id(voter),
+                report.map_or_else(|| NO_RESPONSE.into(), |it| describe_voter(founder, voter, it)),
+            )
+        };
+        voters.into_iter().map(describe).collect()
+    }
+
+    /// One message for each founder that has a different list.
+    pub(crate) fn differences(&self) -> Vec<String> {
+        let Some(founder) = self.founder() else { return Vec::new() };
+        let difference = |other| {
+            let cause =
+                self.reports_of(other).find_map(|report| describe_other_list(founder, report))?;
+            Some(format!("{}: {cause}", name_or_id(other)))
+        };
+        founder.others().filter_map(difference).collect()
+    }
+
+    fn remedy_for_founders(&self, founder: &Founder, missing: &Missing) -> String {
+        if !self.differences().is_empty() {
+            return "start all listed members with the same list and token".into();
+        }
+        let names = Vec::from_iter(missing.iter().map(|(name, _)| name.as_str())).join(" and ");
+        let start = format!("start {names}, or remove that cause");
+        // `-auto-join` refuses the flag, and the state `auto` ignores it.
+        let may_form_by_majority = self.applicant().is_none()
+            && !founder.may_join
+            && missing.len() * 2 < founder.members.len()
+            && !self
+                .seen
+                .rows(Query::Members)
+                .any(|(_, it)| it.is_some_and(PeerReport::shows_data));
+        if !may_form_by_majority {
+            return start;
+        }
+        format!(
+            "{start}. With -initial-cluster-form majority, the others do not wait, but that forms a \
+             second cluster if a missing member has data"
+        )
+    }
+
+    /// The callers that block forming: first those of the other founders, then this one's.
+    fn callers_of(&self, founder: &Founder) -> Missing {
+        let reported = founder.others().filter_map(|other| {
+            let callers = self.reports_of(other).find_map(|report| match report {
+                PeerReport::Empty(peer) => peer.callers.as_ref(),
+                _ => None,
+            })?;
+            Some((name_or_id(other), format!("{callers} contacted it without being on the list")))
+        });
+        let own = self.blocking_callers().into_iter().map(|id| {
+            let cause = match self.seen.dials.get(&id) {
+                Some(dial) if !self.seen.unlisted.contains(&id) => {
+                    format!("it is at {}, and {OTHER_ID_CALLER}", join_urls(&dial.urls))
+                }
+                _ => SAME_ID_CALLER.into(),
+            };
+            (id.to_string(), cause)
+        });
+        reported.chain(own).collect()
+    }
+
+    fn obstacles_to_joining(&self, joiner: &Joiner) -> Missing {
+        let obstacle = |url: &Url| {
+            let info = match self.seen.reports.get(&(Query::Confirmed, url.clone()))? {
+                None => return Some(NO_RESPONSE.into()),
+                Some(PeerReport::Running(info)) => info,
+                Some(report) => return Some(format!("{url}/members: {}", report.describe())),
+            };
+            let listed = info.member_at(core::slice::from_ref(url)).map(|member| member.id);
+            match (joiner.find_in(url, info), &info.confirmed_by, info.responder.zip(listed)) {
+                (Err(mismatch), ..) => Some(mismatch.message),
+                (_, _, Some((responder, listed))) if responder != listed => {
+                    Some(format!("member {responder} responds there instead of {listed}"))
+                }
+                (Ok(entry), ConfirmedBy::Responder(cause), _) if entry.learner => {
+                    Some(format!("no quorum has confirmed the response: {cause}"))
+                }
+                _ => None,
+            }
+        };
+        // One good URL is enough for a peer.
+        let causes = |urls: &[Url]| urls.iter().map(obstacle).collect::<Option<Vec<_>>>();
+        let peers = joiner.peers().into_iter();
+        peers.filter_map(|(name, urls)| Some((name, causes(urls)?.join("; ")))).collect()
+    }
+
+    fn obstacles_to_admission(&self, applicant: &Applicant, cause: WaitCause) -> Missing {
+        // The lookup of the SRV records reports its own wait.
+        if applicant.is_list_partial && !applicant.has_seen_data() {
+            return Vec::new();
+        }
+        let search = applicant.search(self.now, &self.seen, self.founding(self.now).as_ref());
+        let obstacle = |url: &Url, report: &PeerReport| {
+            let contact = &applicant.contacts[url];
+            let text = match (contact.reason, report) {
+                (Reason::Own, PeerReport::Silent(error)) if cause == WaitCause::OwnUrlSilent => {
+                    let mut lists = applicant.offers(&self.seen);
+                    let old = lists.find_map(|(_, it)| it.member_at(&applicant.request.urls))?.id;
+                    format!(
+                        "{error}. This process replaces member {old} only once this URL leads to it: \
+                         correct DNS or -listen-peer-urls. If that member has lost its data for good, \
+                         run: quorate member remove {old}"
+                    )
+                }
+                (Reason::Own, PeerReport::Silent(error)) if contact.has_data => {
+                    format!("{error}. A member with data has responded here: start it again")
+                }
+                (Reason::Own, PeerReport::Silent(_) | PeerReport::Own) => return None,
+                (Reason::Own, _) => "another process responds at this URL".into(),
+                (_, PeerReport::Running(info)) => {
+                    let offer = applicant.offer(self.now, &self.seen, url, info);
+                    match (doubt(&search, &offer), &info.confirmed_by) {
+                        (Some(doubt), _) => describe_doubt(doubt, applicant, &search, &offer, info),
+                        (None, ConfirmedBy::Quorum) => return None,
+                        (None, ConfirmedBy::Mixed) => {
+                            return Some("it has etcd members: use 'quorate join'".into());
+                        }
+                        (None, ConfirmedBy::Responder(cause)) => return Some(cause.clone()),
+                    }
+                }
+                (_, report) => report.describe(),
+            };
+            let blocks_forming =
+                contact.has_data && matches!(contact.reason, Reason::Caller { .. });
+            Some(if blocks_forming { format!("{text}. {DISCARD_CALLER}") } else { text })
+        };
+        let rows = self.seen.rows(Query::Place);
+        rows.filter_map(|(url, report)| Some((url.to_string(), obstacle(url, report?)?))).collect()
+    }
+
+    fn unannounced_move(&self, restarter: &Restarter) -> Option<(String, String)> {
+        let urls = quote(&join_urls(restarter.moved_to()?));
+        let (Member { id, name: owner, .. }, dir) = (&restarter.recorded, &self.settings.data_dir);
+        let cause = format!(
+            "{dir} belongs to member {owner} ({id}), but has another -name and other peer URLs, so \
+             it may be a clone. If it is, start it with an empty directory. If {owner} has moved \
+             and no longer runs, start it with -name {}, or run: quorate member update {id} \
+             --peer-urls {urls}",
+            quote(owner)
+        );
+        Some((restarter.name.clone(), cause))
+    }
+}
+
+fn describe_voter(founder: &Founder, voter: &Member, report: &PeerReport) -> String {
+    let responder = match report {
+        PeerReport::Empty(peer) => peer.responder,
+        _ => report.running().and_then(|info| info.responder),
+    };
+    describe_other_list(founder, report).unwrap_or_else(|| match (responder, report) {
+        (Some(other), _) if other != voter.id => {
+            format!("member {other} responds there instead of {}", voter.id)
+        }
+        (_, PeerReport::Empty(_)) => "it has -initial-cluster-state existing".into(),
+        _ => report.describe(),
+    })
+}
+
+fn describe_other_list(founder: &Founder, report: &PeerReport) -> Option<String> {
+    let PeerReport::Empty(peer) = report else { return None };
+    (!founder.has_id(peer.cluster) && !peer.founders.is_empty()).then(|| {
+        let spelling = spelling_mismatch(&founder.listed_urls(), &peer.founders);
+        format!(
+            "its member list or token differs: cluster ID {} for {}; here it is {}{}",
+            peer.cluster,
+            describe_members(&peer.founders),
+            founder.cluster,
+            spelling.map(|hint| format!("; {hint}")).unwrap_or_default()
+        )
+    })
+}
+
+fn describe_doubt(
+    doubt: Doubt,
+    applicant: &Applicant,
+    search: &Search,
+    offer: &Offer,
+    info: &ClusterInfo,
+) -> String {
+    let no_founder = |cause| {
+        format!(
+            "its cluster has no founder, and may be a copy: {cause}. If it has the data that you want \
+             to keep, add the founders to it with 'quorate join'"
+        )
+    };
+    match doubt {
+        Doubt::UrlReused => {
+            "one cluster lists this URL, but another cluster runs there. If that one \
+            is right, add this member with 'quorate join'"
+                .into()
+        }
+        Doubt::UnrelatedCaller => "its cluster has no other listed member, and the token is the \
+            default. If that cluster is the right one, add this member with 'quorate join'"
+            .into(),
+        Doubt::NoFounderLeft => no_founder(match offer.source {
+            _ if !search.has_own_token => {
+                "the token is the default, so these addresses may have been reused"
+            }
+            _ if !offer.has_listed_id => "it was restored, or founded from another list",
+            OfferSource::Caller { is_only_cluster: false, .. } => {
+                "another peer has had the data of another cluster"
+            }
+            _ => "it has stopped dialling",
+        }),
+        Doubt::FounderMayHaveData => no_founder(
+            "only founders join it by themselves, once all of them run empty, without \
+             -initial-cluster-state existing",
+        ),
+        Doubt::OtherMembers => format!(
+            "it may belong to another cluster: its cluster ID is {}, not {}, and it has only {} of the \
+             {} listed members. Correct the list. If that cluster is the right one, add this member \
+             with 'quorate member add'",
+            info.cluster,
+            applicant.listed_cluster_id(),
+            applicant.founders_in(info),
+            applicant.founders.len()
+        ),
+    }
+}
+
+fn join_urls(urls: &[Url]) -> String {
+    Vec::from_iter(urls.iter().map(Url::to_string)).join(",")
+}
