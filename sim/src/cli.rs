@@ -1,6 +1,8 @@
 //! The subcommands of the `sim` binary.
 
 pub(crate) mod digests;
+#[cfg(feature = "planted")]
+pub(crate) mod planted;
 pub(crate) mod replay;
 pub(crate) mod results;
 pub(crate) mod run;

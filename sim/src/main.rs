@@ -1,4 +1,7 @@
-//! The command line of the simulator.
+//! The command line of the simulator. `sim-planted` compiles it too, and adds the planted bugs.
+
+#[cfg(feature = "planted")]
+extern crate sim_planted as sim;
 
 mod cli;
 
@@ -10,12 +13,16 @@ use clap::{Parser, Subcommand};
 use sim::oracles::Kind;
 
 /// Deterministic simulation of Quorate clusters. Exit status: 0 nothing was found, 2 wrong usage,
-/// 10 a safety violation, 11 a liveness violation, 12 a member crashed.
+/// 10 a safety violation, 11 a liveness violation or an excuse above its ceiling, 12 a member crashed.
 #[derive(Parser)]
 #[command(name = "sim")]
 struct Arguments {
     #[command(subcommand)]
     command: Command,
+    /// Enable this planted bug.
+    #[cfg(feature = "planted")]
+    #[arg(long, global = true, value_parser = sim::runner::planted::parse_bug)]
+    bug: Option<sim::runner::planted::Bug>,
 }
 
 #[derive(Subcommand)]
@@ -26,6 +33,10 @@ enum Command {
     Shrink(cli::shrink::Shrink),
     Timeline(cli::timeline::Timeline),
     Digests(cli::digests::Digests),
+    #[cfg(feature = "planted")]
+    Search(cli::planted::Search),
+    #[cfg(feature = "planted")]
+    Regressions(cli::planted::Regressions),
 }
 
 /// A run allocates and frees millions of small objects on one thread.
@@ -48,13 +59,20 @@ fn keep_freed_memory() {
 
 fn main() -> ExitCode {
     keep_freed_memory();
-    let result = match Arguments::parse().command {
+    let arguments = Arguments::parse();
+    #[cfg(feature = "planted")]
+    quorate_core::planted::choose(arguments.bug);
+    let result = match arguments.command {
         Command::Run(command) => command.run(),
         Command::Replay(command) => command.run(),
         Command::Results(command) => command.run(),
         Command::Shrink(command) => command.run(),
         Command::Timeline(command) => command.run(),
         Command::Digests(command) => command.run(),
+        #[cfg(feature = "planted")]
+        Command::Search(command) => command.run(),
+        #[cfg(feature = "planted")]
+        Command::Regressions(command) => command.run(),
     };
     match result {
         Ok(None) => ExitCode::SUCCESS,

@@ -6,6 +6,7 @@
 
 mod auto_join;
 mod backups;
+mod bootstrap;
 mod careless;
 mod damage;
 mod draw;
@@ -166,6 +167,14 @@ options! {
     trigger_length_ms,
     /// Whether further such faults are aimed at rare branches of boot.
     aimed_triggers,
+    /// In a run with triggers, the further ones that wait for a step of a repair.
+    repair_triggers,
+    /// Those that wait for a step of a snapshot.
+    snapshot_triggers,
+    /// Those that wait for a step of a leader change.
+    election_triggers,
+    /// Mean length of these three kinds of faults.
+    second_fault_ms,
     /// Maximum drift of a monotonic clock.
     drift_ppm,
     /// Maximum initial skew of a wall clock.
@@ -249,23 +258,6 @@ options! {
     addresses,
     /// Whether the list of members comes from SRV records.
     srv,
-    /// Whether members find each other through the discovery service, without `-initial-cluster`.
-    discovery,
-    /// Whether the discovery service is itself a Quorate cluster; only in `world`.
-    real_service,
-    /// Hosts in excess of the cluster size that the discovery token specifies.
-    extra,
-    /// Mean time between two failures of the discovery service. The first is at time 0.
-    discovery_mean_ms,
-    /// Mean length of a failure of the discovery service.
-    discovery_length_ms,
-    /// Whether the discovery service speaks the v3 protocol. This option and the next two apply only
-    /// in `lockstep`.
-    discovery_v3,
-    /// Calls after which an auth token of that service expires; 0 if it needs no login.
-    discovery_login_calls,
-    /// Whether the first endpoint of that service never responds.
-    discovery_dead_endpoint,
     /// Mean time between two failures of a host's resolver. The first is at time 0.
     dns_mean_ms,
     /// Mean length of a failure of a resolver.
@@ -448,33 +440,47 @@ options! {
     auth,
     /// Whether a client raises alarms.
     alarms,
+
+    /// Whether `world` makes a short run that follows the Clustering Guide. The next options apply only
+    /// then.
+    bootstrap,
+    /// The seed of the names, addresses, URLs and records; 0 for those of the guide.
+    shape_seed,
+    /// Whether members find each other through a discovery service.
+    discovery,
+    /// Whether that service speaks the v3 protocol.
+    discovery_v3,
+    /// Calls after which an auth token of a v3 service expires; 0 if it needs no login.
+    discovery_login_calls,
+    /// Whether the service is a Quorate cluster, instead of a model.
+    real_service,
+    /// Whether one process too many uses the token: 1 if it falls back to a proxy, 2 if it exits.
+    extra,
+    /// Whether there is a proxy: 1 for `-proxy on`, 2 for `-proxy readonly`.
+    proxy,
+    /// How the last founder starts: 1 late, 2 first with another token, 3 after a majority has formed.
+    last_founder,
+    /// What the operator does after the faults: 1 restarts all processes, 2 adds a member, 3 removes
+    /// one, 4 replaces a wiped one, 5 moves the leader, 6 forces a new cluster, 7 replaces all members.
+    first_routine,
+    /// What it does next; 0 for nothing.
+    second_routine,
+    /// Whether it also tries the error cases.
+    error_cases,
 }
 
 impl Options {
     /// Turns off options that exclude each other, however they were set.
     #[must_use]
     pub fn normalized(mut self) -> Self {
-        if self.discovery > 0 {
-            self.srv = 0;
-            // A member notices a lost long poll only at the timeout, and its backoff may have grown
-            // by then.
-            self.liveness_ms = self.liveness_ms.max(120_000);
-            // A member that registers from two directories uses up the token.
-            self.wrong_list_mean_ms = 0;
-            self.swap_mean_ms = 0;
-            self.twin_mean_ms = 0;
+        if self.bootstrap > 0 {
+            self.normalize_bootstrap();
+            return self;
         }
         // Suppose only one member still has its data, and is down. Its impostor would form a second
         // cluster with the wiped members, because no member is left to object.
         if self.wipe_most > 0 {
             self.twin_mean_ms = 0;
-        }
-        self.extra = if self.discovery > 0 && self.members > 2 { self.extra.min(1) } else { 0 };
-        // The members are known only once the discovery token is full. Before that, the simulator
-        // cannot tell which members the cluster can spare.
-        if self.extra > 0 {
-            self.change_mean_ms = 0;
-            self.spares = 0;
         }
         self.normalize_auto_join();
         self.normalize_features();
@@ -483,8 +489,7 @@ impl Options {
     }
 
     /// Adapts the options to `world`. It simulates a third of the time, because it costs many times
-    /// as much as `lockstep`. It has no extra hosts: they would become proxies, which only relay
-    /// the responses of members.
+    /// as much as `lockstep`.
     #[must_use]
     pub const fn for_world(mut self) -> Self {
         self.safety_ms = 20_000;
@@ -501,10 +506,7 @@ impl Options {
             (self.unchecked_changes, self.election_ms) = (0, self.heartbeat_ms * 10);
         }
         self.old_copy_mean_ms /= 3;
-        self.extra = 0;
         // The parity of a drawn length serves as a random bit, which saves a new draw.
-        self.real_service = self.discovery_length_ms % 2;
-        self.discovery_v3 = 0;
         self.dead_addresses = self.dns_length_ms % 2;
         self.exact_moments = 1;
         self.manual_learners = 0;
@@ -518,32 +520,11 @@ impl Options {
         self.with_fewer_v2_clients()
     }
 
-    /// Whether the member of a host joins through the discovery service. A member that was added
-    /// later does not.
-    pub(crate) const fn uses_discovery(&self, host: usize) -> bool {
-        self.discovery > 0 && host < self.members as usize
-    }
-
-    /// Whether the members use v3 discovery.
-    pub(crate) const fn has_v3_discovery(&self) -> bool {
-        self.discovery > 0 && self.discovery_v3 > 0
-    }
-
-    /// Whether the discovery service is itself a cluster.
-    pub(crate) const fn has_real_service(&self) -> bool {
-        self.discovery > 0 && self.real_service > 0
-    }
-
     /// The longest time of a computation outside the loop, in nanoseconds. Without faults it is
     /// short.
     pub(crate) const fn max_compute_time(&self, in_liveness: bool) -> u64 {
         let millis = if in_liveness || self.compute_ms == 0 { 5 } else { self.compute_ms };
         millis * 1_000_000
-    }
-
-    /// The cluster size that the discovery token specifies.
-    pub(crate) fn discovery_size(&self) -> u64 {
-        self.members.saturating_sub(self.extra).max(1)
     }
 
     /// The number of hosts: those of the initial members, followed by the spares.
@@ -635,19 +616,15 @@ mod tests {
             let drawn = Options::draw(seed);
             assert_eq!(drawn.clone().normalized(), drawn, "drawn options never conflict");
         }
-        let with_discovery =
-            Options { discovery: 1, twin_mean_ms: 5000, ..Options::draw(1) }.normalized();
-        assert_eq!((with_discovery.twin_mean_ms, with_discovery.liveness_ms), (0, 120_000));
+        let wiping = Options { wipe_most: 1, twin_mean_ms: 5000, ..Options::draw(1) };
+        assert_eq!(wiping.normalized().twin_mean_ms, 0);
     }
-
-    /// Not a fault, or drawn only together with another option.
-    const NOT_DRAWN: [&str; 2] = ["think_mean_ms", "discovery_mean_ms"];
 
     #[test]
     fn every_fault_is_on_in_some_runs_and_off_in_others() {
         let all: Vec<Options> = (0..200).map(Options::draw).collect();
         for (at, name) in Options::NAMES.iter().enumerate() {
-            if name.ends_with("_ppm") || name.ends_with("_mean_ms") && !NOT_DRAWN.contains(name) {
+            if name.ends_with("_ppm") || name.ends_with("_mean_ms") && *name != "think_mean_ms" {
                 let on = all.iter().filter(|o| o.values().nth(at).is_some_and(|v| v.1 > 0)).count();
                 assert!((60..140).contains(&on), "{name} is on in {on} of 200 runs");
             }

@@ -18,6 +18,8 @@ mod fallback;
 mod false_alarms;
 pub(crate) mod forced_start;
 mod full_disk;
+#[cfg(feature = "world")]
+pub(crate) mod guide;
 pub(crate) mod health;
 mod incarnations;
 pub mod index_history;
@@ -48,7 +50,6 @@ mod snapshots;
 pub(crate) mod status;
 mod store_model;
 mod swapped_directories;
-mod token;
 mod transfers;
 pub mod ttl;
 mod undetected_loss;
@@ -58,8 +59,6 @@ pub mod watch;
 
 #[cfg(test)]
 mod fake;
-
-use std::collections::BTreeSet;
 
 use quorate_core::base::corruption::CheckEvent;
 use quorate_core::base::id::{CallId, LogId, MemberId};
@@ -77,6 +76,7 @@ use quorate_core::state::cluster::identity::Introduction;
 use crate::environment::disk::FileSystem;
 use crate::environment::machine::Machine;
 use crate::options::Options;
+use crate::report::excuses::Excuse;
 use crate::report::stats::Stats;
 pub use crate::report::{Kind, Violation};
 
@@ -179,11 +179,16 @@ impl Oracles {
         self.time
     }
 
-    /// Counts the expiries that were excused.
-    pub(crate) const fn count_excuses(&self, stats: &mut Stats) {
-        stats.early_ttls = self.ttl.excused;
-        stats.late_leases = self.v3.late_leases();
-        stats.missing_names = self.replicated.excused;
+    /// Counts the excuses that the oracles have needed.
+    pub(crate) fn count_excuses(&self, stats: &mut Stats) {
+        let counts = [
+            (Excuse::EarlyTtl, self.ttl.excused),
+            (Excuse::LateLease, self.v3.late_leases()),
+            (Excuse::MissingName, self.replicated.excused),
+        ];
+        for (excuse, _) in counts.into_iter().filter(|(_, count)| *count > 0) {
+            stats.excuse(excuse);
+        }
     }
 
     /// Counts the results of `salvage` that were compared with a member's state.
@@ -335,30 +340,6 @@ impl Oracles {
         self.v3.model.log.distrust(node);
     }
 
-    /// Checks a log event of a member that uses a discovery service. `own_id` returns the member
-    /// assigned to this host. `first_registered` returns the first members to register, as many as
-    /// the cluster size, or none until all have registered.
-    ///
-    /// # Errors
-    /// The violation that an oracle detected.
-    pub fn on_discovery_note<M: Machine>(
-        node: usize,
-        machine: &M,
-        note: &Note,
-        own_id: impl FnOnce() -> MemberId,
-        first_registered: impl FnOnce() -> BTreeSet<MemberId>,
-    ) -> Result<(), Violation> {
-        match note {
-            Note::Formed => token::check_formed(
-                node,
-                &bootstrap::initial_members(machine).collect(),
-                &first_registered(),
-            ),
-            Note::DiscoveryFull => token::check_full(node, own_id(), &first_registered()),
-            _ => Ok(()),
-        }
-    }
-
     /// Records a task of a member, which may begin to encode a snapshot.
     pub fn on_compute<M: Machine>(&mut self, machine: &M, task: &NodeTask) {
         match task {
@@ -463,8 +444,10 @@ impl Oracles {
         if matches!(input, Input::Disk(done) if done.result.is_err()) {
             self.v3.admission.on_disk_error(node);
         }
+        // After a fork, the committed log is that of the earlier history.
+        let committed = if self.has_forked() { 0 } else { self.committed_log.last_index() };
         if let (Some(rules), Some(member)) = (&mut self.rules, machine.as_node()) {
-            rules.on_input(node, member, now.mono, input, self.committed_log.last_index());
+            rules.on_input(node, member, now.mono, input, committed);
         }
     }
 
@@ -486,7 +469,12 @@ impl Oracles {
             rules.forget(node);
         }
         match (&mut self.rules, machine.as_node()) {
-            (Some(rules), Some(member)) => rules.on_outputs(node, member, outputs, self.time),
+            (Some(rules), Some(member)) => {
+                // A fork may excuse the violation, but the other rules have then missed this step.
+                rules
+                    .on_outputs(node, member, outputs, self.time)
+                    .inspect_err(|_| rules.forget(node))
+            }
             _ => Ok(()),
         }
     }

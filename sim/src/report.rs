@@ -1,6 +1,7 @@
 //! The result of a run, in any world.
 
 pub mod branches;
+pub mod excuses;
 pub mod paths;
 pub mod record;
 pub mod stats;

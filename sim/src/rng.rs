@@ -65,8 +65,10 @@ pub enum RngStream {
     Orchestrator = 172,
     /// The options for other clusters in the network.
     NeighbourOptions = 173,
-    /// The options of v3 discovery.
-    Discovery = 12,
+    /// The options of a bootstrap run.
+    Bootstrap = 12,
+    /// The shape of its deployment. An option is the seed.
+    Shape = 13,
     /// The options of corruption checks.
     Corruption = 16,
     /// The options for users, quotas, automatic compaction, elections, and members that differ.
@@ -171,6 +173,11 @@ impl<G: Generator> SimRng<G> {
     /// An index into a collection of `len` elements.
     pub fn index(&mut self, len: usize) -> usize {
         self.below(len as u64) as usize
+    }
+
+    /// One of the choices.
+    pub fn pick<T: Copy>(&mut self, choices: &[T]) -> T {
+        choices[self.index(choices.len())]
     }
 
     /// True with a probability of `ppm` parts per million.

@@ -18,8 +18,8 @@ use crate::runner::explanation::Explanation;
 use crate::scenario::Scenario;
 use crate::worlds::WorldKind;
 
-/// A run with a violation, and its world. Displayed with an [`Explanation`], and the commands that
-/// reproduce it. A run that was not recorded is repeated for that.
+/// A run with a violation, and its world. Displayed with an [`Explanation`], and the command that
+/// reproduces it. A run that was not recorded is repeated for that.
 #[derive(Clone, Debug)]
 pub struct FailedRun(pub WorldKind, pub Report);
 
@@ -40,17 +40,14 @@ impl fmt::Display for FailedRun {
         if Scenario::with(*seed, options.clone()) != report.scenario {
             return write!(f, "its plan was not drawn from the seed: run the scenario file again");
         }
-        let mut environment = String::new();
-        let mut flags = String::new();
-        for (name, value) in options.diff(&world.options(*seed)) {
-            environment.push_str(&format!("SIM_{}={value} ", name.to_uppercase()));
-            flags.push_str(&format!(" --set {name}={value}"));
-        }
-        writeln!(f, "run it again: {environment}SIM_SEED={seed} cargo test -p sim {world}::")?;
-        write!(
-            f,
-            "with the event log: cargo run --release -p sim -- replay --world {world} {seed}{flags}"
-        )
+        #[cfg(feature = "planted")]
+        let program = planted::program();
+        #[cfg(not(feature = "planted"))]
+        let program = "sim --";
+        // The default profile rebuilds fastest after an edit, and one run needs no optimization.
+        write!(f, "run it again: cargo run -p {program} replay --world {world} {seed}")?;
+        let settings = options.diff(&world.options(*seed));
+        settings.iter().try_for_each(|(name, value)| write!(f, " --set {name}={value}"))
     }
 }
 
@@ -83,23 +80,6 @@ pub fn run_many(
             });
         }
     });
-}
-
-/// Runs `count` seeds from `first` on, on `jobs` threads, until one has a violation.
-pub fn find_failure(
-    world: WorldKind,
-    first: u64,
-    count: u64,
-    jobs: usize,
-) -> Option<Box<FailedRun>> {
-    let mut failure = None;
-    run_many(first, count, jobs, &|seed| world.run(&world.scenario(seed), false), &mut |report| {
-        if report.violation.is_some() {
-            failure.get_or_insert_with(|| Box::new(FailedRun(world, report)));
-        }
-        failure.is_none()
-    });
-    failure
 }
 
 /// Runs `count` seeds from 0 on, on all processors, and returns their reports.

@@ -3,6 +3,8 @@
 //! A seed also yields a scenario, but a different one after any change to how options and faults
 //! are drawn. So a run worth keeping is stored as a scenario, in JSON.
 
+#[cfg(feature = "world")]
+pub(crate) mod deployment;
 pub mod plan;
 
 use serde::{Deserialize, Serialize};
@@ -32,6 +34,9 @@ impl Scenario {
     /// The scenario of a seed with these options. Options that exclude each other are turned off.
     pub fn with(seed: u64, options: Options) -> Self {
         let options = options.normalized();
+        if options.bootstrap > 0 {
+            return Self { seed, plan: Plan::draw_bootstrap(&options, seed), options };
+        }
         let mut plan = Plan::draw(&options, &mut SimRng::new(seed, RngStream::Faults));
         plan.add_file_losses(&options, seed);
         plan.add_damage(&options, seed);

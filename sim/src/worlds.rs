@@ -26,6 +26,9 @@ pub enum WorldKind {
     /// The core and the production driver, on simulated machines.
     #[cfg(feature = "world")]
     Shell,
+    /// Short runs of that world, which follow the Clustering Guide.
+    #[cfg(feature = "world")]
+    Bootstrap,
     /// The core among models of etcd members, in a discrete-event simulation.
     Migration,
 }
@@ -36,6 +39,8 @@ impl WorldKind {
         Self::Lockstep,
         #[cfg(feature = "world")]
         Self::Shell,
+        #[cfg(feature = "world")]
+        Self::Bootstrap,
         Self::Migration,
     ];
 
@@ -45,6 +50,8 @@ impl WorldKind {
             Self::Lockstep => "lockstep",
             #[cfg(feature = "world")]
             Self::Shell => "world",
+            #[cfg(feature = "world")]
+            Self::Bootstrap => "bootstrap",
             Self::Migration => "migration",
         }
     }
@@ -69,6 +76,8 @@ impl WorldKind {
             Self::Shell => {
                 Options::draw(seed).for_world().with_v3_transport(seed).with_routines(seed)
             }
+            #[cfg(feature = "world")]
+            Self::Bootstrap => Options::draw_bootstrap(seed),
             Self::Migration => Options::draw_migration(seed),
         }
     }
@@ -93,7 +102,7 @@ impl WorldKind {
         match self {
             Self::Lockstep => lockstep::run(scenario, record),
             #[cfg(feature = "world")]
-            Self::Shell => crate::worlds::world::run(scenario, record),
+            Self::Shell | Self::Bootstrap => crate::worlds::world::run(scenario, record),
             Self::Migration => crate::worlds::migration::run(scenario, record),
         }
     }

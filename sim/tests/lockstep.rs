@@ -1,5 +1,5 @@
 //! Swarm testing: thousands of short runs of the core with random faults. None may have a
-//! violation. `SIM_SEED=…` repeats one seed, and `SIM_<OPTION>=…` changes an option.
+//! violation. `SIM_<OPTION>=…` changes an option.
 
 use quorate_core::Node;
 use quorate_core::base::time::Now;
@@ -7,11 +7,9 @@ use quorate_core::internal::{Input, Output, Threshold};
 use sim::options::Options;
 use sim::report::Report;
 use sim::report::branches::Branch;
+use sim::report::excuses::Excuse;
 use sim::report::paths::{MIN_PERCENT, RARE_PATHS, WORLD_PATHS};
-use sim::report::stats::{
-    CEILINGS, MIGRATION_COUNTERS, Stats, WORLD_COUNTERS, are_stats_requested, is_printed,
-};
-use sim::rng::parse_seed;
+use sim::report::stats::{MIGRATION_COUNTERS, Stats, WORLD_COUNTERS, are_stats_requested};
 use sim::runner::{FailedRun, run_checked};
 use sim::scenario::Scenario;
 use sim::worlds::WorldKind;
@@ -30,22 +28,8 @@ fn scenario(seed: u64) -> Scenario {
     WorldKind::Lockstep.scenario_from_environment(seed).expect("SIM_… variables are numbers")
 }
 
-fn seed_from_env() -> Option<u64> {
-    std::env::var("SIM_SEED").ok().map(|text| parse_seed(&text).expect("SIM_SEED is a seed"))
-}
-
 #[test]
 fn small_swarm_finds_no_violation() {
-    if let Some(seed) = seed_from_env() {
-        let report = WorldKind::Lockstep.run(&scenario(seed), false);
-        assert!(report.violation.is_none(), "{}", FailedRun(WorldKind::Lockstep, report));
-        println!(
-            "seed {seed}: {}\ndigest {:016x}",
-            report.stats.summary(are_stats_requested()),
-            report.digest
-        );
-        return;
-    }
     let reports =
         run_checked(WorldKind::Lockstep, FEW_RUNS, &scenario).unwrap_or_else(|f| panic!("{f}"));
     assert_eq!(reports.len() as u64, FEW_RUNS);
@@ -77,18 +61,18 @@ fn swarm_finds_no_violation_and_covers_all_counters() {
         println!("100 writes in {written} of {} runs; sites: {has_sites}", runs().count());
         written < runs().count() * share / 100
     });
-    let (mut too_rare, mut too_frequent) = (Vec::new(), Vec::new());
+    let mut sum = Stats::default();
+    reports.iter().for_each(|report| sum.add(&report.stats));
+    let mut too_frequent = sum.excuses;
+    too_frequent.retain(|excuse, runs| *runs > percent(excuse.ceiling()));
+    let mut too_rare = Vec::new();
     for (at, (name, _)) in Stats::default().values().enumerate() {
         if MIGRATION_COUNTERS.contains(&name) || WORLD_COUNTERS.contains(&name) {
             continue;
         }
         let seen = runs_with(&|s| s.values().nth(at).is_some_and(|v| v.1 > 0));
-        if is_printed(name, seen, are_stats_requested()) {
+        if are_stats_requested() {
             println!("{name} in {seen} runs");
-        }
-        if let Some((_, ceiling)) = CEILINGS.iter().find(|(excuse, _)| *excuse == name) {
-            too_frequent.extend((seen > percent(*ceiling)).then_some((name, seen)));
-            continue;
         }
         // These need not happen. A torn record counts only if it is read again. Members that form a
         // cluster know each other before they send messages, so hardly any message is held.
@@ -157,7 +141,8 @@ fn swarm_finds_no_violation_and_covers_all_counters() {
     let later = (RUNS..3 * RUNS).map(scenario).filter(|it| it.options.old_copy_mean_ms > 0);
     let mut later = later.map(|scenario| WorldKind::Lockstep.run(&scenario, false));
     assert!(
-        runs_with(&|s| s.untold > 0) > 0 || later.any(|report| report.stats.untold > 0),
+        runs_with(&|s| s.has_excuse(Excuse::UndetectedLoss)) > 0
+            || later.any(|report| report.stats.has_excuse(Excuse::UndetectedLoss)),
         "no run ended with an undetectable data loss"
     );
     let unnamed = runs_with(&|s| s.branches.get(Branch::RefuseOther) > 0);

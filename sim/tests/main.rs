@@ -1,10 +1,10 @@
 //! The tests of the simulator, in one binary so that it is linked once.
 
 mod adapter;
+mod bootstrap;
 mod command_line;
 mod contention;
 mod digests;
-mod discovery;
 mod lockstep;
 mod migration;
 mod model;

@@ -1,12 +1,10 @@
 //! Swarm testing of migrations: random runs in which members of etcd and Quorate replace each
-//! other. None may have a violation. `SIM_SEED=…` repeats one seed, and `SIM_<OPTION>=…` changes an
-//! option.
+//! other. None may have a violation. `SIM_<OPTION>=…` changes an option.
 
 use sim::report::Report;
 use sim::report::branches::Branch;
-use sim::report::stats::{MIGRATION_COUNTERS, are_stats_requested, is_printed};
-use sim::rng::parse_seed;
-use sim::runner::{FailedRun, run_checked};
+use sim::report::stats::{MIGRATION_COUNTERS, are_stats_requested};
+use sim::runner::run_checked;
 use sim::scenario::Scenario;
 use sim::worlds::WorldKind;
 
@@ -54,15 +52,6 @@ fn run_swarm(runs: u64) -> Vec<Report> {
 
 #[test]
 fn small_swarm_finds_no_violation() {
-    if let Ok(text) = std::env::var("SIM_SEED") {
-        let report = WORLD.run(&scenario(parse_seed(&text).expect("SIM_SEED is a seed")), false);
-        assert!(report.violation.is_none(), "{}", FailedRun(WORLD, report));
-        return println!(
-            "{}\ndigest {:016x}",
-            report.stats.summary(are_stats_requested()),
-            report.digest
-        );
-    }
     let reports = run_swarm(FEW_RUNS);
     assert_eq!(reports[0], WORLD.run(&reports[0].scenario, false), "a seed repeats its run");
 }
@@ -77,7 +66,7 @@ fn swarm_finds_no_violation_and_reaches_each_phase_with_each_release() {
         for name in MIGRATION_COUNTERS.iter().chain(&COMMON_COUNTERS) {
             let has = |report: &&Report| report.stats.values().any(|it| it.0 == *name && it.1 > 0);
             let seen = runs().filter(has).count() as u64;
-            if is_printed(name, seen, are_stats_requested()) {
+            if are_stats_requested() {
                 println!("3.{minor}: {name} in {seen} of {} runs", runs().count());
             }
             too_rare.extend((seen < RUNS / 30).then_some((minor, name, seen)));

@@ -1,6 +1,5 @@
 //! Swarm testing (random runs) of the production driver. No run may have a violation, and each is
-//! repeated and must have the same digest. `SIM_SEED=…` repeats one seed, and `SIM_<OPTION>=…`
-//! changes an option.
+//! repeated and must have the same digest. `SIM_<OPTION>=…` changes an option.
 
 use std::sync::Mutex;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -8,8 +7,7 @@ use std::thread;
 
 use sim::report::Report;
 use sim::report::paths::{MIN_PERCENT, WORLD_PATHS};
-use sim::report::stats::{CEILINGS, MIGRATION_COUNTERS, Stats, are_stats_requested, is_printed};
-use sim::rng::parse_seed;
+use sim::report::stats::{MIGRATION_COUNTERS, Stats, are_stats_requested};
 use sim::runner::FailedRun;
 use sim::scenario::Scenario;
 use sim::worlds::WorldKind;
@@ -33,8 +31,6 @@ const RARE_COUNTERS: &[&str] = &[
     "streamed_v3",
     "duplicated",
     "late_news",
-    "no_place",
-    "discovered_v3",
     "leaders_removed",
     "removed_apart",
     "grown_to_two",
@@ -73,10 +69,6 @@ fn scenario(seed: u64) -> Scenario {
     WorldKind::Shell.scenario_from_environment(seed).expect("SIM_… variables are numbers")
 }
 
-fn seed_from_env() -> Option<u64> {
-    std::env::var("SIM_SEED").ok().map(|text| parse_seed(&text).expect("SIM_SEED is a seed"))
-}
-
 /// Runs each seed below `runs` twice, on all cores.
 fn run_all(runs: u64) -> Vec<Report> {
     let next = AtomicU64::new(0);
@@ -108,16 +100,6 @@ fn run_all(runs: u64) -> Vec<Report> {
 
 #[test]
 fn small_swarm_passes_and_is_deterministic() {
-    if let Some(seed) = seed_from_env() {
-        let report = WorldKind::Shell.run(&scenario(seed), false);
-        assert!(report.violation.is_none(), "{}", FailedRun(WorldKind::Shell, report));
-        println!(
-            "seed {seed}: {}\ndigest {:016x}",
-            report.stats.summary(are_stats_requested()),
-            report.digest
-        );
-        return;
-    }
     assert_eq!(run_all(FEW_RUNS).len() as u64, FEW_RUNS);
 }
 
@@ -139,12 +121,10 @@ fn swarm_passes_is_deterministic_and_covers_counters() {
     let mut too_rare = Vec::new();
     for (at, (name, _)) in Stats::default().values().enumerate() {
         let seen = runs_with(&|s| s.values().nth(at).is_some_and(|v| v.1 > 0));
-        if is_printed(name, seen, are_stats_requested()) {
+        if are_stats_requested() {
             println!("{name} in {seen} runs");
         }
-        let is_rare = RARE_COUNTERS.contains(&name)
-            || MIGRATION_COUNTERS.contains(&name)
-            || CEILINGS.iter().any(|(excuse, _)| *excuse == name);
+        let is_rare = RARE_COUNTERS.contains(&name) || MIGRATION_COUNTERS.contains(&name);
         let min = if is_rare { 0 } else { percent(2) };
         too_rare.extend((seen < min).then_some((name, seen)));
     }

@@ -2,22 +2,22 @@
 //! oracle fires for some bug. Without planted bugs, the seeds that found them cause no violation.
 //!
 //! `hints.txt` says which seed found each bug last time. That seed runs first, so a search usually
-//! takes one run. Stale hints only cost time; `QUORATE_REWRITE=1` replaces them.
-//!
-//! `cargo run --release -p sim-planted` looks for the bugs from all ten base seeds.
+//! takes one run. Stale hints only cost time. `QUORATE_REWRITE=1` replaces each as soon as its bug is
+//! found, so an interrupted search loses nothing. `SIM_BASES=1` searches from one base instead of three.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
-use std::{env, fs, thread};
+use std::{env, fs};
 
-use sim::runner::run_checked;
-use sim::worlds::WorldKind;
-use sim_planted::runner::planted::{
-    BASE_SEEDS, Bug, BugSearch, SEED_BUDGET, Search, TABLE_HEADER, world_of,
-};
+use sim_planted::runner::planted::{BASE_SEEDS, Bug, SEED_BUDGET, Search, world_of};
+use sim_planted::runner::run_checked;
+use sim_planted::worlds::WorldKind;
 
 #[global_allocator]
 static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
+
+/// Each line has a bug or an oracle, and a seed for each base.
+const HINTS_PATH: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/hints.txt");
 
 /// How many of the base seeds are tried here, to save time.
 const BASE_COUNT: usize = 3;
@@ -28,7 +28,6 @@ const PREEMPTED: &[(&str, Bug)] = &[
     ("counter", Bug::ApplyTwice),
     ("election_safety", Bug::LeadInLaterTerm),
     ("event_history", Bug::LoseCreatedIndex),
-    ("forms_together", Bug::IgnoreOtherList),
     ("leader_completeness", Bug::CompareTermsOnly),
     ("lost_directories", Bug::IgnoreLostDirectory),
     ("monotonic_reads", Bug::ReadTooEarly),
@@ -45,11 +44,11 @@ const PROVEN_ELSEWHERE: [&str; 4] = ["fairness", "isolation", "repetition", "tak
 /// Ordinary runs find this bug about once in a thousand, so `regressions.rs` sets its options.
 const FOUND_WITH_OPTIONS: Bug = Bug::ForgetFounders;
 
-/// The oracles without a file of their own.
+/// The oracles that [`oracle_names`] cannot find in the sources.
 const BUILT_IN_ORACLES: [&str; 8] = [
     "explained_exit",
     "fault_halts",
-    "forms_together",
+    "guide",
     "liveness",
     "no_panic",
     "operations",
@@ -59,40 +58,42 @@ const BUILT_IN_ORACLES: [&str; 8] = [
 
 #[test]
 fn swarm_finds_every_planted_bug_and_nothing_else() {
-    let jobs = thread::available_parallelism().map_or(1, usize::from);
-    let bases = &BASE_SEEDS[..BASE_COUNT];
-    let hints_path = Path::new(env!("CARGO_MANIFEST_DIR")).join("hints.txt");
-    let old_hints = fs::read_to_string(&hints_path).expect("the hints are there");
-    let mut new_hints = String::new();
-    println!("{TABLE_HEADER}");
-    let mut search_for = |bug: Bug, oracle: Option<&'static str>, bases: &[u64]| {
-        let name = oracle.map_or_else(|| format!("{bug:?}"), str::to_owned);
-        let hints = &parse_hints(&old_hints, &name);
-        let search = Search { bases, budget: SEED_BUDGET, jobs, hints, oracle }.run(bug);
-        println!("{search}");
-        let seeds: Vec<String> = search.detections.iter().map(|d| d.seeds.to_string()).collect();
-        new_hints.push_str(&format!("{name} {}\n", seeds.join(" ")));
-        search
-    };
+    let count = env::var("SIM_BASES").map_or(BASE_COUNT, |text| text.parse().expect("a number"));
     let bugs = Bug::SEARCHED.iter().filter(|bug| **bug != FOUND_WITH_OPTIONS);
-    let mut searches: Vec<BugSearch> = bugs.map(|bug| search_for(*bug, None, bases)).collect();
-    searches.extend(PREEMPTED.iter().map(|(name, bug)| search_for(*bug, Some(name), &bases[..1])));
-    if env::var_os("QUORATE_REWRITE").is_some() {
-        fs::write(&hints_path, new_hints).expect("the hints are written");
+    let by_bug = bugs.map(|bug| (*bug, None, &BASE_SEEDS[..count]));
+    let by_oracle = PREEMPTED.iter().map(|(oracle, bug)| (*bug, Some(*oracle), &BASE_SEEDS[..1]));
+    let mut all_hints = read_hints();
+    let mut missed = Vec::new();
+    let mut fired = BTreeSet::from(PROVEN_ELSEWHERE);
+    let mut finding_seeds: BTreeMap<&str, BTreeSet<u64>> = BTreeMap::new();
+    for (bug, oracle, bases) in by_bug.chain(by_oracle) {
+        let name = oracle.map_or_else(|| format!("{bug:?}"), str::to_owned);
+        let hints = all_hints.entry(name.clone()).or_default();
+        let detections = Search { bases, budget: SEED_BUDGET, hints, oracle }.run(bug);
+        println!("{name}: {detections:?}");
+        hints.resize(hints.len().max(bases.len()), 0);
+        for (hint, detection) in hints.iter_mut().zip(detections) {
+            let Some(detection) = detection else {
+                missed.push(name.clone());
+                continue;
+            };
+            *hint = detection.seed;
+            fired.insert(detection.oracle);
+            finding_seeds.entry(world_of(bug).name()).or_default().insert(detection.seed);
+        }
+        if env::var_os("QUORATE_REWRITE").is_some() {
+            write_hints(&all_hints);
+        }
     }
-    let missed: Vec<&BugSearch> = searches.iter().filter(|search| !search.succeeded()).collect();
-    assert!(missed.is_empty(), "not found within {SEED_BUDGET} seeds: {missed:#?}");
+    assert!(missed.is_empty(), "not found within {SEED_BUDGET} runs: {missed:?}");
 
-    let elsewhere = PROVEN_ELSEWHERE.into_iter();
-    let fired: BTreeSet<&str> =
-        searches.iter().flat_map(BugSearch::oracles).chain(elsewhere).collect();
     let oracles = oracle_names();
     assert!(oracles.len() >= 20, "{oracles:?} are the oracles");
     let silent: Vec<&String> = oracles.iter().filter(|o| !fired.contains(o.as_str())).collect();
     assert!(silent.is_empty(), "no planted bug is found by {silent:?}");
 
-    for (name, seeds) in finding_seeds(&searches) {
-        let world = WorldKind::parse(name).expect("both builds have the same worlds");
+    for (name, seeds) in finding_seeds {
+        let world = WorldKind::parse(name).expect("the name of a world");
         let seeds = Vec::from_iter(seeds);
         let scenario = |at: u64| world.scenario(seeds[at as usize]);
         let reports = run_checked(world, seeds.len() as u64, &scenario)
@@ -101,21 +102,21 @@ fn swarm_finds_every_planted_bug_and_nothing_else() {
     }
 }
 
-/// The seeds that found a bug, by the name of their world.
-fn finding_seeds(searches: &[BugSearch]) -> BTreeMap<&'static str, BTreeSet<u64>> {
-    let mut worlds: BTreeMap<_, BTreeSet<u64>> = BTreeMap::new();
-    for search in searches {
-        let found = BASE_SEEDS.iter().zip(&search.detections);
-        let seeds = found.map(|(base, detection)| base.wrapping_add(detection.seeds - 1));
-        worlds.entry(world_of(search.bug).name()).or_default().extend(seeds);
-    }
-    worlds
+fn read_hints() -> BTreeMap<String, Vec<u64>> {
+    let text = fs::read_to_string(HINTS_PATH).expect("the hints are there");
+    let parse = |seeds: &str| seeds.split(' ').map(|seed| seed.parse().expect("a seed")).collect();
+    text.lines()
+        .filter_map(|line| line.split_once(' '))
+        .map(|(name, seeds)| (name.to_owned(), parse(seeds)))
+        .collect()
 }
 
-/// The numbers on the line that begins with `name`.
-fn parse_hints(text: &str, name: &str) -> Vec<u64> {
-    let line = text.lines().find_map(|line| line.strip_prefix(name)?.strip_prefix(' '));
-    line.unwrap_or_default().split(' ').map_while(|number| number.parse().ok()).collect()
+fn write_hints(hints: &BTreeMap<String, Vec<u64>>) {
+    let line = |(name, seeds): (&String, &Vec<u64>)| {
+        seeds.iter().fold(name.clone(), |line, seed| format!("{line} {seed}")) + "\n"
+    };
+    fs::write(HINTS_PATH, String::from_iter(hints.iter().map(line)))
+        .expect("the hints are written");
 }
 
 /// The names of all oracles: the `const NAME` of each file that has one.

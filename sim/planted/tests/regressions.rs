@@ -18,9 +18,8 @@ static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 
 #[test]
 fn disabled_bugs_leave_the_recorded_digests_unchanged() {
-    let lines = include_str!("../../tests/digests.txt").lines();
-    let lines: Vec<&str> = lines.filter(|line| !line.starts_with("world ")).collect();
-    assert_eq!(with_bug(None, || digests::check(&lines.join("\n"))), Ok(16));
+    let checked = with_bug(None, || digests::check(include_str!("../../tests/digests.txt")));
+    assert_eq!(checked, Ok(32));
 }
 
 #[test]
@@ -93,7 +92,6 @@ fn founders_that_are_not_dialled_form_a_second_cluster() {
             auto_join: 1,
             operations: 80,
             srv: 0,
-            discovery: 0,
             lists_all_pods: 0,
             state_existing: 0,
             ..Options::draw(seed)

@@ -5,7 +5,7 @@ use std::time::Instant;
 use indicatif::{ProgressBar, ProgressStyle};
 use quorate_core::internal::Threshold;
 use sim::report::branches::{Branch, BranchCounts};
-use sim::report::stats::{Stats, is_printed};
+use sim::report::stats::Stats;
 
 use super::output::print_line;
 
@@ -53,7 +53,7 @@ impl RunProgress {
     }
 
     /// Removes the bar and prints the totals, with `all` counters or only the excuses.
-    pub(super) fn finish(self, world: &str, all: bool) {
+    pub(super) fn finish(&self, world: &str, all: bool) {
         self.bar.finish_and_clear();
         let runs = self.done;
         let seconds = self.stats.simulated_ms / 1000;
@@ -62,15 +62,19 @@ impl RunProgress {
         print_line(format_args!(
             "{world}: {runs} runs, {seconds} s simulated in {wall} s, {rate} simulated s/s"
         ));
-        for ((name, sum), (_, run_count)) in self.stats.values().zip(self.runs_with.values()) {
-            if !is_printed(name, sum, all) {
-                continue;
-            }
-            let percent = run_count * 100 / runs.max(1);
-            print_line(format_args!("  {name:<20} {sum:>14}   in {percent:>3} % of the runs"));
+        for (excuse, count) in &self.stats.excuses {
+            let (name, ceiling) = (format!("{excuse:?}"), excuse.ceiling());
+            let percent = *count as f64 * 100.0 / runs as f64;
+            print_line(format_args!(
+                "  excused: {name:<20} in {percent:>4.1} % of the runs; ceiling {ceiling} %"
+            ));
         }
         if !all {
             return;
+        }
+        for ((name, sum), (_, run_count)) in self.stats.values().zip(self.runs_with.values()) {
+            let percent = run_count * 100 / runs.max(1);
+            print_line(format_args!("  {name:<20} {sum:>14}   in {percent:>3} % of the runs"));
         }
         print_line("paths beyond thresholds:");
         for threshold in Threshold::ALL {

@@ -31,7 +31,7 @@ pub(crate) struct Run {
     /// file.
     #[arg(long, default_value = "0", value_parser = parse_first)]
     first: FirstSeed,
-    /// The world to run in: lockstep, world, migration, or all, one after the other.
+    /// The world to run in: lockstep, world, bootstrap, migration, or all, one after the other.
     #[arg(long, default_value = "lockstep", value_parser = parse_worlds)]
     world: Worlds,
     /// Number of threads. Default: one for each core.
@@ -42,7 +42,7 @@ pub(crate) struct Run {
     /// Continue after a failure.
     #[arg(long)]
     keep_going: bool,
-    /// Print all counters, and the branches of boot and recovery. Excuses are always printed.
+    /// Print all counters, the branches of boot and recovery, and the excuses of each seed.
     #[arg(long)]
     stats: bool,
     /// Append the results to this file, at least every 30 seconds.
@@ -63,7 +63,6 @@ fn parse_first(text: &str) -> Result<FirstSeed, String> {
 fn parse_worlds(text: &str) -> Result<Worlds, String> {
     let worlds = match text {
         "all" => WorldKind::ALL.to_vec(),
-        "both" => WorldKind::ALL.iter().copied().filter(|it| *it != WorldKind::Migration).collect(),
         name => vec![WorldKind::parse(name)?],
     };
     Ok(Worlds(worlds))
@@ -139,6 +138,13 @@ impl Run {
             {
                 error = Some(e);
             }
+            if self.stats && !report.stats.excuses.is_empty() {
+                progress.print(&format!(
+                    "seed {}: {}",
+                    report.scenario.seed,
+                    report.stats.summary(false)
+                ));
+            }
             if let Some(excused) = &report.excused {
                 progress
                     .print(&format!("seed {} has no verdict: {excused}\n", report.scenario.seed));
@@ -155,6 +161,14 @@ impl Run {
         // The totals are long, and a CI system may keep only the end of the output.
         for (seed, oracle) in failures {
             print_line(format_args!("FAILED: {} seed {seed}, by {oracle}", world.name()));
+        }
+        // The ceilings hold for the options as they are drawn.
+        let is_ordinary = self.settings.assignments().is_empty();
+        for (excuse, runs) in &progress.stats.excuses {
+            if is_ordinary && excuse.exceeds_ceiling(*runs, progress.done) {
+                print_line(format_args!("FAILED: {world} needs the excuse {excuse:?} too often"));
+                worst = worse(worst, Some(Kind::Liveness));
+            }
         }
         if let Some(writer) = writer {
             writer.close()?;

@@ -4,6 +4,7 @@
 //! fault affects one host for a limited time, and only the connections made during that time.
 
 use std::collections::BTreeMap;
+use std::net::IpAddr;
 
 use quorate_core::base::tls::{Certificate, HandshakeError};
 use quorate_core::base::url::{Scheme, Url};
@@ -30,9 +31,27 @@ pub enum CertFault {
 #[derive(Debug, Default)]
 pub struct Certificates {
     faults: BTreeMap<usize, CertFault>,
+    /// The certificates that have more than the default name and address.
+    extended: BTreeMap<usize, Certificate>,
 }
 
 impl Certificates {
+    /// Adds names and addresses to the certificate of a host.
+    pub fn add_names(&mut self, host: usize, names: &[String], addresses: &[IpAddr]) {
+        let mut certificate = self.certificate_of(host);
+        certificate.dns_names.extend_from_slice(names);
+        certificate.addresses.extend(addresses);
+        self.extended.insert(host, certificate);
+    }
+
+    fn certificate_of(&self, host: usize) -> Certificate {
+        self.extended.get(&host).cloned().unwrap_or_else(|| Certificate {
+            common_name: None,
+            dns_names: vec![members::host_name(host)],
+            addresses: vec![members::host_address(host)],
+        })
+    }
+
     /// Sets or clears the fault of a host's certificate.
     pub fn set_fault(&mut self, host: usize, fault: Option<CertFault>) {
         match fault {
@@ -63,8 +82,8 @@ impl Certificates {
     /// The certificate that a host presents, or why its peers reject it.
     fn presented_by(&self, host: usize) -> Result<Certificate, String> {
         match self.faults.get(&host) {
-            None => Ok(certificate_of(host)),
-            Some(CertFault::Of { host }) => Ok(certificate_of(*host)),
+            None => Ok(self.certificate_of(host)),
+            Some(CertFault::Of { host }) => Ok(self.certificate_of(*host)),
             Some(CertFault::Expired) => Err("it has expired".to_owned()),
             Some(CertFault::Unknown) => Err("it is signed by an unknown CA".to_owned()),
         }
@@ -76,16 +95,11 @@ impl Certificates {
     /// A description of the failed check.
     pub fn verify(&self, host: usize, name: &str) -> Result<(), String> {
         let certificate = self.presented_by(host)?;
+        let name = if name.contains(':') { &format!("[{name}]") } else { name };
         let url = Url::parse(&format!("{}://{name}:1", Scheme::Https.as_str()));
         let valid = url.is_ok_and(|url| certificate.is_valid_for(&url));
         if valid { Ok(()) } else { Err(format!("it is of {}", certificate.names())) }
     }
-}
-
-fn certificate_of(host: usize) -> Certificate {
-    let name = members::host_name(host);
-    let address = members::host_address(host);
-    Certificate { common_name: None, dns_names: vec![name], addresses: vec![address] }
 }
 
 #[cfg(test)]

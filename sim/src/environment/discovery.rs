@@ -10,14 +10,12 @@ mod v3;
 #[cfg(test)]
 mod tests;
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 
 use quorate_core::base::http::{Call, CallResponse, Method};
-use quorate_core::base::id::MemberId;
 use quorate_core::proto::call::GrpcCall;
 use serde::{Deserialize, Serialize};
 
-use crate::environment::members::token_path;
 use crate::options::Options;
 
 /// A fault of the discovery service.
@@ -58,7 +56,7 @@ struct Registration {
 }
 
 /// The service, with one token.
-#[derive(Debug)]
+#[derive(Debug, Default)]
 pub struct Discovery {
     token: String,
     size: Option<String>,
@@ -83,24 +81,17 @@ impl Discovery {
         Self {
             token: token.trim_end_matches('/').to_owned(),
             size: size.map(str::to_owned),
-            members: BTreeMap::new(),
             index: 1,
-            waiting: BTreeMap::new(),
-            last_poll: 0,
-            fault: None,
-            is_v3: false,
-            compacted: 0,
-            login_calls: 0,
-            logins: Vec::new(),
+            ..Self::default()
         }
     }
 
-    /// The service of a run, with the token that its members use.
-    pub fn for_run(options: &Options) -> Self {
+    /// Like [`Self::new`], with the protocol and the logins of a run.
+    pub fn for_run(options: &Options, token: &str, size: Option<&str>) -> Self {
         Self {
-            is_v3: options.has_v3_discovery(),
+            is_v3: options.discovery_v3 > 0,
             login_calls: options.discovery_login_calls,
-            ..Self::new(token_path(options), Some(&options.discovery_size().to_string()))
+            ..Self::new(token, size)
         }
     }
 
@@ -150,16 +141,17 @@ impl Discovery {
         }
     }
 
-    /// The first members to register, as many as the cluster's size; empty until all have
-    /// registered.
-    pub fn first_registered(&self) -> BTreeSet<MemberId> {
-        let size = self.size.as_ref().and_then(|size| size.parse().ok()).unwrap_or(usize::MAX);
-        let mut members: Vec<_> = self.members.iter().map(|(key, r)| (r.index, key)).collect();
-        members.sort_unstable();
-        if members.len() < size {
-            return BTreeSet::new();
-        }
-        members.iter().take(size).filter_map(|(_, key)| MemberId::parse_hex(key)).collect()
+    /// The names of the members, in the order of their registration.
+    pub fn names(&self) -> Vec<&str> {
+        let mut members = Vec::from_iter(self.members.values());
+        members.sort_by_key(|member| member.index);
+        members.into_iter().filter_map(|member| member.value.split('=').next()).collect()
+    }
+
+    /// Stores a registration.
+    pub fn insert(&mut self, key: &str, value: String) {
+        self.index += 1;
+        self.members.insert(key.to_owned(), Registration { value, index: self.index });
     }
 
     /// Removes the long polls that a registration has completed, and returns their responses.
@@ -203,8 +195,7 @@ impl Discovery {
         let value = form_value(&call.body);
         let index = self.index + 1;
         if self.fault != Some(DiscoveryFault::Forgets) {
-            self.index = index;
-            self.members.insert(key.to_owned(), Registration { value: value.clone(), index });
+            self.insert(key, value.clone());
         }
         let action = if create_only { "create" } else { "set" };
         reply::node(201, action, path, &value, index, index)

@@ -136,8 +136,10 @@ fn other_service(query: &DnsQuery) -> Option<DnsQuery> {
     }
 }
 
+/// The only digits in a host name are the number of its host.
 fn is_address_of(query: &DnsQuery, host: usize) -> bool {
-    matches!(query, DnsQuery::Addresses(name) if **name == format!("n{host}"))
+    let number = |name: &str| name.trim_matches(|c: char| !c.is_ascii_digit()).parse();
+    matches!(query, DnsQuery::Addresses(name) if number(name) == Ok(host))
 }
 
 /// Removes one SRV record, a different one on each host: two hosts that lacked the same record

@@ -33,12 +33,6 @@ pub(crate) const PEER_PORT: u16 = 2380;
 /// The port for clients.
 pub(crate) const CLIENT_PORT: u16 = 2379;
 
-/// The host name of the discovery service.
-pub(crate) const DISCOVERY_HOST: &str = "discovery";
-
-/// The token of v3 discovery.
-const V3_TOKEN: &str = "token";
-
 /// The address of a host, without the host's number at the end.
 const ADDRESS_PREFIX: &str = "10.0.0.";
 
@@ -112,51 +106,19 @@ fn url(text: &str) -> Url {
 /// The initial member list and its token, with the error `wrong` if one is given.
 fn initial_cluster(options: &Options, wrong: Option<WrongList>) -> (String, String) {
     let token = match wrong {
-        _ if options.has_v3_discovery() => V3_TOKEN.to_owned(),
-        _ if options.discovery > 0 => token_url(options),
         Some(WrongList::Token) => "other".to_owned(),
         _ if options.default_token > 0 => "etcd-cluster".to_owned(),
         _ => "simulated".to_owned(),
     };
     let hosts = (0..options.members as usize).filter(|n| wrong != Some(WrongList::Lacks(*n)));
     let scheme = scheme(options);
-    // A discovery service lists the URLs that members advertise.
-    let name = if options.discovery > 0 && options.addresses > 0 { ADDRESS_PREFIX } else { "n" };
     let entry = |n| match wrong {
         Some(WrongList::Url(other)) if other == n => {
             format!("m{n}={scheme}://elsewhere:{PEER_PORT}")
         }
-        _ => format!("m{n}={scheme}://{name}{n}:{PEER_PORT}"),
+        _ => format!("m{n}={scheme}://n{n}:{PEER_PORT}"),
     };
     (hosts.map(entry).collect::<Vec<_>>().join(","), token)
-}
-
-/// The path of the discovery token: a v3 key prefix, below the v2 keys of a cluster, or the short
-/// form of a public service.
-pub(crate) const fn token_path(options: &Options) -> &'static str {
-    match (options.has_v3_discovery(), options.has_real_service()) {
-        (true, _) => "/_etcd/registry/token",
-        (false, true) => "/v2/keys/token",
-        (false, false) => "/token",
-    }
-}
-
-/// The URL of the discovery token, which replaces `-initial-cluster`.
-fn token_url(options: &Options) -> String {
-    format!("http://{DISCOVERY_HOST}:{CLIENT_PORT}{}", token_path(options))
-}
-
-/// The flags of v3 discovery. An extra member becomes a proxy, as it does with v2 discovery.
-fn v3_discovery_flags(options: &Options) -> Settings {
-    let dead = if options.discovery_dead_endpoint > 0 { "gone:2379," } else { "" };
-    let settings = Settings::default()
-        .flag("discovery-token", V3_TOKEN)
-        .flag("discovery-endpoints", format!("{dead}{DISCOVERY_HOST}:{CLIENT_PORT}"))
-        .flag("discovery-fallback", "proxy");
-    match options.discovery_login_calls {
-        0 => settings,
-        _ => settings.flag("discovery-user", "member:password"),
-    }
 }
 
 /// The ID of the member on `host`, according to the correct `-initial-cluster`.
@@ -180,12 +142,6 @@ fn bootstrap_flags(options: &Options, first_start: &FirstStart) -> Settings {
     }
     let wrong = first_start.wrong_list();
     let (list, _) = initial_cluster(options, wrong);
-    if options.has_v3_discovery() {
-        return v3_discovery_flags(options);
-    }
-    if options.discovery > 0 {
-        return Settings::default().flag("discovery", token_url(options));
-    }
     let by_srv = options.srv > 0 && matches!(wrong, None | Some(WrongList::Token));
     if by_srv {
         Settings::default()
@@ -302,6 +258,20 @@ pub(crate) fn config(
     config.wal_segment_bytes = options.segment_bytes;
     config.bounds = bounds(options, config.bounds);
     limits::with_limits(config, options, rng)
+}
+
+/// Configures a process on a host of unknown size. Only its log segments are smaller than by default,
+/// because each restart reads a whole one.
+#[cfg(feature = "world")]
+pub(crate) fn plain_config(
+    mut settings: Settings,
+    files: &mut FileSystem,
+    entropy: [u8; 32],
+) -> Result<Config, quorate_core::base::error::Refusal> {
+    probe_host(&mut settings, &SimHost { size: host::HostSize::default(), files });
+    let config = Config::validate(settings, entropy)?;
+    files.mount(&config);
+    Ok(Config { wal_segment_bytes: 16_384, ..config })
 }
 
 /// An error in the initial cluster of a member.

@@ -38,8 +38,8 @@ impl Options {
         self.liveness_ms = self.liveness_ms.max(90_000);
     }
 
-    /// Whether all members have `-auto-join`.
+    /// Whether all members have `-auto-join`, and an orchestrator.
     pub(crate) const fn auto_joins(&self) -> bool {
-        self.auto_join > 0 && self.discovery == 0 && self.members >= 3
+        self.auto_join > 0 && self.bootstrap == 0 && self.members >= 3
     }
 }

@@ -11,7 +11,7 @@ impl Options {
         if self.manual_learners > 0 {
             return;
         }
-        if rng.below(5) > 0 && self.members == 1 && self.discovery == 0 {
+        if rng.below(5) > 0 && self.members == 1 {
             (self.grows, self.spares, self.operations) = (1, 2, 80);
             // Other losses would leave no quorum that can spare the founder.
             (self.wipe_mean_ms, self.rot_mean_ms, self.old_copy_mean_ms) = (0, 0, 0);

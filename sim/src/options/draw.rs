@@ -39,7 +39,7 @@ impl Options {
         options.draw_host_faults(rng);
         options.draw_data_faults(rng);
         options.draw_tls_faults(rng);
-        options.draw_discovery(rng);
+        options.draw_second_faults(rng);
         options.draw_wrong_directories(rng);
         options.draw_fd_faults(rng);
         options.draw_corner_cases(rng);
@@ -54,7 +54,6 @@ impl Options {
         options.draw_members(seed);
         options.draw_triggers(seed);
         options.file_losses = [0, 0, 0, 6][SimRng::new(seed, RngStream::FileLossOptions).index(4)];
-        options.draw_v3_discovery(seed);
         options.draw_corruption_checks(seed);
         options.draw_backups(seed);
         options.draw_features(seed);
@@ -148,34 +147,6 @@ impl Options {
     fn draw_fd_faults(&mut self, rng: &mut SimRng) {
         self.no_files_mean_ms = zero_or_one_of([5000, 10_000, 20_000, 30_000], rng);
         self.no_files_length_ms = rng.between(500, 8000);
-    }
-
-    /// Draws whether members use a discovery service, instead of `-initial-cluster` or SRV records.
-    fn draw_discovery(&mut self, rng: &mut SimRng) {
-        let by_service = rng.below(4) == 0;
-        let extra = rng.coin();
-        let mean_ms = [0, 0, 5000, 15_000][rng.index(4)];
-        let length_ms = rng.between(200, 3000);
-        if by_service && self.srv == 0 {
-            self.discovery = 1;
-            // A lost call costs 10 s, which leaves a run little time for writes.
-            self.http_fail_ppm /= if length_ms.is_multiple_of(8) { 1 } else { 10 };
-            self.discovery_mean_ms = mean_ms;
-            self.discovery_length_ms = length_ms;
-            self.extra = u64::from(extra);
-        }
-    }
-
-    /// Gives half of the runs with a discovery service one of v3. A separate random stream keeps
-    /// all other options of a seed unchanged.
-    fn draw_v3_discovery(&mut self, seed: u64) {
-        let mut rng = SimRng::new(seed, RngStream::Discovery);
-        if self.discovery > 0 && rng.coin() {
-            self.discovery_v3 = 1;
-            // A member needs at least five calls, so each of these tokens expires.
-            self.discovery_login_calls = [0, 1, 2, 3, 4][rng.index(5)];
-            self.discovery_dead_endpoint = u64::from(rng.below(5) > 0);
-        }
     }
 
     /// Draws how the cluster starts and grows, and whether followers run out of log space. A

@@ -8,8 +8,8 @@ impl Options {
     /// `-auto-join` must be drawn before.
     pub(super) fn draw_neighbours(&mut self, seed: u64) {
         let mut rng = SimRng::new(seed, RngStream::NeighbourOptions);
-        // Late mounts need a list, and take the place of sick disks.
-        if rng.below(5) == 0 && self.operations + self.discovery == 0 {
+        // Late mounts take the place of sick disks.
+        if rng.below(5) == 0 && self.operations == 0 {
             self.lasting_faults = 0;
         }
         self.neighbours = u64::from(rng.coin() || !self.has_operations());

@@ -66,11 +66,8 @@ impl Options {
         if Outage::of(self) != Some(Outage::Rollback) {
             return;
         }
-        let subjects = self.log_bytes
-            + self.manual_learners
-            + self.divergence
-            + self.extra
-            + self.wrong_list_mean_ms;
+        let subjects =
+            self.log_bytes + self.manual_learners + self.divergence + self.wrong_list_mean_ms;
         if subjects > 0 || self.auto_joins() || self.members < 2 {
             self.outage = 0;
             return;

@@ -103,7 +103,6 @@ const UNREADABLE_VALUES: Theme = &[
     ("unreadable_values", &[1]),
     ("damaged_files", &[1]),
     ("members", &[3]),
-    ("extra", &[0]),
     ("safety_ms", &[30_000]),
     ("corrupt_check_ms", &[2000]),
     ("sync_error_ppm", &[0]),
@@ -150,7 +149,7 @@ impl Options {
             if faults == 0 && self.down_ms == 1000 {
                 (self.segment_rot, self.misread_mean_ms) = (1, 500);
             }
-        } else if rng.below(7) == 0 && self.discovery == 0 {
+        } else if rng.below(7) == 0 {
             self.apply_theme(JOINS, rng);
             // Where members are isolated at all, it happens so often that some peer usually lags.
             self.isolate_mean_ms = self.isolate_mean_ms.min(3000);

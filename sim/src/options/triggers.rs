@@ -12,11 +12,18 @@ impl Options {
         self.aimed_triggers = u64::from(rng.below(3) > 0);
         // The aimed faults add voters beside a stalled leader, which must not resign before that.
         let adds_voters = self.aimed_triggers > 0 && self.change_mean_ms == 0 && self.members > 2;
-        // Runs with a discovery service keep their faults, which rare cases of registration need.
-        if adds_voters && self.discovery == 0 && self.election_ms == self.heartbeat_ms * 10 {
+        if adds_voters && self.election_ms == self.heartbeat_ms * 10 {
             (self.unchecked_changes, self.election_ms, self.spares) = (1, 2500, 2);
             self.make_time_for_writes();
         }
+    }
+
+    /// Draws the faults that hit a recovery. Few runs reach a given step of a repair, so those get more.
+    pub(super) fn draw_second_faults(&mut self, rng: &mut SimRng) {
+        self.repair_triggers = rng.below(9);
+        self.snapshot_triggers = rng.below(4);
+        self.election_triggers = rng.below(4);
+        self.second_fault_ms = rng.pick(&[20, 100, 500]);
     }
 
     /// Makes the faults rarer that cause an election, because each election takes longer.

@@ -340,7 +340,7 @@ impl BootState {
 }
 
 /// The members that the first entries of a log add.
-pub(super) fn initial_members<M: Machine>(machine: &M) -> impl Iterator<Item = MemberId> + '_ {
+fn initial_members<M: Machine>(machine: &M) -> impl Iterator<Item = MemberId> + '_ {
     let first = (1..).map_while(|index| machine.entry(index));
     let changes = first.take_while(|entry| entry.kind == EntryKind::ConfChange);
     changes.filter_map(|entry| ConfChange::decode(entry.data.clone()).ok()).map(|c| c.node)

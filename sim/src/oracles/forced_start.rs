@@ -12,8 +12,20 @@ use crate::environment::machine::Machine;
 pub(crate) const REMEDIES: &str = "remedies";
 
 /// The oracles that also hold after a fork. Panics and unexplained exits always fail a run.
-const WITHOUT_HISTORY: [&str; 6] =
-    [REMEDIES, status::NAME, "liveness", "durability", "health", "understood"];
+const WITHOUT_HISTORY: &[&str] = &[
+    "log_matching",
+    "following",
+    "replication",
+    "read_index",
+    "sync_order",
+    "responses",
+    REMEDIES,
+    status::NAME,
+    "liveness",
+    "durability",
+    "health",
+    "understood",
+];
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(super) enum History {
@@ -37,6 +49,7 @@ impl Oracles {
     /// Records that all members are on older copies, of which the newest has the entries up to `kept`.
     pub(crate) fn on_cluster_rollback(&mut self, kept: u64) {
         self.durability.on_cluster_rollback();
+        self.matching = Default::default();
         self.history = History::Forked { kept };
     }
 

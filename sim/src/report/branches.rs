@@ -9,6 +9,9 @@ use std::collections::BTreeMap;
 
 pub(crate) use recognize::BootObserver;
 
+/// The exemption of the branches that bootstrap runs must take instead.
+pub const BOOTSTRAP_ONLY: &str = "only bootstrap runs take it";
+
 macro_rules! branches {
     (
         $($(#[doc = $doc:literal])+ $name:ident,)+
@@ -60,16 +63,6 @@ branches! {
     ReplaceSrvList,
     /// A late member adopts the SRV list with which its peers have formed the cluster.
     FormFromEarlierSrvList,
-    /// A member waits for further registrations at the discovery service.
-    WaitForRegistrations,
-    /// A call to the discovery service is retried.
-    RetryDiscovery,
-    /// A start finds the record of an earlier registration.
-    ResumeRegistration,
-    /// The discovery token is full, and the process becomes a proxy.
-    FallBackToProxy,
-    /// A proxy restarts.
-    RestartProxy,
     /// A member joins with `-initial-cluster-state existing`.
     JoinListed,
     /// A member finds itself in a running cluster, and joins it.
@@ -152,12 +145,22 @@ branches! {
     RefuseLostFiles,
     /// A member exits: it runs on another member's directory.
     RefuseSwapped,
-    /// A start is refused: the discovery service has lost or duplicated a registration.
-    RefuseDiscovery,
     /// A member exits: its peers know it by another directory.
     RefuseReplaced,
 
     @not_modelled
+    /// A member waits for further registrations at the discovery service.
+    WaitForRegistrations: BOOTSTRAP_ONLY,
+    /// A call to the discovery service is retried.
+    RetryDiscovery: BOOTSTRAP_ONLY,
+    /// A start finds the record of an earlier registration.
+    ResumeRegistration: BOOTSTRAP_ONLY,
+    /// The discovery token is full, and the process becomes a proxy.
+    FallBackToProxy: BOOTSTRAP_ONLY,
+    /// A proxy restarts.
+    RestartProxy: BOOTSTRAP_ONLY,
+    /// A start is refused: the discovery token is full or invalid, or has a conflicting registration.
+    RefuseDiscovery: BOOTSTRAP_ONLY,
     /// A member that is on no list keeps wiped members from forming a second cluster.
     WaitForUnlistedMember: "the founders can usually query that member, and are refused at once",
     /// A restarted member reports that its flags differ from the membership.
@@ -165,7 +168,7 @@ branches! {
     /// A leader's heartbeat reveals a data loss.
     LoseCommittedEntries: "every message comes with its sender's record, which reveals the loss first",
     /// A start is refused: the SRV records stay incomplete, or keep differing.
-    RefuseAfterSrvTimeout: "members wait for records longer than a run lasts",
+    RefuseAfterSrvTimeout: BOOTSTRAP_ONLY,
     /// A member takes over a directory of etcd.
     TakeOver: "only the world `migration` has such directories",
     /// A start is refused: no snapshot that the log needs can be read.

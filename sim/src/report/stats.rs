@@ -1,5 +1,6 @@
 //! Counters of what happened in a run. A run without faults proves nothing, so tests check these.
 
+use std::collections::BTreeMap;
 use std::fmt;
 
 use quorate_core::Node;
@@ -15,6 +16,7 @@ use quorate_core::state::v2::store::Action;
 use crate::environment::disk::CrashDamage;
 use crate::environment::requests::{Outcome, v3};
 use crate::report::branches::BranchCounts;
+use crate::report::excuses::Excuse;
 use crate::report::paths::PathCounts;
 use crate::scenario::plan::Fault;
 
@@ -28,6 +30,8 @@ macro_rules! counters {
             pub branches: BranchCounts,
             /// The paths beyond thresholds that were taken.
             pub paths: PathCounts,
+            /// The excuses that were needed, each with its number of runs.
+            pub excuses: BTreeMap<Excuse, u64>,
         }
 
         impl Stats {
@@ -36,13 +40,16 @@ macro_rules! counters {
                 $(self.$name += other.$name;)+
                 self.branches.add(&other.branches);
                 self.paths.add(&other.paths);
+                for (excuse, runs) in &other.excuses {
+                    *self.excuses.entry(*excuse).or_default() += runs;
+                }
             }
 
             /// Caps each counter at 1. The sum over many runs then counts the runs with each event.
             #[must_use]
             pub fn seen(&self) -> Self {
                 let (branches, paths) = (self.branches.seen(), self.paths.seen());
-                Self { $($name: self.$name.min(1),)+ branches, paths }
+                Self { $($name: self.$name.min(1),)+ branches, paths, excuses: self.excuses.clone() }
             }
 
             /// The names and the values.
@@ -158,8 +165,6 @@ counters! {
     force_flags,
     /// Such starts that reached no quorum, so that the operator stopped the other members.
     unopposed_forces,
-    /// Wiped founders that no added member reached in time, and that the operator interrupted.
-    foundings_interrupted,
     /// Members that lost all their data.
     wiped,
     /// Starts refused because the member had lost its data.
@@ -178,35 +183,12 @@ counters! {
     behind,
     /// Recoveries from such a data loss.
     brought_back,
-    /// Runs without a verdict: a member ran on an older copy of its data, and violated safety
-    /// because no peer could tell it of the loss. Further violations followed.
-    untold,
-    /// Operations phases without a verdict: a late fault restarted a member or changed the term.
-    operations_disturbed,
-    /// Operations phases without a verdict: a snapshot overtook the operator's request.
-    requests_overtaken,
-    /// Divergence phases without a verdict: snapshots copied or replaced the damaged state.
-    divergences_copied,
-    /// v2 keys that expired early, because a wall clock stepped while the next leader was down.
-    early_ttls,
-    /// Checks at which a lease was overdue, because the leader's log had been stuck.
-    late_leases,
-    /// Leaders that stayed despite a slow disk, because the network made their commits slow too.
-    slow_leaders,
-    /// Views that lacked the name of a member that had not started, because snapshots omit it.
-    missing_names,
     /// Starts with a wrong `-initial-cluster` list.
     wrong_lists,
-    /// Failures of the discovery service.
-    service_troubles,
-    /// Members that formed their cluster through v3 discovery.
-    discovered_v3,
     /// Faults of the certificate of a host.
     certificate_troubles,
     /// Handshakes that failed because of a certificate.
     handshakes_failed,
-    /// Hosts that found the discovery token full.
-    no_place,
     /// Starts refused because of a wrong list.
     lists_refused,
     /// DNS lookups that failed or returned wrong records.
@@ -285,10 +267,6 @@ counters! {
     members_started,
     /// Members that served alone after a forced start that removed the others.
     forced_recoveries,
-    /// Such starts that dropped committed entries. Only some oracles stay on after that.
-    forks,
-    /// Runs without a liveness phase: no voter has intact data, so only a backup could help.
-    all_data_lost,
     /// Snapshots saved.
     snapshots_saved,
     /// Snapshots installed from a leader.
@@ -309,8 +287,6 @@ counters! {
     shared_damage,
     /// The part of it that has hit their logs.
     shared_log_damage,
-    /// Damaged members that had to be replaced, because their rosters led to no quorum.
-    outdated_rosters,
     /// Reads of clients that met a damaged value.
     damaged_reads,
     /// Restarts of members whose event loop met a damaged value.
@@ -356,8 +332,6 @@ counters! {
     unknown_dropped,
     /// Torn log tails that a member found and truncated.
     torn_tails,
-    /// Histories too complex for the budget of the linearizability checker.
-    undecided,
     /// Corruption checks in which a member's digest matched that of its peers.
     digests_matched,
     /// Members whose state was damaged after the liveness phase.
@@ -559,41 +533,28 @@ pub const WORLD_COUNTERS: &[&str] = &[
     "watcher_stalls",
 ];
 
-/// The counters of all that an oracle excuses or cannot decide, each with the highest percentage of
-/// the `lockstep` swarm's runs in which it may happen.
-pub const CEILINGS: &[(&str, u64)] = &[
-    ("undecided", 1),
-    ("all_data_lost", 1),
-    ("forks", 6),
-    ("untold", 2),
-    // No member can tell unreachable peers from lost ones.
-    ("foundings_interrupted", 4),
-    ("outdated_rosters", 3),
-    ("operations_disturbed", 1),
-    ("requests_overtaken", 1),
-    ("divergences_copied", 6),
-    ("early_ttls", 5),
-    ("late_leases", 1),
-    ("slow_leaders", 1),
-    ("missing_names", 18),
-];
-
-/// Whether to print a counter. The excuses that were met always are, and the others
-/// only if `all` are requested.
-pub fn is_printed(name: &str, value: u64, all: bool) -> bool {
-    all || value > 0 && CEILINGS.iter().any(|(excuse, _)| *excuse == name)
-}
-
 /// Whether the environment asks the tests to print all counters, with `SIM_STATS=1`.
 pub fn are_stats_requested() -> bool {
     std::env::var_os("SIM_STATS").is_some_and(|value| value != "0")
 }
 
 impl Stats {
-    /// The counters above 0 that [are printed](is_printed), as `name=value` on one line.
+    /// Records that this run needs an excuse. Every excuse goes through this function.
+    pub fn excuse(&mut self, excuse: Excuse) {
+        self.excuses.insert(excuse, 1);
+    }
+
+    /// Whether a run has needed this excuse.
+    pub fn has_excuse(&self, excuse: Excuse) -> bool {
+        self.excuses.contains_key(&excuse)
+    }
+
+    /// The excuses on one line. With `all`, the counters above 0 follow as `name=value`.
     pub fn summary(&self, all: bool) -> String {
-        let printed = self.values().filter(|(name, n)| *n > 0 && is_printed(name, *n, all));
-        printed.map(|(name, n)| format!("{name}={n}")).collect::<Vec<_>>().join(" ")
+        let excuses = self.excuses.keys().map(|excuse| format!("{excuse:?}"));
+        let counters =
+            self.values().filter(|(_, n)| all && *n > 0).map(|(name, n)| format!("{name}={n}"));
+        Vec::from_iter(excuses.chain(counters)).join(" ")
     }
 
     /// Counts a log event of a member.
@@ -620,7 +581,6 @@ impl Stats {
             }
             Note::CorruptionCheck(CheckEvent::Matched { .. }) => self.digests_matched += 1,
             Note::TornTail { .. } => self.torn_tails += 1,
-            Note::DiscoveryFull => self.no_place += 1,
             _ => {}
         }
     }

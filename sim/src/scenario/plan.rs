@@ -7,6 +7,7 @@
 //! a file, and shrunk entry by entry. For that, a plan stays valid whatever is removed from it: an
 //! entry that cannot apply does nothing, for example if its host is already down or does not exist.
 
+mod bootstrap;
 mod careless;
 mod damage;
 mod display;

@@ -2,6 +2,7 @@
 //! history of each key, and checks that the histories are linearizable.
 
 use crate::oracles::linearizability::{Operation, RegOp, RegRet, Verdict, check};
+use crate::report::excuses::Excuse;
 use crate::report::stats::Stats;
 use crate::report::{Subject, Violation};
 use crate::rng::SimRng;
@@ -121,7 +122,7 @@ impl RegisterSet {
             }
             match check(history, STATE_BUDGET) {
                 Verdict::Linearizable => {}
-                Verdict::Undecided => stats.undecided += 1,
+                Verdict::Undecided => stats.excuse(Excuse::Undecided),
                 Verdict::Violated => {
                     let lines: Vec<_> = history.iter().map(|op| format!("\n    {op}")).collect();
                     let detail =

@@ -40,12 +40,13 @@ use quorate_core::base::repair::RepairEvent;
 use quorate_core::base::url::Url;
 use quorate_core::internal::{Exit, StopCause};
 use triggers::Triggers;
+#[cfg(feature = "world")]
+pub(crate) use {exit::Lookups, faults::fire_triggers, triggers::HostEvent};
 
 use crate::environment::disk::FileSystem;
 use crate::environment::members::{FirstStart, initial_id};
 use crate::options::Options;
 use crate::oracles::configurations::ConfigHistory;
-use crate::report::Violation;
 use crate::report::branches::BootObserver;
 use crate::report::stats::Stats;
 use crate::scenario::plan::{AddUrl, WrongList};
@@ -104,8 +105,6 @@ pub(crate) struct HostState {
     applied: applied::AppliedIndex,
     /// The error in the `-initial-cluster` list that the host starts with.
     wrong_list: Option<WrongList>,
-    /// Whether the host ever started with the correct list.
-    had_correct_list: bool,
     /// Whether the member ever took part in the cluster.
     formed: bool,
     /// Whether the member has ever caught up. By then, the log has its name.
@@ -331,6 +330,17 @@ impl HostStates {
         candidates.find(|host| !self[*host].is_unused()).unwrap_or(host)
     }
 
+    /// Forgets what the previous process of a host has done.
+    pub(crate) fn on_new_process(&mut self, host: usize) {
+        // The process must identify itself again, because its directory may be a different one.
+        self[host].member = None;
+        self[host].boot = BootObserver::default();
+        self[host].repair = repairs::RepairWatch::default();
+        self[host].split = splits::SplitWatch::default();
+        self[host].search = admissions::SearchWatch::default();
+        self.triggers.on_start(host);
+    }
+
     /// Records that a process starts on a host. Returns the host whose member it runs as, and how
     /// it starts without data.
     pub(crate) fn on_start(
@@ -339,13 +349,7 @@ impl HostStates {
         configs: &ConfigHistory,
         stats: &mut Stats,
     ) -> (usize, FirstStart) {
-        // The process must identify itself again, because its directory may be a different one.
-        self[host].member = None;
-        self[host].boot = BootObserver::default();
-        self[host].repair = repairs::RepairWatch::default();
-        self[host].split = splits::SplitWatch::default();
-        self[host].search = admissions::SearchWatch::default();
-        self.triggers.on_start(host);
+        self.on_new_process(host);
         for operation in &mut self.operations {
             operation.down.remove(&host);
         }
@@ -356,7 +360,6 @@ impl HostStates {
         }
         let first_start = pod.unwrap_or_else(|| self.first_start(host, configs));
         let wrong_list = matches!(first_start, FirstStart::WrongList(_));
-        self[host].had_correct_list |= !wrong_list;
         stats.wrong_lists += u64::from(wrong_list);
         (host, first_start)
     }
@@ -388,17 +391,5 @@ impl HostStates {
 
     fn others(&self, host: usize) -> impl Iterator<Item = &HostState> {
         self.all[..host].iter().chain(&self.all[host + 1..])
-    }
-
-    /// Checks, when a leader appears, that no member has only ever had a wrong `-initial-cluster`:
-    /// members whose lists differ must not form a cluster.
-    ///
-    /// # Errors
-    /// A member has a different list.
-    pub(crate) fn check_same_list(&self, leader: usize) -> Result<(), Violation> {
-        let differs = |state: &HostState| state.wrong_list.is_some() && !state.had_correct_list;
-        let Some(host) = self.all.iter().position(differs) else { return Ok(()) };
-        let detail = format!("a cluster has formed, but n{host} has a different -initial-cluster");
-        Err(Violation::safety("forms_together", leader, detail))
     }
 }

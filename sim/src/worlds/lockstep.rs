@@ -29,10 +29,6 @@ mod tasks;
 mod transport;
 mod v3;
 
-#[cfg(test)]
-mod tests;
-
-use std::collections::BTreeMap;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 
 use clients::Client;
@@ -56,12 +52,12 @@ use v3::V3Event;
 
 use crate::environment::certificates::Certificates;
 use crate::environment::clock::Clock;
-use crate::environment::discovery::Discovery;
 use crate::environment::dns::Dns;
 use crate::environment::mapped;
 use crate::environment::network::Network;
 use crate::options::Options;
 use crate::oracles::{Oracles, Violation};
+use crate::report::excuses::Excuse;
 use crate::report::record::Recorder;
 use crate::report::stats::Stats;
 use crate::report::{Report, panic_violation};
@@ -95,9 +91,6 @@ pub(crate) struct World {
     border: border::Border,
     dns: Dns,
     certificates: Certificates,
-    discovery: Discovery,
-    /// The pending long polls at the discovery service, by the number that the service assigned.
-    long_polls: BTreeMap<u64, (Process, CallId)>,
     clients: Vec<Client>,
     workloads: Vec<Box<dyn Workload>>,
     v3: v3::V3Clients,
@@ -183,8 +176,6 @@ impl World {
             border: border::Border::default(),
             dns: Dns::new(options.members as usize, host_count, options.tls > 0),
             certificates: Certificates::default(),
-            discovery: Discovery::for_run(&options),
-            long_polls: BTreeMap::new(),
             clients,
             workloads,
             v3: v3::V3Clients::new(&options, seed),
@@ -285,6 +276,9 @@ impl World {
         }
         self.stats.count_commits(self.oracles.committed_log(), self.options.members);
         self.oracles.count_excuses(&mut self.stats);
+        if self.oracles_ended && self.mixed.is_none() {
+            self.stats.excuse(Excuse::OraclesEnded);
+        }
         self.oracles.count_salvages(&mut self.stats);
         if let Some(mixed) = &self.mixed {
             mixed.oracles.count(&mut self.stats);
@@ -354,7 +348,7 @@ impl World {
     /// its data and could not have detected that, the run ends without a verdict instead.
     pub(super) fn fail(&mut self, violation: Violation) {
         if self.oracles.excuses(&violation) {
-            self.stats.untold = 1;
+            self.stats.excuse(Excuse::UndetectedLoss);
             self.done = true;
         } else {
             self.violation.get_or_insert(violation);

@@ -9,6 +9,7 @@
 //! The options, the plan, the workloads and the oracles are shared with the `lockstep` world.
 
 mod backup;
+mod bootstrap;
 mod clients;
 pub mod contention;
 mod discovery;
@@ -51,11 +52,12 @@ use v3::V3Clients;
 use crate::environment::certificates::Certificates;
 use crate::environment::clock::Clock;
 use crate::environment::dns::Dns;
-use crate::environment::members::{DISCOVERY_HOST, host_name};
+use crate::environment::members::host_name;
 use crate::environment::network::Network;
 use crate::options::Options;
 use crate::oracles::isolation::Isolation;
 use crate::oracles::{Oracles, Violation};
+use crate::report::excuses::Excuse;
 use crate::report::record::{Actor, Recorder, Traced};
 use crate::report::stats::Stats;
 use crate::rng::Rngs;
@@ -90,7 +92,11 @@ struct WorldState {
     dns: Dns,
     certificates: Certificates,
     discovery: DiscoveryService,
-    /// The hosts of the members, then the clients' host, then the host of the discovery service.
+    /// Only in a bootstrap run.
+    supervisor: Option<bootstrap::Supervisor>,
+    /// The host behind each name or address of a deployment, and each port.
+    ports: BTreeMap<(String, u16), usize>,
+    /// The hosts of the members, then the clients' host.
     hosts: Vec<Host>,
     /// The simulator's records of the members' hosts.
     host_states: HostStates,
@@ -131,9 +137,6 @@ impl World {
         let mut hosts: Vec<Host> = (0..members).map(|host| new_host(&host_name(host))).collect();
         // Faults never affect the host of the clients.
         hosts.push(Host::new(&runtime, "clients", Clock::new(0, 0)));
-        if options.has_real_service() {
-            hosts.push(new_host(DISCOVERY_HOST));
-        }
         let (workloads, clients) = workloads::all(options, Client::new);
         let state = WorldState {
             time: TimeHandle::current(),
@@ -142,7 +145,9 @@ impl World {
             tcp: Tcp::new(hosts.len()),
             dns: Dns::new(options.members as usize, members, options.tls > 0),
             certificates: Certificates::default(),
-            discovery: DiscoveryService::new(options),
+            discovery: DiscoveryService::default(),
+            supervisor: None,
+            ports: BTreeMap::new(),
             hosts,
             host_states: HostStates::new(options),
             member_hosts: members,
@@ -223,7 +228,7 @@ impl WorldState {
     fn fail(&mut self, violation: Violation) {
         let now = self.now();
         if self.oracles.excuses(&violation) {
-            self.stats.untold = 1;
+            self.stats.excuse(Excuse::UndetectedLoss);
             self.done = true;
         } else {
             self.violation.get_or_insert((now, violation));

@@ -11,7 +11,7 @@ use quorate_core::proto::kv::{
 };
 use quorate_core::proto::watch::{WatchRequest, WatchRequestUnion, WatchResponse};
 
-use super::{Discovery, DiscoveryFault, Handled, Registration};
+use super::{Discovery, DiscoveryFault, Handled};
 
 // Status codes of gRPC.
 const INVALID_ARGUMENT: u32 = 3;
@@ -120,9 +120,7 @@ impl Discovery {
         };
         let succeeded = !self.members.contains_key(key);
         if succeeded && self.fault != Some(DiscoveryFault::Forgets) {
-            self.index += 1;
-            let value = String::from_utf8_lossy(&put.value).into_owned();
-            self.members.insert(key.to_owned(), Registration { value, index: self.index });
+            self.insert(key, String::from_utf8_lossy(&put.value).into_owned());
         }
         ok(&TxnResponse { header: Some(self.header()), succeeded, responses: Vec::new() })
     }

@@ -40,8 +40,10 @@ pub(in crate::oracles) struct LeaseOracle {
 struct Lease {
     /// The true time until which the lease must live.
     until: u64,
-    /// Whether a client has requested its revocation.
-    revoked: bool,
+    /// The requests for its revocation that may take effect, or have.
+    revocations: u32,
+    /// When a revocation was first acknowledged.
+    revoked_at: Option<u64>,
     /// When the lease expired or was revoked.
     ended: Option<u64>,
 }
@@ -59,7 +61,7 @@ impl LeaseOracle {
         if let V3Op::Write(Proposal::LeaseRevoke(request))
         | V3Op::Call(RpcRequest::LeaseRevoke(request)) = op
         {
-            self.leases.entry(request.id).or_default().revoked = true;
+            self.leases.entry(request.id).or_default().revocations += 1;
         }
     }
 
@@ -79,7 +81,14 @@ impl LeaseOracle {
                 V3Op::Write(Proposal::LeaseGrant(_)),
                 Outcome::Written { outcome: v3::WriteOutcome::LeaseGrant(granted), .. },
             ) => (granted.id, granted.ttl),
-            (V3Op::KeepAlive(id), Outcome::Lease(Some(remaining))) => (*id, remaining.granted),
+            (V3Op::Write(Proposal::LeaseRevoke(request)), _) => {
+                self.leases.entry(request.id).or_default().on_revocation(now, outcome);
+                return Ok(());
+            }
+            (V3Op::KeepAlive(id), Outcome::Lease(Some(remaining))) => {
+                self.check_not_revoked(*id, called)?;
+                (*id, remaining.granted)
+            }
             (V3Op::TimeToLive(id), Outcome::Lease(Some(remaining))) => {
                 return self.check_remaining(*id, now, *remaining);
             }
@@ -108,16 +117,24 @@ impl LeaseOracle {
         let left = (remaining.left.unsigned_abs() + 1) * SECOND;
         let tolerance = left / 1_000_000 * (self.drift_ppm + 1);
         if remaining.left > remaining.granted
-            || now + left + tolerance < lease.until && !lease.revoked
+            || now + left + tolerance < lease.until && lease.revocations == 0
         {
             return Err(lease.violation(id, &format!("it is said to have {remaining:?}")));
         }
         Ok(())
     }
 
+    /// The clients that renew leases never grant an ID twice.
+    fn check_not_revoked(&self, id: i64, called: u64) -> Result<(), Violation> {
+        let revoked_at = self.leases.get(&id).and_then(|lease| lease.revoked_at);
+        let Some(time) = revoked_at.filter(|time| *time < called) else { return Ok(()) };
+        let detail = format!("it is renewed, but was revoked at {}", Seconds(time));
+        Err(Violation::global(NAME, detail).about(Subject::Lease(id)))
+    }
+
     fn check_not_found(&self, id: i64, now: u64) -> Result<(), Violation> {
         match self.leases.get(&id) {
-            Some(lease) if now < lease.until && !lease.revoked => {
+            Some(lease) if now < lease.until && lease.revocations == 0 => {
                 Err(lease.violation(id, "it is reported as expired"))
             }
             _ => Ok(()),
@@ -143,7 +160,7 @@ impl LeaseOracle {
         for id in before.difference(&self.alive) {
             let lease = self.leases.entry(*id).or_default();
             lease.ended = Some(now);
-            self.expired += u64::from(!lease.revoked);
+            self.expired += u64::from(lease.revocations == 0);
             lease.check(*id)?;
         }
         Ok(())
@@ -151,9 +168,17 @@ impl LeaseOracle {
 }
 
 impl Lease {
+    fn on_revocation(&mut self, now: u64, outcome: &Outcome) {
+        match outcome {
+            Outcome::Written { .. } => self.revoked_at = self.revoked_at.or(Some(now)),
+            Outcome::Refused(_) => self.revocations = self.revocations.saturating_sub(1),
+            _ => {}
+        }
+    }
+
     fn check(&self, id: i64) -> Result<(), Violation> {
         match self.ended {
-            Some(ended) if ended < self.until && !self.revoked => {
+            Some(ended) if ended < self.until && self.revocations == 0 => {
                 Err(self.violation(id, &format!("it has expired at {}", Seconds(ended))))
             }
             _ => Ok(()),
@@ -201,6 +226,18 @@ mod tests {
         assert_eq!(check_expiry(8, false), Ok(()));
         assert_eq!(check_expiry(7, true), Ok(()));
         assert!(check_expiry(7, false).is_err());
+    }
+
+    #[test]
+    fn refused_revocation_excuses_no_expiry() {
+        let mut leases = LeaseOracle::default();
+        let (renew, renewed) = (V3Op::KeepAlive(7), Some(LeaseTtl { granted: 5, left: 5 }));
+        assert_eq!(leases.on_response(&renew, 0, 1, &Outcome::Lease(renewed)), Ok(()));
+        let revoke = V3Op::Write(Proposal::LeaseRevoke(LeaseRevokeRequest { id: 7 }));
+        leases.on_request(&revoke);
+        assert_eq!(leases.on_response(&renew, 2, 3, &Outcome::Lease(None)), Ok(()));
+        assert_eq!(leases.on_response(&revoke, 2, 4, &Outcome::Refused(None)), Ok(()));
+        assert!(leases.on_response(&renew, 5, 6, &Outcome::Lease(None)).is_err());
     }
 
     #[test]

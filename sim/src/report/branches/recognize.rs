@@ -1,6 +1,7 @@
 //! Infers the branches that a process takes from its inputs and outputs.
 
 use quorate_core::base::disk::{Op, Ticket};
+use quorate_core::base::error::Refusal;
 use quorate_core::base::note::Note;
 use quorate_core::internal::{Exit, Input, Notice, Output, StopCause};
 use quorate_core::peer::join::JOIN_PATH;
@@ -52,6 +53,13 @@ const LOSSES: &[(&str, Branch)] = &[
 
 fn find(table: &[(&str, Branch)], text: &str) -> Option<Branch> {
     table.iter().find(|(words, _)| text.contains(words)).map(|(_, branch)| *branch)
+}
+
+impl Branch {
+    /// The kind of a refusal.
+    pub(crate) fn of_refusal(refusal: &Refusal) -> Self {
+        find(REFUSALS, &refusal.message).unwrap_or(Self::RefuseOther)
+    }
 }
 
 /// What one process has done so far.
@@ -114,7 +122,7 @@ impl BootObserver {
                     counts.count(Branch::IgnoreForceFlag);
                 }
                 Output::Halt(Exit::Refused(refusal, _)) => {
-                    counts.count(find(REFUSALS, &refusal.message).unwrap_or(Branch::RefuseOther));
+                    counts.count(Branch::of_refusal(refusal));
                 }
                 _ if was_booting => self.on_boot_output(output, counts),
                 _ => {}

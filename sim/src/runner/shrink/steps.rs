@@ -10,10 +10,16 @@ const MIN_LENGTH_US: u64 = 100_000;
 /// Options with their simpler values, the simplest first. Options that only affect the generation
 /// of the plan are omitted.
 const SIMPLER_VALUES: &[(&str, &[u64])] = &[
+    ("error_cases", &[0]),
+    ("second_routine", &[0]),
+    ("first_routine", &[0]),
+    ("last_founder", &[0]),
+    ("proxy", &[0]),
+    ("shape_seed", &[0]),
+    ("dead_addresses", &[0]),
     ("extra", &[0]),
     ("real_service", &[0]),
     ("discovery_login_calls", &[0]),
-    ("discovery_dead_endpoint", &[0]),
     ("discovery_v3", &[0]),
     ("discovery", &[0]),
     ("srv", &[0]),
@@ -126,12 +132,16 @@ impl Shrinker<'_> {
         self.try_change("in_order=1", |s| s.options.in_order = 1);
         for (name, choices) in SIMPLER_VALUES {
             let current = self.best.options.values().find(|(n, _)| n == name).map_or(0, |(_, v)| v);
+            // A bootstrap run does not use the options that it has left at 0.
+            if current == 0 && self.best.options.bootstrap > 0 {
+                continue;
+            }
             for value in choices.iter().take_while(|value| **value != current) {
                 let mut candidate = self.best.clone();
                 set(&mut candidate.options, name, *value);
                 // Without a client that writes, no write can be acknowledged, and the run would
                 // fail for that reason.
-                if candidate.options.writes_v2()
+                if (candidate.options.writes_v2() || candidate.options.bootstrap > 0)
                     && self.try_candidate(&format!("{name}={value}"), &candidate)
                 {
                     break;

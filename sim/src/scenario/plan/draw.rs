@@ -3,7 +3,6 @@
 
 use super::{AddUrl, Change, Crash, Fault, LivenessPlan, Moment, Plan, TimedFault, WrongList};
 use crate::environment::certificates::CertFault;
-use crate::environment::discovery::DiscoveryFault;
 use crate::environment::disk::{Corruption, FileKind, Rot};
 use crate::environment::dns::DnsFault;
 use crate::options::Options;
@@ -23,7 +22,6 @@ impl Plan {
         builder.data();
         builder.membership();
         builder.dns();
-        builder.repeat_from_start(options.discovery_mean_ms, PlanBuilder::discovery_fault);
         if options.tls > 0 {
             builder.repeat_from_start(options.certificate_mean_ms, PlanBuilder::certificate_fault);
         }
@@ -255,23 +253,6 @@ impl PlanBuilder<'_> {
             let fault = Fault::Names { host, trouble, length_us };
             self.faults.push(TimedFault { at_us: 0, fault });
         }
-    }
-
-    fn discovery_fault(&mut self) -> Fault {
-        let choices = [
-            DiscoveryFault::Slow(self.rng.below(15_000)),
-            DiscoveryFault::Unavailable,
-            DiscoveryFault::LosesAnswers,
-            DiscoveryFault::Forgets,
-            DiscoveryFault::Duplicates,
-            DiscoveryFault::Restarts,
-            DiscoveryFault::Compacts,
-        ];
-        // The last two exist only in a v3 service.
-        let count = choices.len() - if self.options.has_v3_discovery() { 0 } else { 2 };
-        let trouble = choices[self.rng.index(count)];
-        let length_us = self.rng.exp_delay(self.options.discovery_length_ms * MS);
-        Fault::Service { trouble, length_us }
     }
 
     fn certificate_fault(&mut self) -> Fault {

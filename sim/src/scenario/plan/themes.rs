@@ -11,8 +11,7 @@ const START_WINDOW_US: u64 = 1_100_000;
 impl Plan {
     /// Lets a founder start before DNS has its name. It needs that to find its address in the list.
     pub(crate) fn add_late_name(&mut self, options: &Options, seed: u64) {
-        if options.dns_mean_ms > 0 && options.addresses > 0 && options.srv + options.discovery == 0
-        {
+        if options.dns_mean_ms > 0 && options.addresses > 0 && options.srv == 0 {
             let host = (seed % options.members) as usize;
             let fault =
                 Fault::Names { host, trouble: DnsFault::Absent, length_us: START_WINDOW_US };

@@ -3,6 +3,7 @@
 //! `hosts/triggers.rs` names the kinds of events, and matches them during a run.
 
 mod aimed;
+mod second;
 
 use std::fmt;
 
@@ -108,6 +109,11 @@ impl Plan {
             let aimed = aimed::draw(options, rng).into_iter().map(Fault::Triggered);
             self.faults.extend(aimed.map(|fault| TimedFault { at_us: 0, fault }));
         }
+        if options.triggers > 0 {
+            for fault in second::draw(options, rng).into_iter().map(Fault::Triggered) {
+                self.faults.push(TimedFault { at_us: rng.below(safety_us / 2), fault });
+            }
+        }
         self.faults.sort_by_key(|timed| timed.at_us);
     }
 }
@@ -129,7 +135,7 @@ const fn is_outage(fault: &Fault) -> bool {
 }
 
 impl TriggeredFault {
-    fn draw(options: &Options, rng: &mut SimRng) -> Self {
+    pub(super) fn draw(options: &Options, rng: &mut SimRng) -> Self {
         use Effect::{Full, Isolate, Kill, Pause, Power, Stall, Stop};
         // Oracles may rely on a run without full disks.
         let disk = if options.full_mean_ms > 0 { Full } else { Stall };

@@ -27,6 +27,7 @@ use crate::environment::disk::{FileKind, FileSystem, Rot};
 use crate::environment::mapped;
 use crate::environment::members::has_host_name;
 use crate::oracles::configurations::ConfigHistory;
+use crate::report::excuses::Excuse;
 use crate::scenario::plan::Fault;
 
 const ROSTER: &str = "quorate/roster";
@@ -427,7 +428,7 @@ pub(super) fn end_faults(world: &mut impl Hosts) {
             && !host_states.leads_to_peers(host, &roster, configs)
         {
             host_states[host].permanent_loss = Some(DataLoss::Corrupted);
-            stats.outdated_rosters += 1;
+            stats.excuse(Excuse::OutdatedRoster);
         } else {
             host_states.awaits_repair |= has_damage || state.unrepaired.is_some();
         }

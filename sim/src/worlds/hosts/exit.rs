@@ -2,6 +2,7 @@
 //! its message names the remedy.
 
 use quorate_core::base::disk::{DiskErrorKind, OpResult};
+use quorate_core::base::dns::{DnsError, DnsResult};
 use quorate_core::base::error::Refusal;
 use quorate_core::base::note::Note;
 use quorate_core::internal::{Exit, Input, PanicCause, StopCause};
@@ -11,6 +12,8 @@ use crate::environment::disk::{FileSystem, IO_ERROR, NO_FILES, NO_SPACE, NOT_A_D
 use crate::options::Options;
 use crate::oracles::configurations::ConfigHistory;
 use crate::report::Subject;
+use crate::report::branches::Branch;
+use crate::report::excuses::Excuse;
 use crate::report::stats::Stats;
 use crate::report::{Kind, Violation};
 use crate::scenario::plan::{Crash, WrongList};
@@ -29,10 +32,18 @@ pub(crate) struct ExitReasons {
     booting: bool,
     /// The error in the `-initial-cluster` list that the process started with.
     wrong_list: Option<WrongList>,
-    /// Whether a DNS lookup failed or returned wrong records.
-    bad_dns: bool,
+    pub(crate) lookups: Lookups,
     /// The directory as the process found it, if it may be corrupt.
     dir_state: Option<DirState>,
+}
+
+/// The worst of the DNS lookups of a process.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum Lookups {
+    Correct,
+    Failed,
+    /// A result had wrong records, or denied a name that exists.
+    Misleading,
 }
 
 /// The state of a possibly corrupt directory before a process used it.
@@ -83,6 +94,37 @@ enum RefusalCause {
     Swapped,
 }
 
+impl RefusalCause {
+    /// Whether this cause can lead to a kind of refusal.
+    const fn explains(self, kind: Branch) -> bool {
+        use RefusalCause::{Corruption, Dns, Impostor, Join, Swapped, Wiped, WrongList};
+        match kind {
+            Branch::RefuseWiped | Branch::RefuseReplaced | Branch::RefuseRemoved => {
+                matches!(self, Wiped | Impostor | Swapped | Join)
+            }
+            Branch::RefuseSecondCluster | Branch::RefuseSwapped => {
+                matches!(self, Wiped | Impostor | Swapped)
+            }
+            Branch::RefuseInvalidList | Branch::RefuseOtherCluster => {
+                matches!(self, WrongList | Dns | Join)
+            }
+            Branch::RefuseUnreachableCluster
+            | Branch::RefuseOtherMembers
+            | Branch::RefuseIncompatible => matches!(self, Join),
+            // A pod counts as wiped once it begins to set its files aside, which a crash can interrupt.
+            Branch::RefuseLostFiles | Branch::RefuseWithoutSnapshot | Branch::RefuseMixedFiles => {
+                matches!(self, Corruption | Wiped)
+            }
+            Branch::RefuseDamagedIdentity
+            | Branch::RefuseDamagedLogHeader
+            | Branch::RefuseDamagedLog
+            | Branch::RefuseLaterFormat
+            | Branch::RefuseOther => matches!(self, Corruption),
+            _ => false,
+        }
+    }
+}
+
 impl DirState {
     /// The state of a directory, if damage may lead to a refused start.
     fn of(files: &FileSystem) -> Option<Self> {
@@ -100,7 +142,7 @@ impl ExitReasons {
             has_bug: false,
             booting: true,
             wrong_list: host_state.wrong_list,
-            bad_dns: false,
+            lookups: Lookups::Correct,
             dir_state: DirState::of(files),
         }
     }
@@ -119,8 +161,12 @@ impl ExitReasons {
     }
 
     /// Records a DNS lookup; `wrong` says whether the result differed from the zone.
-    pub(crate) const fn on_lookup(&mut self, wrong: bool) {
-        self.bad_dns |= wrong;
+    pub(crate) fn on_lookup(&mut self, result: &DnsResult, wrong: bool) {
+        self.lookups = self.lookups.max(match result {
+            _ if !wrong => Lookups::Correct,
+            Err(DnsError::Failed(_)) => Lookups::Failed,
+            _ => Lookups::Misleading,
+        });
     }
 
     /// Records a log event of the process.
@@ -153,7 +199,7 @@ impl ExitReasons {
     }
 
     /// Whether the refusal names a disk error that the process has encountered.
-    fn explains(&self, refusal: &Refusal) -> bool {
+    pub(crate) fn explains(&self, refusal: &Refusal) -> bool {
         let mentions = |cause: &str| refusal.message.contains(cause);
         self.lacks_space_or_fds && (mentions(NO_SPACE) || mentions(NO_FILES))
             || self.must_halt && mentions(IO_ERROR)
@@ -174,29 +220,40 @@ impl ExitReasons {
         self.wrong_list.is_some()
     }
 
-    /// Why a start on this host may have been refused.
-    fn cause(&self, host_state: &HostState, files: &FileSystem) -> Option<RefusalCause> {
-        if host_state.permanent_loss == Some(DataLoss::Wiped) {
-            return Some(RefusalCause::Wiped);
-        }
-        if host_state.impersonates.is_some() {
-            return Some(RefusalCause::Impostor);
-        }
-        if host_state.join.is_some() && !host_state.formed {
-            return Some(RefusalCause::Join);
-        }
-        // A member that has taken part no longer reads `-initial-cluster`.
-        if self.has_wrong_list() && !host_state.formed {
-            return Some(RefusalCause::WrongList);
-        }
-        if self.bad_dns && (!host_state.formed || host_state.nodes.is_waiting()) {
-            return Some(RefusalCause::Dns);
-        }
+    /// The fault that explains this kind of refusal, if the host has had one.
+    fn cause(
+        &self,
+        refusal: &Refusal,
+        host_state: &HostState,
+        is_swapped: bool,
+        files: &FileSystem,
+    ) -> Option<RefusalCause> {
+        let is_wiped = host_state.permanent_loss == Some(DataLoss::Wiped);
+        let is_impostor = host_state.impersonates.is_some();
+        // A member with data reads no bootstrap flag.
+        let may_be_empty = !host_state.formed || is_wiped || is_impostor || is_swapped;
         let misread = self.dir_state.is_some_and(|dir_state| files.misreads() > dir_state.misreads);
         let damaged = (files.was_damaged() || misread) && files.may_refuse_start();
-        // A process that refuses damaged data leaves it unchanged.
+        // A process that refuses damaged data leaves it unchanged. A first start may have written some.
         let untouched = self.dir_state.is_some_and(|dir_state| files.digest() == dir_state.digest);
-        (damaged && untouched).then_some(RefusalCause::Corruption)
+        let may_resolve = may_be_empty || host_state.nodes.is_waiting();
+        let faults = [
+            (RefusalCause::Swapped, is_swapped),
+            (RefusalCause::Wiped, is_wiped),
+            (RefusalCause::Impostor, is_impostor),
+            (RefusalCause::Join, host_state.join.is_some() && may_be_empty),
+            (RefusalCause::WrongList, self.has_wrong_list() && may_be_empty),
+            (RefusalCause::Dns, self.lookups != Lookups::Correct && may_resolve),
+            (RefusalCause::Corruption, damaged && untouched),
+            (
+                RefusalCause::Corruption,
+                may_be_empty && (files.was_damaged() || files.misreads() > 0),
+            ),
+        ];
+        let kind = Branch::of_refusal(refusal);
+        faults
+            .into_iter()
+            .find_map(|(cause, applies)| (applies && cause.explains(kind)).then_some(cause))
     }
 }
 
@@ -213,9 +270,9 @@ impl HostStates {
         stats: &mut Stats,
     ) -> Result<ExitAction, Violation> {
         let ProcessExit { host, exit, stop_requested, files } = *process;
-        let swapped = self.is_swapped(host).then_some(RefusalCause::Swapped);
+        let is_swapped = self.is_swapped(host);
         let host_state = &mut self.all[host];
-        let wrong_dir = swapped.is_some() && matches!(exit, Exit::Refused(..));
+        let wrong_dir = is_swapped && matches!(exit, Exit::Refused(..));
         let removed = !wrong_dir && host_state.is_removal_exit(exit, configs);
         stats.removed += u64::from(removed);
         stats.stopped += u64::from(stop_requested && exit.code() == 0);
@@ -240,7 +297,7 @@ impl HostStates {
             {
                 std::mem::take(&mut host_state.has_force_flag)
                     || refusal.hints.iter().any(|hint| hint.contains("have no quorum"))
-                    || reasons.cause(host_state, files).is_some()
+                    || reasons.cause(refusal, host_state, is_swapped, files).is_some()
             }
             // All members run the same release, so a version mismatch explains nothing.
             Exit::Refused(refusal, _)
@@ -254,7 +311,7 @@ impl HostStates {
                 refusal.hints.iter().any(|hint| hint.contains("start it with -name"))
             }
             Exit::Refused(refusal, _) => {
-                let cause = swapped.or_else(|| reasons.cause(host_state, files));
+                let cause = reasons.cause(refusal, host_state, is_swapped, files);
                 count_refusal(cause, stats);
                 // No peer repairs a forced start, so the operator removes the flag.
                 host_state.has_force_flag &= !matches!(cause, Some(RefusalCause::Corruption));
@@ -280,13 +337,16 @@ impl HostStates {
     }
 }
 
-const fn count_refusal(cause: Option<RefusalCause>, stats: &mut Stats) {
+fn count_refusal(cause: Option<RefusalCause>, stats: &mut Stats) {
     match cause {
         Some(RefusalCause::Wiped) => stats.wiped_refused += 1,
         Some(RefusalCause::Impostor) => stats.twins_refused += 1,
         Some(RefusalCause::Join) => stats.joins_refused += 1,
         Some(RefusalCause::WrongList) => stats.lists_refused += 1,
-        Some(RefusalCause::Dns) => stats.names_refused += 1,
+        Some(RefusalCause::Dns) => {
+            stats.names_refused += 1;
+            stats.excuse(Excuse::RefusedAfterLookup);
+        }
         Some(RefusalCause::Corruption) => stats.damage_refused += 1,
         Some(RefusalCause::Swapped) => stats.swapped_refused += 1,
         None => {}

@@ -132,7 +132,6 @@ pub(crate) trait Injector: Hosts + Sized {
                 self.schedule_fault(length_us, FaultEvent::FixCertificate(host));
             }
             Fault::Service { trouble, length_us } => {
-                self.parts().stats.service_troubles += 1;
                 self.set_discovery_fault(Some(trouble));
                 self.schedule_fault(length_us, FaultEvent::FixDiscovery);
             }
@@ -164,7 +163,7 @@ pub(crate) trait Injector: Hosts + Sized {
         host_states[host].repair.on_input(input);
         splits::on_input(&mut host_states[host], input);
         admissions::on_input(self, host, input);
-        observe(self, host, || HostEvent::of_input(input));
+        fire_triggers(self, host, || HostEvent::of_input(input));
     }
 
     /// Passes an output of a host's node to the triggers.
@@ -177,7 +176,7 @@ pub(crate) trait Injector: Hosts + Sized {
         repairs::on_output(self, host, output);
         successors::on_output(self, host, output);
         admissions::on_output(self, host, output);
-        observe(self, host, || HostEvent::of_output(output));
+        fire_triggers(self, host, || HostEvent::of_output(output));
     }
 
     /// Requests a membership change from the member on `via`. Returns false if it cannot apply.
@@ -233,7 +232,11 @@ pub(crate) trait Injector: Hosts + Sized {
 impl<W: Hosts> Injector for W {}
 
 /// Schedules the faults that an event of a host triggers.
-fn observe<'a>(world: &mut impl Hosts, host: usize, event: impl FnOnce() -> Option<HostEvent<'a>>) {
+pub(crate) fn fire_triggers<'a>(
+    world: &mut impl Hosts,
+    host: usize,
+    event: impl FnOnce() -> Option<HostEvent<'a>>,
+) {
     let WorldParts { host_states, in_liveness, .. } = world.parts();
     if in_liveness || !host_states.triggers.is_active() {
         return;

@@ -180,6 +180,6 @@ pub(crate) trait Hosts {
     /// Records a violation. Only the first one of a run is reported.
     fn check(&mut self, verdict: Result<(), Violation>);
 
-    /// Sets or clears the fault of the discovery service.
-    fn set_discovery_fault(&mut self, fault: Option<discovery::DiscoveryFault>);
+    /// Sets or clears the fault of the discovery service, if the world has one.
+    fn set_discovery_fault(&mut self, _: Option<discovery::DiscoveryFault>) {}
 }

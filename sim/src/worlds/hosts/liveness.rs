@@ -11,6 +11,7 @@ use super::interface::{FaultEvent, WorldParts};
 use crate::environment::machine::{Machine, ReadResponse};
 use crate::oracles::health::stale_problem;
 use crate::report::Violation;
+use crate::report::excuses::Excuse;
 use crate::scenario::plan::{Crash, Fault};
 use crate::workloads::{Workload, request};
 use crate::worlds::convergence::{MemberStatus, unconverged, unpromoted};
@@ -140,7 +141,7 @@ fn published_index(world: &mut impl Liveness, host: usize) -> u64 {
 /// members always lack the latest of their entries. Once half of the liveness phase has passed, the
 /// clients have long finished, and such a member counts as current.
 fn ignore_checks_in_flight(world: &mut impl Liveness, quorum: &mut [MemberStatus]) {
-    let WorldParts { options, oracles, .. } = world.parts();
+    let WorldParts { options, oracles, stats, .. } = world.parts();
     let is_late = oracles.time() / 1_000_000 >= options.safety_ms + options.liveness_ms / 2;
     if !is_late || !(1..=2 * options.round_trip_ms).contains(&options.corrupt_check_ms) {
         return;
@@ -150,7 +151,9 @@ fn ignore_checks_in_flight(world: &mut impl Liveness, quorum: &mut [MemberStatus
     let in_flight = checks * (quorum.len() as u64 + 1);
     let last = oracles.committed_log().last_index();
     for status in quorum.iter_mut().filter(|status| status.applied + in_flight >= last) {
-        status.applied = last;
+        if std::mem::replace(&mut status.applied, last) < last {
+            stats.excuse(Excuse::ChecksInFlight);
+        }
     }
 }
 

@@ -20,6 +20,7 @@ use crate::environment::machine::Machine as _;
 use crate::options::Outage;
 use crate::oracles::forced_start::REMEDIES;
 use crate::report::Violation;
+use crate::report::excuses::Excuse;
 use crate::report::record::Traced;
 use crate::scenario::plan::Crash;
 
@@ -72,8 +73,17 @@ pub(crate) fn end_faults(world: &mut impl Liveness) {
     damage::end_faults(world);
     let unopposed = splits::end_forced_starts(world);
     let lacks_quorum = damage::reset_lacks_quorum(world);
-    let WorldParts { options, host_states, oracles, plan, network, .. } = world.parts();
-    let healthy = host_states.choose_quorum(&plan.liveness, oracles).filter(|_| !lacks_quorum);
+    let WorldParts { options, host_states, oracles, plan, network, stats, .. } = world.parts();
+    let mut healthy = host_states.choose_quorum(&plan.liveness, oracles);
+    if healthy.take_if(|_| lacks_quorum).is_some() {
+        stats.excuse(Excuse::ResetWithoutQuorum);
+    }
+    let configs = oracles.committed_log().configurations();
+    if (0..host_states.count())
+        .any(|host| host_states.is_pod(host) && host_states.has_outlived_its_peers(host, configs))
+    {
+        stats.excuse(Excuse::OutlivedPeers);
+    }
     // An outage could take away the last copy of a record.
     let outage = if host_states.shares_damage { None } else { Outage::of(options) };
     network.end_faults();
@@ -111,6 +121,7 @@ pub(crate) fn time_out(world: &mut impl Liveness, healthy: &[usize], why: &str) 
         world.check(Err(Violation::liveness("liveness", detail)));
         return false;
     }
+    stats.excuse(Excuse::LateRemoval);
     // The other members are needed now, so their partitions and hung disks end too.
     network.heal_all();
     for host in (0..host_states.count()).filter(|host| !healthy.contains(host)) {
@@ -370,7 +381,9 @@ fn finish_forced_start(world: &mut impl Liveness, ForcedStart { host, last_copy 
     host_states.forced_host = Some(host);
     host_states[host].has_force_flag = false;
     stats.forced_recoveries += 1;
-    stats.forks += u64::from(oracles.has_forked());
+    if oracles.has_forked() {
+        stats.excuse(Excuse::Fork);
+    }
     if let Some(kept) = oracles.kept_index().filter(|kept| *kept < last_copy) {
         let detail = format!(
             "the forced start keeps the committed log up to {kept}, but a member had it up to \
@@ -385,7 +398,7 @@ fn finish_forced_start(world: &mut impl Liveness, ForcedStart { host, last_copy 
 fn give_up(world: &mut impl Liveness, status: &ClusterStatus) {
     let WorldParts { host_states, oracles, stats, .. } = world.parts();
     if host_states.healthy_voters(None, oracles).is_empty() {
-        stats.all_data_lost = 1;
+        stats.excuse(Excuse::AllDataLost);
         world.abort_requests();
         return liveness::check_histories(world);
     }

@@ -25,6 +25,7 @@ use crate::environment::disk::FileKind;
 use crate::environment::disk::NO_SPACE;
 use crate::environment::disk::damage::Damage;
 use crate::oracles::salvage::{self, Promises};
+use crate::report::excuses::Excuse;
 use crate::report::{Subject, Violation};
 
 const NAME: &str = "repair";
@@ -221,6 +222,9 @@ fn on_lock(world: &mut impl Hosts, host: usize) -> Result<(), Violation> {
     let watch = &mut host_states[host].repair;
     (watch.verdict, watch.intact_snapshot) = (verdict, snapshot);
 
+    if verdict.is_none() {
+        stats.excuse(Excuse::UnverifiedStart);
+    }
     stats.verified += 1;
     stats.verified_degraded += u64::from(health == DirHealth::Degraded);
     stats.verified_unusable += u64::from(health == DirHealth::Unusable);
@@ -248,7 +252,11 @@ fn check_cause(
     let is_download = may_have_download
         && salvage::names_download(&format!("{step:?}"))
         && may_have_bad_downloads(world);
-    if has_fault || is_download || world.parts().stats.directories_lost > 0 {
+    if has_fault {
+        return Ok(());
+    }
+    if is_download || world.parts().stats.directories_lost > 0 {
+        world.parts().stats.excuse(Excuse::IndirectDamage);
         return Ok(());
     }
     Err(Violation::safety("false_alarms", host, format!("no file was damaged, but: {step:?}")))
@@ -358,6 +366,7 @@ pub(super) fn unrepaired(world: &mut impl Hosts, host: usize) -> Option<String> 
     if let Some(file) = files.needed_damaged_file(scrubs).or_else(|| files.missing_log().cloned()) {
         // Without corruption checks, the scrubber reads the files only once an hour. A start does too.
         if !scrubs && world.parts().host_states[host].repair.has_hidden_damage {
+            world.parts().stats.excuse(Excuse::HiddenDamage);
             data::restart(world, host, 0);
         }
         return Some(format!("n{host} has not repaired {file}"));

@@ -12,6 +12,7 @@ use super::volumes::{VolumeSnapshot, take_snapshot};
 use crate::environment::machine::Machine as _;
 use crate::oracles::forced_start::REMEDIES;
 use crate::report::Violation;
+use crate::report::excuses::Excuse;
 use crate::scenario::plan::Crash;
 
 /// The wait for a cluster that was rolled back.
@@ -71,6 +72,7 @@ pub(super) fn begin(world: &mut impl Liveness) -> bool {
     world.schedule_start(first, 0);
     let WorldParts { host_states, oracles, options, stats, .. } = world.parts();
     stats.cluster_rollbacks += 1;
+    stats.excuse(Excuse::Rollback);
     oracles.on_cluster_rollback(newest.index);
     let deadline = oracles.time() + options.liveness_ms * 1_000_000;
     host_states.rollback = Some(Rollback { newest, first: Some(first), deadline });

@@ -15,6 +15,7 @@ use super::interface::{FaultEvent, Hosts, WorldParts};
 use super::{DataLoss, HostState, HostStates, data};
 use crate::environment::disk::FileSystem;
 use crate::report::Violation;
+use crate::report::excuses::Excuse;
 use crate::scenario::plan::Fault;
 
 /// The 300 ms for which a founder listens, less a margin for the drift of its clock.
@@ -125,7 +126,7 @@ pub(super) fn end_forced_starts(world: &mut impl Hosts) -> Option<usize> {
 
 /// Interrupts a wiped founder that has begun to form a second cluster.
 pub(super) fn interrupt_forming(world: &mut impl Hosts, host: usize) {
-    world.parts().stats.foundings_interrupted += 1;
+    world.parts().stats.excuse(Excuse::FoundingInterrupted);
     data::replace(world, host, FileSystem::default(), FOUNDER_DOWN_US);
 }
 

@@ -9,6 +9,7 @@ use std::fmt::Debug;
 use std::hash::{Hash, Hasher};
 use std::mem::discriminant;
 
+use quorate_core::base::corruption::CheckEvent;
 use quorate_core::base::digest::Digest;
 use quorate_core::base::disk::Op;
 use quorate_core::base::note::Note;
@@ -25,7 +26,7 @@ const SAMPLE_ONE_IN: u64 = 48;
 /// An event of a host, as far as its kind depends on it.
 #[derive(Clone, Copy)]
 pub(crate) struct HostEvent<'a> {
-    /// The first word of its line in the trace.
+    /// The first word of its line in the trace, or `repair`.
     category: &'static str,
     /// An enum whose variant is part of the kind, and a number for that variant.
     variant: Option<(&'a dyn Debug, u64)>,
@@ -54,6 +55,9 @@ impl<'a> HostEvent<'a> {
         Some(match output {
             Output::Publish(_) => return None,
             Output::Send(message) => Self::new("send", message_kind(&message.body)),
+            Output::Note(Note::CorruptionCheck(CheckEvent::Repair(event))) => {
+                Self::new("repair", "").with_variant(event)
+            }
             Output::Note(note) => Self {
                 ends_start: matches!(note, Note::Ready),
                 ..Self::new("note", "").with_variant(note)

@@ -11,6 +11,7 @@ use quorate_core::node::{MemberCopy, Node};
 use super::host::Server;
 use super::{Event, MS, World};
 use crate::oracles::divergence::{Damage, Divergence};
+use crate::report::excuses::Excuse;
 use crate::scenario::plan::Crash;
 use crate::worlds::hosts::Hosts as _;
 
@@ -125,7 +126,7 @@ impl World {
                 if phase.stage == Stage::Damaged
                     && phase.oracle.is_settled_by_snapshots(&views, unconfirmed) =>
             {
-                self.stats.divergences_copied = 1;
+                self.stats.excuse(Excuse::DivergenceCopied);
                 self.done = true;
                 return;
             }
@@ -172,7 +173,7 @@ impl World {
     /// member, that undoes the divergence, which exists only in memory.
     pub(super) fn restart_during_divergence(&mut self, host: usize) {
         if self.divergence.as_ref().is_some_and(|phase| phase.oracle.host == host) {
-            self.stats.operations_disturbed = 1;
+            self.stats.excuse(Excuse::OperationsDisturbed);
             self.done = true;
         }
         self.kill_process(host, Crash::Kill);

@@ -17,8 +17,7 @@ use super::{Event, MS, Process, QueuedOp, World};
 use crate::environment::disk;
 use crate::environment::machine::Machine;
 use crate::environment::mapped::as_member;
-use crate::environment::members::initial_id;
-use crate::oracles::{Oracles, Violation};
+use crate::oracles::Violation;
 use crate::report::record::{Actor, Traced, brief};
 use crate::scenario::plan::Crash;
 use crate::workloads::{self, Outcome};
@@ -201,15 +200,6 @@ impl World {
         for output in outputs {
             if let Output::Note(note) = output {
                 verdict = verdict.and_then(|()| self.oracles.on_note(host, node, note));
-                if self.options.uses_discovery(host) {
-                    self.stats.discovered_v3 +=
-                        u64::from(self.options.has_v3_discovery() && matches!(note, Note::Formed));
-                    let own_id = || initial_id(&self.options, host);
-                    let first_registered = || self.discovery.first_registered();
-                    let discovery_verdict =
-                        Oracles::on_discovery_note(host, node, note, own_id, first_registered);
-                    verdict = verdict.and(discovery_verdict);
-                }
             }
         }
         for output in outputs {
@@ -224,8 +214,10 @@ impl World {
             });
         }
         verdict = verdict.and_then(|()| self.oracles.on_handled(host, node));
-        verdict = verdict.and_then(|()| self.oracles.on_outputs(host, node, outputs));
+        // A fork may excuse the first verdict, so the rules need their own.
+        let decisions = self.oracles.on_outputs(host, node, outputs);
         self.check(verdict);
+        self.check(decisions);
     }
 
     fn execute(&mut self, process: Process, output: Output) {
@@ -286,8 +278,6 @@ impl World {
         match note {
             Note::BecameLeader { term, .. } => {
                 running.leader_term = Some(*term);
-                let verdict = self.host_states.check_same_list(process.host);
-                self.check(verdict);
                 self.on_election(process);
             }
             Note::Formed => self.crash_first_member(process),

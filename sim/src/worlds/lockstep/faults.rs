@@ -9,7 +9,6 @@ use quorate_core::state::cluster::record::VERSION_KEY;
 use quorate_core::state::v2::store::{Command, Verb};
 
 use super::{Event, MS, Process, World};
-use crate::environment::discovery::DiscoveryFault;
 use crate::environment::disk::FileSystem;
 use crate::report::Violation;
 use crate::report::record::{Actor, Traced};
@@ -172,10 +171,6 @@ impl Hosts for World {
 
     fn check(&mut self, verdict: Result<(), Violation>) {
         self.check(verdict);
-    }
-
-    fn set_discovery_fault(&mut self, fault: Option<DiscoveryFault>) {
-        self.discovery.set_fault(fault);
     }
 }
 

@@ -17,19 +17,14 @@ use quorate_core::proto::call::GrpcCall;
 use super::host::{PeerCall, PeerQuery};
 use crate::environment::etcd::EtcdInput;
 
-use super::{Event, MS, Process, World};
-use crate::environment::discovery::Handled;
+use super::{Event, Process, World};
 use crate::environment::machine::Machine;
 use crate::environment::mapped::as_member;
-use crate::environment::members::{DISCOVERY_HOST, has_host_name, host_number};
+use crate::environment::members::{has_host_name, host_number};
 use crate::rng::{MessageRng, Traffic};
 use crate::worlds::hosts::Hosts as _;
 use crate::worlds::lease_calls::{lease_query, renewal_batch, renewed_leases};
 use crate::worlds::renewal_batch::BatchedRenewal;
-
-fn is_discovery(request: &Call) -> bool {
-    request.url.split('/').nth(2).is_some_and(|address| address.starts_with(DISCOVERY_HOST))
-}
 
 /// Whether the call requests the list of members.
 fn is_members_call(request: &Call) -> bool {
@@ -132,16 +127,9 @@ impl World {
             || to.is_some_and(|to| {
                 self.network.is_cut(to, from.host) || self.is_dial_blocked(from.host, to)
             });
-        let resets = lost && is_discovery(request) && delay <= timeout;
-        let (result, delay) = if resets && rng.coin() {
-            self.stats.http_failed += 1;
-            (Err("connection reset".to_owned()), delay)
-        } else if lost || cut || delay > timeout {
+        let (result, delay) = if lost || cut || delay > timeout {
             self.stats.http_failed += 1;
             (Err("timed out".to_owned()), timeout)
-        } else if is_discovery(request) {
-            let is_response_lost = self.is_call_lost(rng);
-            return self.serve_discovery(from, call, request, delay, is_response_lost);
         } else {
             match self.serve_at(from, to, call, request) {
                 Err(cause) => (Err(cause), delay),
@@ -171,35 +159,6 @@ impl World {
 
     pub(super) fn is_call_lost(&self, rng: &mut MessageRng) -> bool {
         self.healthy.is_none() && rng.hit_ppm(self.options.http_fail_ppm)
-    }
-
-    /// Delivers a call to the discovery service. If `lost`, the response does not arrive.
-    fn serve_discovery(
-        &mut self,
-        from: Process,
-        call: CallId,
-        request: &Call,
-        delay: u64,
-        lost: bool,
-    ) {
-        let timeout = u64::try_from(request.timeout.as_nanos()).unwrap_or(u64::MAX / 4);
-        let (result, result_delay) = match self.discovery.serve(request) {
-            Handled::Ready(response, late_ms) if !lost && delay + late_ms * MS <= timeout => {
-                (Ok(response), delay + late_ms * MS)
-            }
-            Handled::Ready(..) | Handled::Lost => (Err("timed out".to_owned()), timeout),
-            Handled::Pending(number) => {
-                self.long_polls.insert(number, (from, call));
-                // If a response arrives first, the node ignores this timeout.
-                (Err("timed out".to_owned()), timeout)
-            }
-        };
-        for (number, response) in self.discovery.take_ready() {
-            if let Some((poller, poll)) = self.long_polls.remove(&number) {
-                self.finish_call(poller, poll, Ok(response), delay);
-            }
-        }
-        self.finish_call(from, call, result, result_delay);
     }
 
     /// Serves a call at the peer port of a host. Returns `None` if the response comes later.
@@ -363,7 +322,7 @@ impl World {
     pub(super) fn resolve(&mut self, process: Process, call: CallId, query: &DnsQuery) {
         let (answer, wrong) = self.dns.resolve(process.host, query);
         if let Some(running) = self.hosts[process.host].process(process) {
-            running.exit_reasons.on_lookup(wrong);
+            running.exit_reasons.on_lookup(&answer, wrong);
         }
         self.stats.names_wrong += u64::from(wrong);
         let rng = &mut self.rngs.network.next(process.host, None, Traffic::Lookup);

@@ -95,9 +95,6 @@ impl World {
     }
 
     fn check_convergence(&mut self) {
-        if let Some(healthy) = self.healthy.as_mut().filter(|_| self.options.extra > 0) {
-            self.host_states.retain_members(healthy, &self.oracles);
-        }
         let Some(healthy) = self.healthy.clone() else { return };
         // A leader with a hung disk resigns sooner if it has to write.
         let may_hang = self.stats.lasting_faults > 0;

@@ -30,6 +30,8 @@ use quorate_core::state::v2::auth::PasswordCache;
 
 use super::{Event, MS, World};
 use crate::report::Violation;
+use crate::report::excuses::Excuse;
+use crate::report::record::{Actor, Traced};
 use crate::rng::{RngStream, SimRng};
 
 const NAME: &str = "operations";
@@ -92,8 +94,12 @@ impl World {
         self.clients_paused = true;
         let mut operator = Operator::new(self, healthy.to_vec());
         match operator.run() {
-            Err(Failure::Wrong(_)) if !operator.expects_restarts && operator.was_disturbed() => {
-                self.stats.operations_disturbed = 1;
+            Err(Failure::Wrong(detail))
+                if !operator.expects_restarts && operator.was_disturbed() =>
+            {
+                self.recorder
+                    .record(self.time, Actor::World, || Traced::Step(format!("excused: {detail}")));
+                self.stats.excuse(Excuse::OperationsDisturbed);
             }
             Err(Failure::Wrong(detail)) => self.fail(Violation::global(NAME, detail)),
             Err(Failure::Ended) | Ok(()) => {}
@@ -261,7 +267,7 @@ impl<'a> Operator<'a> {
             self.has_low_retention() && self.world.stats.snapshots_installed > installed;
         match response {
             Some(Response::Failed(_) | Response::Members(Err(_))) if may_be_lost => {
-                self.world.stats.requests_overtaken = 1;
+                self.world.stats.excuse(Excuse::RequestOvertaken);
                 None
             }
             response => response,

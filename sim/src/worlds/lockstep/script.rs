@@ -12,6 +12,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use super::{Event, MS, World};
 use crate::environment::machine::Machine;
 use crate::environment::members::host_name;
+use crate::report::excuses::Excuse;
 use crate::report::record::{Actor, Recorder, TraceEntry, Traced};
 use crate::report::time::Seconds;
 use crate::report::{Report, Violation};
@@ -240,7 +241,11 @@ impl Script {
         match (violation, oracle) {
             (Some((_, violation)), _) if Some(violation.oracle) == oracle => Ok(()),
             (Some((time, violation)), _) => Err(format!("at {}, {violation}", Seconds(time))),
-            (None, _) if stats.all_data_lost + stats.forks + stats.untold > 0 => {
+            (None, _)
+                if [Excuse::AllDataLost, Excuse::Fork, Excuse::UndetectedLoss]
+                    .into_iter()
+                    .any(|excuse| stats.has_excuse(excuse)) =>
+            {
                 Err("the run ends without a verdict".to_owned())
             }
             (None, Some(oracle)) => Err(format!("{oracle} does not fire")),

@@ -165,7 +165,7 @@ impl Hosts for WorldState {
     }
 
     fn set_discovery_fault(&mut self, fault: Option<DiscoveryFault>) {
-        self.disrupt_discovery(fault);
+        self.discovery.set_fault(fault);
     }
 }
 
@@ -214,7 +214,7 @@ impl WorldState {
 
     /// Draws whether a sync fails, and returns its error.
     pub(super) fn sync_error(&mut self, process: Process, file: Inode) -> Option<DiskError> {
-        if !self.should_fail(process, self.options().sync_error_ppm) {
+        if !self.should_fail(self.options().sync_error_ppm) {
             return None;
         }
         self.stats.sync_errors += 1;
@@ -224,7 +224,7 @@ impl WorldState {
 
     /// Draws whether the sync of a directory fails, and returns its error.
     pub(super) fn dir_sync_error(&mut self, process: Process, path: &str) -> Option<DiskError> {
-        if !self.should_fail(process, self.options().dir_sync_error_ppm) {
+        if !self.should_fail(self.options().dir_sync_error_ppm) {
             return None;
         }
         self.stats.dir_sync_errors += 1;
@@ -232,8 +232,7 @@ impl WorldState {
         Some(files.fail_sync_dir(path, &mut self.rngs.disk))
     }
 
-    fn should_fail(&mut self, process: Process, ppm: u64) -> bool {
-        let exempt = self.healthy.is_some() || process.host >= self.member_hosts;
-        !exempt && self.rngs.disk.hit_ppm(ppm)
+    fn should_fail(&mut self, ppm: u64) -> bool {
+        self.healthy.is_none() && self.rngs.disk.hit_ppm(ppm)
     }
 }

@@ -137,8 +137,10 @@ impl WorldState {
             Crash::Kill => sim_host.files.kill(),
         }
         self.stats.count_limits(&running.node());
-        let verdict = self.oracles.on_terminated(host, &*running.node());
-        self.check(verdict);
+        if self.supervisor.is_none() {
+            let verdict = self.oracles.on_terminated(host, &*running.node());
+            self.check(verdict);
+        }
         let cause = if by == Crash::Power { "power loss" } else { "killed" };
         self.record(Actor::Node(host), || Traced::Terminated(cause));
     }

@@ -115,7 +115,7 @@ impl HttpClient {
         {
             return Some(idle);
         }
-        connect(&self.platform, host_name(host)).await
+        connect(&self.platform, &client_endpoint(host_name(host))).await
     }
 
     fn may_reuse(&self, idle_since: u64) -> bool {
@@ -129,9 +129,9 @@ pub(super) const fn client_endpoint(host: String) -> Endpoint {
     Endpoint { role: TlsRole::Client, scheme: Scheme::Http, host, port: CLIENT_PORT }
 }
 
-/// Opens an HTTP/1 connection to the client port of a host.
-pub(super) async fn connect(platform: &SimPlatform, host: String) -> Option<Connection> {
-    let stream = platform.connect(&client_endpoint(host), CONNECT_TIMEOUT).await.ok()?;
+/// Opens an HTTP/1 connection.
+pub(super) async fn connect(platform: &SimPlatform, to: &Endpoint) -> Option<Connection> {
+    let stream = platform.connect(to, CONNECT_TIMEOUT).await.ok()?;
     let (sender, connection) = http1::handshake(Io::new(stream)).await.ok()?;
     platform.spawn(async move {
         // The pending request reports any failure.

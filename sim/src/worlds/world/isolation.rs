@@ -8,6 +8,7 @@ use super::{Event, MS, World, WorldState};
 use crate::environment::members::CLIENT_PORT;
 use crate::oracles::isolation::Isolation;
 use crate::report::Violation;
+use crate::report::excuses::Excuse;
 
 /// How long a member may hold memory after its clients have gone. A call may wait for the node until
 /// its request times out.
@@ -57,7 +58,10 @@ impl WorldState {
     /// Stops all clients, and resets their connections. Returns when the memory must be free, unless
     /// the run has ended early.
     fn begin_disconnection(&mut self) -> Option<u64> {
-        if self.healthy.is_none() || self.violation.is_some() || self.stats.untold > 0 {
+        if self.healthy.is_none()
+            || self.violation.is_some()
+            || self.stats.has_excuse(Excuse::UndetectedLoss)
+        {
             return None;
         }
         // The liveness phase has its verdict, and could not continue without clients.

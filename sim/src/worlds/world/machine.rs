@@ -15,8 +15,8 @@ use quorate_core::state::cluster::json;
 
 use super::{Process, World, WorldState};
 use crate::environment::mapped::as_observer;
-use crate::environment::members::{host_number, initial_id};
-use crate::oracles::{Oracles, Violation};
+use crate::environment::members::host_number;
+use crate::oracles::Violation;
 use crate::report::record::{Actor, Traced, brief};
 use crate::worlds::hosts::Injector as _;
 
@@ -50,14 +50,19 @@ impl quorate_shell::internal::Machine for ObservedNode {
 }
 
 impl WorldState {
-    fn on_input(&mut self, process: Process, node: &Node, input: &Input) {
+    /// Adds an input to the digest and the trace.
+    pub(super) fn record_input(&mut self, host: usize, input: &Input) {
         let now = self.sync_time();
         self.digest.add(now);
-        let host = process.host;
         self.record(Actor::Node(host), || match input {
             Input::Peer { message, .. } => self.receive_event(now, message),
             other => Traced::Input(brief(other)),
         });
+    }
+
+    fn on_input(&mut self, process: Process, node: &Node, input: &Input) {
+        let host = process.host;
+        self.record_input(host, input);
         self.track_renewal_input(host, node, input);
         self.track_flood_input(process, input);
         self.observe_input(host, input);
@@ -153,13 +158,6 @@ impl WorldState {
         for output in outputs {
             if let Output::Note(note) = output {
                 verdict = verdict.and_then(|()| self.oracles.on_note(host, node, note));
-                if self.options().uses_discovery(host) {
-                    let own_id = || initial_id(self.options(), host);
-                    let first_registered = || self.first_registered();
-                    let discovery_verdict =
-                        Oracles::on_discovery_note(host, node, note, own_id, first_registered);
-                    verdict = verdict.and(discovery_verdict);
-                }
             }
         }
         for output in outputs {
@@ -173,8 +171,10 @@ impl WorldState {
             });
         }
         verdict = verdict.and_then(|()| self.oracles.on_handled(host, node));
-        verdict = verdict.and_then(|()| self.oracles.on_outputs(host, node, outputs));
+        // A fork may excuse the first verdict, so the rules need their own.
+        let decisions = self.oracles.on_outputs(host, node, outputs);
         self.check(verdict);
+        self.check(decisions);
         for output in outputs {
             self.on_output(process, output);
             let verdict = self.track_renewal_output(host, node, output);
@@ -206,12 +206,18 @@ impl WorldState {
                     running.serving_since = (view.phase() == Phase::Serving).then_some(since);
                     running.view = Some(Arc::clone(view));
                 }
-                // A view adds nothing to the log events in the trace.
-                return;
             }
             _ => {}
         }
-        self.record(Actor::Node(process.host), || match output {
+        self.record_output(process.host, output);
+    }
+
+    pub(super) fn record_output(&self, host: usize, output: &Output) {
+        // A view adds nothing to the log events in the trace.
+        if let Output::Publish(_) = output {
+            return;
+        }
+        self.record(Actor::Node(host), || match output {
             Output::Send(message) => {
                 let to = self.host_of(message.to);
                 Traced::Send { to, message: Box::new(message.clone()) }
@@ -237,17 +243,10 @@ impl WorldState {
     fn on_note(&mut self, process: Process, note: &Note) {
         self.stats.count_note(note);
         self.host_states[process.host].on_note(note);
-        match note {
-            Note::BecameLeader { .. } => {
-                let verdict = self.host_states.check_same_list(process.host);
-                self.check(verdict);
-            }
-            Note::SnapshotSaved { last } => {
-                let files = &self.hosts[process.host].files;
-                let verdict = self.oracles.on_snapshot_saved(process.host, *last, files);
-                self.check(verdict);
-            }
-            _ => {}
+        if let Note::SnapshotSaved { last } = note {
+            let files = &self.hosts[process.host].files;
+            let verdict = self.oracles.on_snapshot_saved(process.host, *last, files);
+            self.check(verdict);
         }
         let Some(running) = self.running(process) else { return };
         running.exit_reasons.on_note(note);

@@ -20,7 +20,7 @@ use super::tcp::{SimIncoming, SimListener, SimStream};
 use super::work_clock::WorkClock;
 use super::{Event, MS, Process, World, WorldState, disk};
 use crate::environment::mapped::as_member;
-use crate::environment::members::{DISCOVERY_HOST, host_address, host_number};
+use crate::environment::members::{host_address, host_number};
 use crate::rng::Traffic;
 use crate::worlds::hosts::{Hosts as _, repairs};
 
@@ -55,15 +55,11 @@ impl SimPlatform {
         }
     }
 
-    /// The host of a name or an address. The model of the discovery service runs on the clients'
-    /// host.
-    fn host_of(&self, name: &str) -> Option<usize> {
+    /// The host behind a name or an address, and a port.
+    fn host_of(&self, name: &str, port: u16) -> Option<usize> {
         let state = self.world.lock();
-        match name {
-            DISCOVERY_HOST if state.options().has_real_service() => Some(state.discovery_host()),
-            DISCOVERY_HOST => Some(state.member_hosts),
-            _ => host_number(name, state.member_hosts),
-        }
+        host_number(name, state.member_hosts)
+            .or_else(|| state.ports.get(&(name.to_ascii_lowercase(), port)).copied())
     }
 
     /// The addresses that `name`, which belongs to `host`, resolves to. An address resolves to
@@ -107,7 +103,8 @@ impl Platform for SimPlatform {
 
     async fn bind(&self, url: &Url, _: TlsRole) -> Result<Vec<SimListener>, ListenError> {
         let refused = |cause: &str| ListenError::Address(format!("listen {url}: {cause}"));
-        if self.host_of(url.host()) != Some(self.process.host) {
+        if !url.is_unspecified() && self.host_of(url.host(), url.port()) != Some(self.process.host)
+        {
             return Err(refused("not an address of this machine"));
         }
         let tls = url.scheme() == Scheme::Https;
@@ -128,7 +125,7 @@ impl Platform for SimPlatform {
     async fn reconnect(&self, to: &Endpoint, timeout: Duration) -> io::Result<SimStream> {
         let not_found =
             || io::Error::new(ErrorKind::NotFound, format!("{}: no such host", to.host));
-        let host = self.host_of(&to.host).ok_or_else(not_found)?;
+        let host = self.host_of(&to.host, to.port).ok_or_else(not_found)?;
         let tls = to.scheme == Scheme::Https;
         if self.world.lock().hosts[self.process.host].files.is_out_of_fds() {
             return Err(io::Error::other("too many open files"));
@@ -151,7 +148,7 @@ impl Platform for SimPlatform {
     }
 
     async fn secure(&self, _: SimStream, to: &Endpoint, _: Duration) -> io::Result<SimStream> {
-        let message = format!("proxies are not simulated: {}", to.host);
+        let message = format!("TLS on an open connection is not simulated: {}", to.host);
         Err(io::Error::new(ErrorKind::Unsupported, message))
     }
 
@@ -273,7 +270,7 @@ impl WorldState {
     fn resolve(&mut self, process: Process, query: &DnsQuery) -> (dns::DnsResult, u64) {
         let (answer, wrong) = self.dns.resolve(process.host, query);
         if let Some(running) = self.running(process) {
-            running.exit_reasons.on_lookup(wrong);
+            running.exit_reasons.on_lookup(&answer, wrong);
         }
         self.stats.names_wrong += u64::from(wrong);
         let rng = &mut self.rngs.network.next(process.host, None, Traffic::Lookup);

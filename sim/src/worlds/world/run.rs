@@ -54,29 +54,30 @@ pub fn run(scenario: &Scenario, record: bool) -> Report {
 
 async fn simulate(scenario: Scenario, recorder: Recorder, slot: &OnceCell<World>) -> Report {
     let world = slot.get_or_init(|| World::new(scenario, recorder.clone()));
-    world.begin();
-    world.begin_clients();
-    world.begin_v3();
-    world.begin_backup();
-    world.begin_routines();
-    world.run_events().await;
-    world.disconnect_clients().await;
+    if world.lock().options().bootstrap > 0 {
+        world.begin_bootstrap();
+        world.run_events().await;
+    } else {
+        world.begin();
+        world.begin_clients();
+        world.begin_v3();
+        world.begin_backup();
+        world.begin_routines();
+        world.run_events().await;
+        world.disconnect_clients().await;
+    }
     world.shut_down().await;
     world.lock().report(&recorder)
 }
 
 impl World {
-    /// Starts the discovery service, and schedules the first events. With a real service, the
-    /// members start later, when the token exists.
+    /// Schedules the first events.
     fn begin(&self) {
-        let waits_for_token = self.begin_discovery();
         let state = &mut *self.lock();
         state.oracles.set_options(&state.scenario.options);
         for host in 0..state.member_hosts {
             let at = state.rngs.hosts.below(1000 * MS);
-            if !waits_for_token {
-                state.scheduler.push(at, Event::Start(Process { host, boot: 0 }));
-            }
+            state.scheduler.push(at, Event::Start(Process { host, boot: 0 }));
         }
         state.schedule_faults();
         state.schedule_status_sample();
@@ -166,9 +167,9 @@ impl World {
                 self.request_change(host, number, request);
             }
             Event::Start(process) => {
-                let is_discovery = process.host > state.member_hosts;
+                let is_supervised = state.supervisor.is_some();
                 drop(state);
-                if is_discovery { self.start_discovery() } else { self.start(process) }
+                if is_supervised { self.start_supervised(process) } else { self.start(process) }
             }
             Event::Restart(process) => state.restart_for_repair(process),
             Event::Resume(process) => state.resume(process),
@@ -214,6 +215,7 @@ impl WorldState {
             self.stats.count_limits(&running.node());
         }
         self.stats.count_commits(self.oracles.committed_log(), self.scenario.options.members);
+        self.oracles.count_excuses(&mut self.stats);
         self.oracles.count_salvages(&mut self.stats);
         self.stats.misreads = self.hosts.iter().map(|host| host.files.misreads()).sum();
         self.stats.no_space = self.hosts.iter().map(|host| host.files.no_space_count()).sum();

@@ -9,7 +9,7 @@ use quorate_core::base::http::CallResponse;
 use quorate_core::internal::RELAY_PATH;
 use quorate_shell::join::join_all;
 
-use super::http::{Connection, connect};
+use super::http::{Connection, client_endpoint, connect};
 use super::platform::SimPlatform;
 use super::sleep::Sleep;
 use super::{Event, MS, World, WorldState};
@@ -85,7 +85,7 @@ async fn query(platform: &SimPlatform, host: Option<usize>) -> SurveyResults {
     let mut results = Vec::new();
     let requests = async {
         let name = host_name(host?);
-        let mut connection = connect(platform, name.clone()).await?;
+        let mut connection = connect(platform, &client_endpoint(name.clone())).await?;
         for path in SURVEY_PATHS {
             results.push(Ok(get(&mut connection, &name, path).await?));
         }
@@ -109,7 +109,7 @@ async fn query(platform: &SimPlatform, host: Option<usize>) -> SurveyResults {
 async fn relay(platform: &SimPlatform, host: usize) -> Option<CallResponse> {
     let request = async {
         let name = host_name(host);
-        get(&mut connect(platform, name.clone()).await?, &name, RELAY_PATH).await
+        get(&mut connect(platform, &client_endpoint(name.clone())).await?, &name, RELAY_PATH).await
     };
     tokio::select! {
         biased;

@@ -24,7 +24,7 @@ impl Operator<'_> {
         self.send_key(host, Verb::Put, KEY)?;
         self.await_replication(host)?;
         self.restore_and_grow(host)?;
-        let has_list = self.world.options.discovery == 0 && self.world.options.members >= 3;
+        let has_list = self.world.options.members >= 3;
         if has_list && self.hosts.clone().into_iter().all(|host| self.can_restart(host)) {
             self.mount_late()?;
         }

@@ -49,7 +49,7 @@ impl Operator<'_> {
         let cluster = self.view(self.hosts[0])?.cluster.clone();
         let voters = cluster.iter().filter(|member| !member.learner).count();
         let peer_voters = peers.iter().filter(|host| !self.is_learner(**host)).count();
-        let is_static = self.world.options.members == 1 && self.world.options.discovery == 0;
+        let is_static = self.world.options.members == 1;
         if !is_static || peer_voters == 0 || !cluster.members.contains_key(&founder) {
             return Ok(true);
         }

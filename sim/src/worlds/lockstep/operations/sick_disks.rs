@@ -12,6 +12,7 @@ use quorate_core::proto::log::Proposal;
 use quorate_core::state::v2::store::Verb;
 
 use super::{Failure, Operator};
+use crate::report::excuses::Excuse;
 use crate::workloads::request;
 use crate::workloads::v3::V3Op;
 use crate::worlds::hosts::Hosts as _;
@@ -59,7 +60,7 @@ impl Operator<'_> {
             fault == DiskFault::AllSlow && self.grant(via, IDLE_LEASE, IDLE_TTL_S)?;
         let has_lease = self.grant_lease(via)?;
         if self.was_disturbed() {
-            self.world.stats.operations_disturbed = 1;
+            self.world.stats.excuse(Excuse::OperationsDisturbed);
             return Err(Failure::Ended);
         }
         self.expects_elections = true;
@@ -161,6 +162,7 @@ impl Operator<'_> {
                 other => return Err(Failure::Wrong(format!("{request:?} got {other:?}"))),
             }
         }
+        self.world.stats.excuse(Excuse::RenewalsTimedOut);
         Ok(None)
     }
 
@@ -222,7 +224,7 @@ impl Operator<'_> {
                 }
                 // The leader compares its disk with its commits, and these include a round trip.
                 DiskFault::Slow if round_trip * MIN_ROUND_TRIPS > timeout => {
-                    self.world.stats.slow_leaders = 1;
+                    self.world.stats.excuse(Excuse::SlowLeader);
                     continue;
                 }
                 _ => "one of them leads",

@@ -1,0 +1,77 @@
+//! The options of the short runs that follow the Clustering Guide.
+
+use super::Options;
+use super::draw::zero_or_one_of;
+use crate::rng::{RngStream, SimRng};
+
+impl Options {
+    /// Draws the options of a bootstrap run. A quarter of the runs have no faults.
+    pub fn draw_bootstrap(seed: u64) -> Self {
+        let rng = &mut SimRng::new(seed, RngStream::Bootstrap);
+        let source = rng.below(8);
+        let mut options = Self {
+            bootstrap: 1,
+            members: [1, 2, 3, 3, 3, 3, 3, 3, 3, 5][rng.index(10)],
+            shape_seed: if rng.below(8) == 0 { 0 } else { rng.between(1, 1 << 20) },
+            discovery: u64::from(source < 3),
+            discovery_v3: u64::from(source == 0),
+            srv: u64::from(source >= 6),
+            real_service: u64::from(rng.below(6) == 0),
+            discovery_login_calls: rng.below(5),
+            extra: rng.below(3),
+            proxy: [0, 0, 0, 1, 1, 2][rng.index(6)],
+            tls: u64::from(rng.below(3) == 0),
+            auto_join: u64::from(rng.below(8) == 0),
+            last_founder: [0, 0, 0, 0, 0, 1, 2, 3][rng.index(8)],
+            first_routine: rng.between(1, 7),
+            second_routine: if rng.below(4) == 0 { rng.between(1, 7) } else { 0 },
+            error_cases: u64::from(rng.below(5) == 0),
+            dead_addresses: u64::from(rng.below(8) == 0),
+            delay_min_us: [50, 200, 1000][rng.index(3)],
+            delay_mean_us: [100, 1000][rng.index(2)],
+            disk_op_us: rng.between(5, 50),
+            disk_sync_us: [100, 1000, 8000][rng.index(3)],
+            // Less than the timeout of a watch at a discovery service, which would hide a missed event.
+            liveness_ms: 15_000,
+            ..Self::default()
+        };
+        if rng.below(4) > 0 {
+            options.draw_bootstrap_faults(rng);
+        }
+        options.normalized()
+    }
+
+    fn draw_bootstrap_faults(&mut self, rng: &mut SimRng) {
+        // Founders with `-auto-join` listen for longer.
+        self.safety_ms = rng.between(600, 2000) + 1500 * self.auto_join;
+        // A member notices a lost response only at the timeout, and its backoff may have grown by then.
+        self.liveness_ms = 120_000;
+        self.triggers = rng.below(7);
+        self.trigger_length_ms = [20, 100, 300][rng.index(3)];
+        self.http_fail_ppm = zero_or_one_of([20_000, 50_000, 200_000, 500_000], rng);
+        self.slow_ppm = zero_or_one_of([100, 1000, 1000, 5000], rng);
+        self.loss_ppm = zero_or_one_of([1000, 1000, 10_000, 30_000], rng);
+        self.sync_error_ppm = zero_or_one_of([0, 0, 3000, 20_000], rng);
+        self.sync_error_kills = rng.below(2);
+        self.resolves_dials = rng.below(2);
+    }
+
+    /// Turns off the options that do not apply to the source of the member list.
+    pub(super) const fn normalize_bootstrap(&mut self) {
+        // A surplus member, a proxy, a misconfigured process, a discovery service and two newcomers.
+        self.spares = 6;
+        if self.discovery > 0 {
+            (self.srv, self.auto_join) = (0, 0);
+        } else {
+            (self.discovery_v3, self.real_service, self.extra) = (0, 0, 0);
+        }
+        if self.discovery_v3 == 0 || self.real_service > 0 {
+            self.discovery_login_calls = 0;
+        }
+        if self.last_founder > 1
+            && (self.members < 3 || self.discovery + self.srv + self.auto_join > 0)
+        {
+            self.last_founder = 0;
+        }
+    }
+}

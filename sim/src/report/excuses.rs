@@ -1,0 +1,108 @@
+//! Everything that an oracle lets pass or cannot decide. Each excuse has a ceiling, because a bug could
+//! hide behind one that has become common.
+
+macro_rules! excuses {
+    ($($(#[doc = $doc:literal])+ $name:ident: $ceiling:literal,)+) => {
+        /// Why a check has no verdict. [`Stats::excuse`](super::stats::Stats::excuse) counts it.
+        #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+        pub enum Excuse {
+            $($(#[doc = $doc])+ $name,)+
+        }
+
+        impl Excuse {
+            /// The highest percentage of a world's runs that may need this excuse.
+            pub const fn ceiling(self) -> u64 {
+                match self {
+                    $(Self::$name => $ceiling,)+
+                }
+            }
+        }
+    };
+}
+
+excuses! {
+    /// A history is too complex for the budget of the linearizability checker.
+    Undecided: 1,
+    /// No voter has intact data, so only a backup could help. The run has no liveness phase.
+    AllDataLost: 1,
+    /// A forced start has dropped committed entries that no running member had. The oracles that need
+    /// the earlier history end.
+    Fork: 6,
+    /// All members have returned from volume snapshots. The same oracles end.
+    Rollback: 20,
+    /// A last phase has damaged a member or lost the quorum on purpose, so only its own checks continue.
+    OraclesEnded: 65,
+    /// A member on an older copy of its data has broken a promise, because no peer could tell it of the
+    /// loss. The first consequence ends the run.
+    UndetectedLoss: 2,
+    /// The operator has interrupted a wiped founder, which cannot tell unreachable peers from lost ones.
+    FoundingInterrupted: 4,
+    /// The membership has changed so much that a damaged member finds no quorum, and counts as lost.
+    OutdatedRoster: 3,
+    /// A removed pod cannot learn that, because all peers that it knows were removed too.
+    OutlivedPeers: 2,
+    /// An interrupted reset of a log needs a quorum that is gone, so the operator takes over.
+    ResetWithoutQuorum: 2,
+    /// A pending removal has cost the healthy members their quorum, so the operator takes over.
+    LateRemoval: 2,
+    /// A late effect of a fault has restarted a member or changed the term during a last phase.
+    OperationsDisturbed: 1,
+    /// A snapshot has overtaken the operator's request, whose result is therefore unknown.
+    RequestOvertaken: 1,
+    /// Snapshots have copied or replaced a diverged state.
+    DivergenceCopied: 6,
+    /// A v2 key has expired early, because a wall clock stepped while the next leader was down.
+    EarlyTtl: 5,
+    /// A lease is overdue, because the leader's log was stuck.
+    LateLease: 1,
+    /// All attempts to renew a lease have timed out while all disks were slow.
+    RenewalsTimedOut: 2,
+    /// A leader has stayed despite a slow disk, because the network made its commits slow too.
+    SlowLeader: 1,
+    /// A view lacks the name of a member that has not started, because etcd's snapshots omit it.
+    MissingName: 18,
+    /// Distant members count as current, because corruption checks never let the log rest.
+    ChecksInFlight: 2,
+    /// A member repairs a file without damage, after a lost directory or a damaged download.
+    IndirectDamage: 10,
+    /// A start is not compared with `verify`: it may misread, lack memory, or await a restore.
+    UnverifiedStart: 50,
+    /// A member is restarted to find its damage, because its scrubber would take an hour.
+    HiddenDamage: 10,
+    /// A first start is refused, because a lookup has failed or returned wrong records.
+    RefusedAfterLookup: 20,
+}
+
+/// How often a batch of runs may exceed a ceiling by chance.
+const FALSE_ALARM_RATE: f64 = 1e-6;
+
+impl Excuse {
+    /// Whether `excused` of `runs` random runs show that the true share is above the ceiling.
+    ///
+    /// A small batch often exceeds a ceiling by chance. The Chernoff bound limits that probability, so
+    /// the margin shrinks as the batch grows.
+    pub fn exceeds_ceiling(self, excused: u64, runs: u64) -> bool {
+        let ceiling = self.ceiling() as f64 / 100.0;
+        let surprise = |count: u64, share: f64| match count {
+            0 => 0.0,
+            _ => count as f64 * (count as f64 / runs as f64 / share).ln(),
+        };
+        excused * 100 > self.ceiling() * runs
+            && surprise(excused, ceiling) + surprise(runs - excused, 1.0 - ceiling)
+                > -FALSE_ALARM_RATE.ln()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::Excuse;
+
+    #[test]
+    fn margin_of_a_ceiling_shrinks_with_more_runs() {
+        for (runs, allowed, too_many) in [(4, 2, 4), (300, 15, 17), (50_000, 600, 630)] {
+            assert!(!Excuse::Undecided.exceeds_ceiling(0, runs));
+            assert!(!Excuse::Undecided.exceeds_ceiling(allowed, runs));
+            assert!(Excuse::Undecided.exceeds_ceiling(too_many, runs));
+        }
+    }
+}

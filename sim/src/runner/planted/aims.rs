@@ -1,0 +1,76 @@
+//! Where to look for each planted bug. Drawing a seed's options is free, but its run takes a second.
+
+use quorate_core::planted::Bug::{self, *};
+
+use crate::options::{Firewall, Options, Outage};
+use crate::worlds::WorldKind;
+
+/// The world whose runs must find a bug.
+pub const fn world_of(bug: Bug) -> WorldKind {
+    match bug {
+        FormWithMajority | IgnoreOtherList | SkipUnresolvable | FormBeforeLast | RegisterTwice
+        | KeepExpiredToken | NeverFailOver => WorldKind::Bootstrap,
+        LogSessionsAmongEtcd | CheckpointAmongEtcd | ApplyOwnRules | KeepShortTtl
+        | FinishUnasked | ReportLatestVersion | SendEmptyDatabase | OmitLeaseHeader
+        | ConvertWithoutLock => WorldKind::Migration,
+        // Only the driver calls this code, or it shows only in planned operations.
+        SkipEventAfterChunk | TrustPeerBytes | ReadyBeforePromotion | DropRemovedAtOnce => {
+            WorldKind::Shell
+        }
+        _ => WorldKind::Lockstep,
+    }
+}
+
+/// Whether a run has the features that a bug needs. Bugs that most runs find need no entry.
+pub(super) fn suits(bug: Bug, it: &Options) -> bool {
+    let has_segments = it.log_bytes > 0 && it.writes_v3();
+    let has_sick_disks =
+        it.lasting_faults > 0 && it.operations + it.divergence + it.v3_tenants == 0;
+    match bug {
+        SkipUnresolvable => it.srv > 0,
+        RegisterTwice => it.discovery > 0 && it.http_fail_ppm > 0,
+        KeepExpiredToken | NeverFailOver => it.discovery_v3 > 0,
+        FormAloneAtOnce | IgnoreEarlierCluster | ForceAtEveryStart => it.grows > 0,
+        V3WaitsForAll => it.first_death_ms > 0,
+        KeepImportedVersion => it.imported > 0,
+        IgnorePeerVersions => it.old_release_ms > 0,
+        PromoteUnasked | RefuseForwardedPromotion => it.manual_learners > 0,
+        PromoteUnreachable => Firewall::of(it) == Some(Firewall::BeforeJoiner),
+        RemoveDespiteLinks => Firewall::of(it) == Some(Firewall::BetweenVoters),
+        ReplaceRunningMember
+        | ReplaceBeforeListening
+        | GrowBeforeFounders
+        | JoinAfterRefusal
+        | KeepNestedSetAside => it.auto_joins(),
+        JoinAnyCluster => it.auto_joins() && it.neighbours > 0,
+        ReadyBeforePromotion | DropRemovedAtOnce => it.routines > 0,
+        WaitDespiteAllLogs | IgnoreNewerLog => Outage::of(it) == Some(Outage::Rollback),
+        LeadWithStalledDisk | ResignAmongSlowDisks | ExpireWhileRenewing => has_sick_disks,
+        HealthyWhileRetrying | RetryWithoutPause | NeverRetrySpare => it.full_mean_ms > 0,
+        ForwardWhileFull => it.full_mean_ms > 0 && it.value_bytes >= 1000,
+        IgnoreFailedDirSync => it.dir_sync_error_ppm >= 3000,
+        StartEmptyWithoutLog | IgnoreLostLogEnd | IgnoreLostDirectory => it.file_losses > 0,
+        IgnoreFullDiskInSegment => has_segments && it.full_mean_ms > 0,
+        ForgetRecordsDroppedMeanwhile
+        | RemoveSegmentsBeforeMark
+        | ResumeWithDamagedSegment
+        | OfferDamagedFileAgain
+        | FetchFromFormerLeader => has_segments,
+        RebuildWithoutAllRecords | AskForValuesOnce | TrustDamagedIndex => {
+            has_segments && it.damaged_files > 0
+        }
+        VoteAfterReset | TakeDamageForCrash | IgnoreDurableMarker | FetchNoEntries
+        | IgnoreMissingFile | ForgetResetAtRestart => it.damaged_files > 0,
+        HashOnlyKeys => it.divergence > 2,
+        OutvoteWithoutMajority | ForgetQuarantine => it.divergence > 0,
+        RenewDuringRevocation | SweepDuringApply | AdoptAfterSnapshot => it.slow_apply_ms > 0,
+        SkipCleared | SilentSnapshot => it.watchers > 0,
+        CompactedPrevKv => it.v3_streams > 0,
+        AbandonSharedLock => it.v3_lockers > 0,
+        ProclaimAfterResigning => it.v3_candidates > 0,
+        AssumeLan => it.round_trip_ms >= 400,
+        IgnorePriorities => it.priority_seed > 0,
+        TrustPeerBytes => it.changed_ppm > 0 && it.tls == 0,
+        _ => true,
+    }
+}

@@ -1,0 +1,275 @@
+//! Bootstrap runs: an operator follows the Clustering Guide, and the run ends after a few seconds.
+//!
+//! The operator starts a [`Deployment`] among faults. After them, it does one or two routines, and may
+//! try the error cases. The [`Guide`] is the only oracle.
+
+mod client;
+mod routines;
+mod supervisor;
+
+use std::sync::Arc;
+
+use base64::Engine as _;
+use base64::prelude::BASE64_STANDARD;
+use serde_json::json;
+pub(super) use supervisor::Supervisor;
+
+use super::platform::SimPlatform;
+use super::sleep::Sleep;
+use super::{MS, World, WorldState};
+use crate::environment::discovery::Discovery;
+use crate::environment::disk::FileSystem;
+use crate::oracles::guide::{Guide, NAME, Outcome, TokenState, Writes};
+use crate::report::Violation;
+use crate::report::record::Traced;
+use crate::rng::{RngStream, SimRng};
+use crate::scenario::deployment::{Deployment, Flags, Source, Spare};
+use crate::scenario::plan::Crash;
+use crate::worlds::hosts::liveness::{self, Liveness as _};
+use crate::worlds::hosts::{Hosts as _, Injector as _};
+
+const POLL_INTERVAL: u64 = 20 * MS;
+
+/// How long the other founders run without the last one. They would have formed a cluster by then.
+const LAST_FOUNDER_DELAY: u64 = 700 * MS;
+
+type Verdict<T = ()> = Result<T, Violation>;
+
+struct Operator {
+    world: World,
+    platform: SimPlatform,
+    deployment: Arc<Deployment>,
+    rng: SimRng,
+    writes: Writes,
+    /// Whether the members are still the founders.
+    has_founders: bool,
+}
+
+impl World {
+    /// Sets up the deployment, and starts its operator.
+    pub(super) fn begin_bootstrap(&self) {
+        let platform = self.client_platform().expect("the clients have a host");
+        let deployment = Arc::new(Deployment::new(self.lock().options()));
+        self.lock().install(&deployment);
+        self.begin_discovery(&platform, &deployment);
+        let rng = SimRng::new(self.lock().scenario.seed, RngStream::Routines);
+        let (world, spawner) = (self.clone(), platform.spawner.clone());
+        let mut operator = Operator {
+            world,
+            platform,
+            deployment,
+            rng,
+            writes: Writes::default(),
+            has_founders: true,
+        };
+        drop(spawner.spawn(async move {
+            let verdict = operator.run().await;
+            let state = &mut *operator.world.lock();
+            state.check(verdict);
+            state.done = true;
+            state.scheduler.wake();
+        }));
+    }
+}
+
+impl Operator {
+    async fn run(&mut self) -> Verdict {
+        let deployment = Arc::clone(&self.deployment);
+        let options = &deployment.options;
+        if !self.has_faults() {
+            self.end_faults();
+        }
+        if options.real_service > 0 {
+            self.start_service().await?;
+        }
+        self.world.lock().schedule_faults();
+        let faults_end = self.now() + options.safety_ms * MS;
+        self.start_all().await?;
+        self.write_until(faults_end).await;
+        self.end_faults();
+        if options.real_service > 0 && options.extra > 0 {
+            // Only the model shows the order of the registrations, so this process must not race.
+            self.await_outcomes().await?;
+            let host = deployment.host(Spare::Surplus);
+            self.start(
+                host,
+                deployment.founder_flags(host),
+                self.guide(|guide| guide.surplus_outcome()),
+            );
+        }
+        self.check_cluster().await?;
+        for routine in [options.first_routine, options.second_routine] {
+            self.do_routine(routine).await?;
+        }
+        if options.error_cases > 0 {
+            self.try_error_cases().await?;
+        }
+        Ok(())
+    }
+
+    /// Starts a cluster of one member, and creates the discovery token in it.
+    async fn start_service(&self) -> Verdict {
+        let deployment = &self.deployment;
+        let host = deployment.host(Spare::Service);
+        self.start(host, deployment.machines[host].flags.clone(), Outcome::Service);
+        self.await_outcomes().await?;
+        let (key, size) =
+            (deployment.token_path() + "/_config/size", deployment.options.members.to_string());
+        if let Source::V3 { .. } = deployment.source {
+            let [key, value] = [key, size].map(|text| BASE64_STANDARD.encode(text));
+            let put = json!({ "key": key, "value": value }).to_string();
+            self.request(host, "POST /v3/kv/put", &put, &[200]).await?;
+        } else {
+            self.request(host, &format!("PUT {key}"), &format!("value={size}"), &[201, 200])
+                .await?;
+        }
+        Ok(())
+    }
+
+    /// Starts the founders, the surplus member and the proxy.
+    async fn start_all(&mut self) -> Verdict {
+        let deployment = Arc::clone(&self.deployment);
+        let (options, last) = (&deployment.options, deployment.founders().end - 1);
+        let uses_model = options.discovery > 0 && options.real_service == 0;
+        let form = (options.last_founder == 3).then_some("majority");
+        let flags =
+            |host| deployment.founder_flags(host).with_optional("initial-cluster-form", form);
+        let surplus = (uses_model && options.extra > 0).then_some(deployment.host(Spare::Surplus));
+        for host in (0..last).chain(surplus) {
+            self.start(host, flags(host), Outcome::Waiting);
+        }
+        if form.is_some() {
+            self.guide(|guide| guide.on_founders(deployment.founders()));
+            self.await_outcomes().await?;
+        }
+        if options.proxy > 0 {
+            self.start(deployment.host(Spare::Proxy), deployment.proxy_flags(), Outcome::Proxy);
+        }
+        if options.last_founder == 2 {
+            self.start(last, flags(last).with("initial-cluster-token", "other"), Outcome::Waiting);
+        }
+        if options.last_founder > 0 {
+            self.write_until(self.now() + LAST_FOUNDER_DELAY).await;
+            self.world.lock().kill_process(last, Crash::Kill);
+        }
+        // The model reports the founders as they register.
+        if !uses_model {
+            self.guide(|guide| guide.on_founders(deployment.founders()));
+        }
+        self.world.lock().supervise(last, flags(last));
+        Ok(())
+    }
+
+    async fn try_error_cases(&self) -> Verdict {
+        let host = self.deployment.host(Spare::Stranger);
+        for case in self.guide(|guide| guide.error_cases()) {
+            if let Some(TokenState { size, registration }) = case.token {
+                let mut service = Discovery::for_run(
+                    &self.deployment.options,
+                    &self.deployment.token_path(),
+                    size,
+                );
+                if let Some((id, value)) = registration {
+                    service.insert(&format!("{id:x}"), value);
+                }
+                self.world.lock().discovery.model = service;
+            }
+            self.wipe(host);
+            self.start(host, case.flags, case.outcome);
+            self.await_outcomes().await?;
+        }
+        Ok(())
+    }
+
+    fn has_faults(&self) -> bool {
+        self.deployment.options.safety_ms > 0
+    }
+
+    fn end_faults(&self) {
+        let state = &mut *self.world.lock();
+        if state.healthy.is_none() {
+            let all = Vec::from_iter(0..state.member_hosts);
+            state.network.end_faults();
+            state.set_healthy(&all);
+            liveness::heal(state, &all);
+        }
+    }
+
+    fn start(&self, host: usize, flags: Flags, outcome: Outcome) {
+        self.guide(|guide| guide.outcomes[host] = outcome);
+        self.world.lock().supervise(host, flags);
+    }
+
+    /// Stops a process gracefully, and returns its flags.
+    async fn stop(&self, host: usize) -> Verdict<Flags> {
+        let flags = self.world.lock().release(host).expect("the host has a process");
+        self.wait(|state| state.is_running(host).then(|| (host, "does not stop".to_owned())))
+            .await?;
+        Ok(flags)
+    }
+
+    fn wipe(&self, host: usize) {
+        self.world.lock().hosts[host].files = FileSystem::default();
+    }
+
+    /// Waits until each process serves, or has exited for good.
+    async fn await_outcomes(&self) -> Verdict {
+        self.wait(|state| {
+            let host =
+                state.supervised().into_iter().find(|host| !state.has_reached_outcome(*host))?;
+            let outcome = match &state.supervisor().guide.outcomes[host] {
+                // Shrinking compares messages, and changes IDs.
+                Outcome::Member(_) => "Member".to_owned(),
+                other => format!("{other:?}"),
+            };
+            Some((host, format!("does not reach its outcome {outcome}")))
+        })
+        .await
+    }
+
+    /// Waits until `unmet` no longer names a host, and what it lacks.
+    async fn wait(&self, unmet: impl Fn(&mut WorldState) -> Option<(usize, String)>) -> Verdict {
+        let deadline = self.deadline();
+        loop {
+            let Some((host, detail)) = unmet(&mut self.world.lock()) else { return Ok(()) };
+            if self.now() > deadline {
+                return Err(Violation { node: Some(host), ..Violation::liveness(NAME, detail) });
+            }
+            self.sleep(POLL_INTERVAL).await;
+        }
+    }
+
+    fn guide<T>(&self, work: impl FnOnce(&mut Guide) -> T) -> T {
+        work(&mut self.world.lock().supervisor().guide)
+    }
+
+    fn members(&self) -> Vec<usize> {
+        self.guide(|guide| guide.members().map(|(host, _)| host).collect())
+    }
+
+    /// The hosts of the members, then those of the proxies.
+    fn servers(&self) -> Vec<usize> {
+        let is_proxy = |host: &usize| self.guide(|guide| guide.outcomes[*host] == Outcome::Proxy);
+        self.members()
+            .into_iter()
+            .chain((0..self.deployment.machines.len()).filter(is_proxy))
+            .collect()
+    }
+
+    fn record(&self, step: impl FnOnce() -> String) {
+        self.world.lock().record_fault(|| Traced::Step(step()));
+    }
+
+    fn now(&self) -> u64 {
+        self.world.lock().now()
+    }
+
+    /// When a step that begins now must be complete.
+    fn deadline(&self) -> u64 {
+        self.now() + self.deployment.options.liveness_ms * MS
+    }
+
+    fn sleep(&self, nanos: u64) -> Sleep {
+        Sleep::new(self.world.clone(), nanos)
+    }
+}

@@ -1,0 +1,183 @@
+//! What the operator does with a running cluster. It must work alike after each kind of bootstrap.
+
+use serde_json::json;
+
+use super::{Operator, Verdict};
+use crate::oracles::guide::Outcome;
+use crate::scenario::deployment::{Flags, Source, Spare};
+
+impl Operator {
+    /// Does the routine with this number, as the option `first_routine` lists them.
+    pub(super) async fn do_routine(&mut self, number: u64) -> Verdict {
+        let members = self.members();
+        let host = self.rng.pick(&members);
+        match (number, members.len()) {
+            (0, _) => return Ok(()),
+            (1, _) => self.restart_all().await?,
+            (3, 2..) => self.remove(host).await?,
+            (4, 3..) => self.replace(host).await?,
+            (5, 2..) => self.move_leader(host).await?,
+            (6, _) => self.force(host).await?,
+            (7, ..=3) => self.relocate().await?,
+            // A cluster whose size does not suit the routine grows instead.
+            _ => self.add(self.newcomer()).await?,
+        }
+        self.world.lock().stats.routines += 1;
+        self.check_cluster().await
+    }
+
+    async fn restart_all(&mut self) -> Verdict {
+        self.record(|| "restart all processes".to_owned());
+        for host in self.servers() {
+            let flags = self.stop(host).await?;
+            // A proxy, if there is one, must avoid the stopped member.
+            if let Some(other) = self.servers().into_iter().rfind(|other| *other != host)
+                && self.members().len() > 2
+            {
+                self.write(other).await?;
+            }
+            let flags = self.later_flags(flags);
+            self.world.lock().supervise(host, flags);
+            self.await_outcomes().await?;
+        }
+        Ok(())
+    }
+
+    /// A process with data ignores the bootstrap flags, so they may stay, go, or be wrong.
+    fn later_flags(&mut self, flags: Flags) -> Flags {
+        if flags.has("auto-join") || self.rng.below(3) == 0 {
+            return flags;
+        }
+        let flags = flags.without("initial-cluster").without("discovery");
+        match self.rng.below(4) {
+            0 => flags.with("initial-cluster", "malformed"),
+            1 => flags.with("discovery", "http://gone.local/token"),
+            2 => flags.with("discovery-srv", "empty.test"),
+            _ => flags,
+        }
+    }
+
+    async fn add(&mut self, host: usize) -> Verdict {
+        self.record(|| format!("add n{host}"));
+        self.has_founders = false;
+        let mut members = self.members();
+        let via = self.rng.pick(&members);
+        members.push(host);
+        let deployment = &self.deployment;
+        deployment.list_members(&mut self.world.lock().dns, members.clone());
+        self.wipe(host);
+        if deployment.options.auto_join == 0 {
+            let body = |host: usize| {
+                json!({ "peerURLs": deployment.machines[host].peer_urls }).to_string()
+            };
+            let is_careless = deployment.options.error_cases > 0;
+            if is_careless {
+                self.request(via, "POST /v2/members", &body(via), &[409]).await?;
+            }
+            self.request(via, "POST /v2/members", &body(host), &[201, 409]).await?;
+            if is_careless && members.len() > 2 && deployment.source != Source::Srv {
+                let outcome = Outcome::Refused(1, "member count is unequal".to_owned());
+                self.start(host, deployment.joiner_flags(host, &[via, host]), outcome);
+                self.await_outcomes().await?;
+            }
+        }
+        self.start(host, deployment.joiner_flags(host, &members), Outcome::Added);
+        Ok(())
+    }
+
+    /// Replaces all members with a new one. A proxy must follow, although its flags name only the old ones.
+    async fn relocate(&mut self) -> Verdict {
+        let old = self.members();
+        self.add(self.newcomer()).await?;
+        for host in old {
+            self.await_outcomes().await?;
+            self.remove(host).await?;
+        }
+        Ok(())
+    }
+
+    /// Removes a running member, which must exit, and again at its next start.
+    async fn remove(&mut self, host: usize) -> Verdict {
+        self.record(|| format!("remove n{host}"));
+        let flags = self.world.lock().supervisor().flags(host).expect("a member runs");
+        let id = self.id(host);
+        self.guide(|guide| guide.outcomes[host] = Outcome::Removed);
+        self.delete_member(id).await?;
+        self.await_outcomes().await?;
+        if self.deployment.options.error_cases > 0 {
+            self.start(host, flags, Outcome::Removed);
+        }
+        Ok(())
+    }
+
+    async fn delete_member(&mut self, id: u64) -> Verdict {
+        self.has_founders = false;
+        let (members, line) = (self.members(), format!("DELETE /v2/members/{id:x}"));
+        let via = self.rng.pick(&members);
+        self.request(via, &line, "", &[204, 410]).await?;
+        self.request(via, &line, "", &[410]).await.map(drop)
+    }
+
+    /// Replaces a member that has lost its data.
+    async fn replace(&mut self, host: usize) -> Verdict {
+        self.record(|| format!("wipe and replace n{host}"));
+        let id = self.id(host);
+        let flags = self.stop(host).await?;
+        self.wipe(host);
+        if flags.has("auto-join") {
+            self.start(host, flags, Outcome::Added);
+            return Ok(());
+        }
+        if self.has_founders {
+            self.start(
+                host,
+                self.deployment.founder_flags(host),
+                self.guide(|guide| guide.wiped_outcome(id)),
+            );
+            // Proxies still list the old member, so only this host has its final outcome.
+            self.wait(|state| {
+                state.supervised().contains(&host).then(|| (host, "is not refused".to_owned()))
+            })
+            .await?;
+        }
+        self.guide(|guide| guide.outcomes[host] = Outcome::Waiting);
+        self.delete_member(id).await?;
+        self.add(host).await
+    }
+
+    async fn move_leader(&self, target: usize) -> Verdict {
+        let leader = self.world.lock().hosts[target].view().and_then(|view| view.leader);
+        let is_leader = |host: &usize| leader.is_some_and(|leader| leader.0 == self.id(*host));
+        let via = self.members().into_iter().find(is_leader).unwrap_or(target);
+        let body = json!({ "targetID": self.id(target).to_string() }).to_string();
+        // A member that no longer leads responds with 412.
+        self.request(via, "POST /v3/maintenance/transfer-leadership", &body, &[200, 412])
+            .await
+            .map(drop)
+    }
+
+    /// Stops all members, and starts one with `-force-new-cluster`. It keeps its IDs and its keys.
+    async fn force(&mut self, survivor: usize) -> Verdict {
+        self.record(|| format!("continue with n{survivor} alone"));
+        self.has_founders = false;
+        // A forced member keeps only the writes that it has.
+        self.write(survivor).await?;
+        let flags = self.stop(survivor).await?;
+        for host in self.members().into_iter().filter(|host| *host != survivor) {
+            self.stop(host).await?;
+            self.guide(|guide| guide.outcomes[host] = Outcome::Waiting);
+        }
+        self.deployment.list_members(&mut self.world.lock().dns, [survivor]);
+        self.world.lock().supervise(survivor, flags.with("force-new-cluster", "true"));
+        Ok(())
+    }
+
+    fn id(&self, host: usize) -> u64 {
+        self.guide(|guide| guide.members().find(|member| member.0 == host)).expect("a member").1
+    }
+
+    fn newcomer(&self) -> usize {
+        let first = self.deployment.host(Spare::Newcomer);
+        first + usize::from(self.members().contains(&first))
+    }
+}

@@ -1,0 +1,44 @@
+//! Short runs that follow the Clustering Guide. None may have a violation.
+
+use sim::options::Options;
+use sim::report::Report;
+use sim::report::branches::{BOOTSTRAP_ONLY, Branch};
+use sim::runner::shrink::shrink;
+use sim::runner::{FailedRun, run_checked};
+use sim::scenario::Scenario;
+use sim::worlds::WorldKind;
+
+const WORLD: WorldKind = WorldKind::Bootstrap;
+const RUNS: u64 = 300;
+
+#[test]
+fn deployments_reach_their_outcomes_and_cover_discovery() {
+    let reports = run_checked(WORLD, RUNS, &|seed| WORLD.scenario(seed))
+        .unwrap_or_else(|failure| panic!("{failure}"));
+    for branch in Branch::ALL.iter().filter(|branch| branch.exemption() == Some(BOOTSTRAP_ONLY)) {
+        let runs = reports.iter().filter(|report| report.stats.branches.get(*branch) > 0).count();
+        assert!(runs as u64 >= RUNS / 100, "only {runs} runs take {branch:?}");
+    }
+}
+
+#[test]
+fn seed_reproduces_its_run_with_and_without_a_recording() {
+    for scenario in (0..20).map(|seed| WORLD.scenario(seed)) {
+        let recorded = Report { recording: Vec::new(), ..WORLD.run(&scenario, true) };
+        assert_eq!(recorded, WORLD.run(&scenario, false));
+    }
+}
+
+#[test]
+fn failing_run_names_its_command_and_shrinks_to_one_member() {
+    // No step completes within a millisecond.
+    let scenario = Scenario::with(2, Options { liveness_ms: 1, ..WORLD.options(2) });
+    let run = |scenario: &Scenario| WORLD.run(scenario, false);
+    let text = FailedRun(WORLD, run(&scenario)).to_string();
+    assert!(
+        text.ends_with("cargo run -p sim -- replay --world bootstrap 2 --set liveness_ms=1"),
+        "{text}"
+    );
+    let shrunk = shrink(&scenario, &run, 200, &mut |_| {}).expect("it fails").scenario;
+    assert_eq!((shrunk.options.members, shrunk.plan.faults.len()), (1, 0));
+}
