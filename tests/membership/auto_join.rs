@@ -191,7 +191,7 @@ fn empty_majority_waits_and_names_the_remedy() {
 
 #[test]
 fn empty_founders_join_a_forced_member_that_is_no_founder() {
-    let mut cluster = form(Cluster::new(4));
+    let mut cluster = form(Cluster::new(4).with_flags(&["-initial-cluster-token=own"]));
     cluster.start(3);
     await_voter(&mut cluster, 3);
     (0..3).for_each(|member| wipe(&mut cluster, member));
@@ -243,8 +243,13 @@ fn empty_founders_join_a_forced_member_without_a_srv_record() {
     let records = [0, 1].map(|member| ("infra.example.test", port(member)));
     dns.set_srv("_etcd-server._tcp.example.test", &records);
     dns.set_host("infra.example.test", &[cluster.host()]);
-    let flags =
-        ["-auto-join", "-discovery-srv=example.test", "-discovery-srv-resolver", &dns.address()];
+    let flags = [
+        "-auto-join",
+        "-initial-cluster-token=own",
+        "-discovery-srv=example.test",
+        "-discovery-srv-resolver",
+        &dns.address(),
+    ];
     (0..3).for_each(|member| cluster.start_with_args(member, &flags));
     cluster.await_member(0);
     cluster.put(0, "/key", "kept");
@@ -331,7 +336,14 @@ fn seed_restores_nothing_beside_a_cluster_that_has_removed_its_founder() {
     fs::remove_dir_all(cluster.data_dir(0)).expect("the directory is removed");
     let seed = restore_command(&cluster, 0, &backup).arg("-seed").output().unwrap();
     assert!(String::from_utf8_lossy(&seed.stdout).contains("awaits its founders"), "{seed:?}");
+    // With the default token, another deployment may have got the address.
     cluster.start(0);
+    cluster.await_log(0, "these addresses may have been reused");
+    assert_eq!(list_members(&cluster, 1).len(), 1);
+    cluster.kill(0);
+    let mut join = clean_command(binary());
+    join.args(["join", "-endpoints", &cluster.url(1, "")]).args(cluster.command(0).get_args());
+    cluster.start_with(0, join);
     await_voter(&mut cluster, 0);
 }
 

@@ -140,8 +140,9 @@ impl Raft {
             return;
         }
         let can_vote =
-            // The request is a repeat, so the response may have been lost.
-            self.vote == Some(from)
+            // The request is a repeat, so the response may have been lost. But a pre-vote precedes the vote:
+            // this candidate has forgotten its campaign, and must not win the term a second time.
+            self.vote == Some(from) && !pre
             // One vote in each term means one leader. A term that has its leader needs no other.
             || self.vote.is_none() && self.leader.is_none()
             // A pre-vote is about a later term, in which this member has not voted.

@@ -30,6 +30,7 @@ pub fn decide(facts: &Facts) -> Decision {
         Facts::Restart { own_url, has_moved_unannounced } => {
             restart(*own_url, *has_moved_unannounced)
         }
+        Facts::Force { own_url: OwnUrl::Unheard, .. } => Wait(WaitCause::FirstResponses),
         Facts::Force { own_url, may_restart, survivors, is_peer_forced, has_listened } => {
             // The cluster works, and forcing would split it.
             if let Some(peer) = survivors.iter().position(|it| has_quorum(it, survivors)) {
@@ -94,7 +95,7 @@ fn has_quorum(peer: &Survivor, all: &[Survivor]) -> bool {
 /// and remove the others. So it restarts as usual, if an ordinary start would.
 fn decline_force(peer: usize, own_url: OwnUrl, may_restart: bool) -> Decision {
     if may_restart && own_url != OwnUrl::SameMember {
-        restart(own_url, false)
+        Decision::Restart
     } else {
         Refuse(RefusalCause::PeersHaveQuorum(peer))
     }

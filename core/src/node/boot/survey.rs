@@ -126,7 +126,7 @@ impl Survey {
     fn update_targets(&mut self, now: Instant) {
         let mut targets = match &self.role {
             Role::Restarter(restarter) => restarter.targets(),
-            Role::Forcer(forcer) => forcer.targets(),
+            Role::Forcer(forcer) => forcer.targets(&self.seen),
             Role::Joiner(joiner) => joiner.targets(),
             Role::Applicant(applicant, _) => applicant.targets(),
             Role::Founder(_) | Role::HastyFounder => Vec::new(),
@@ -205,6 +205,11 @@ impl Survey {
             (Role::Joiner(joiner), _) => joiner.remember(url, &report),
             (Role::Forcer(forcer), Query::Members | Query::Confirmed) => {
                 forcer.remember(url, &report)
+            }
+            // The peers get their whole time after this.
+            (Role::Forcer(_), Query::Identity) => {
+                self.ticks = 0;
+                self.poll.schedule_round(now);
             }
             (Role::Applicant(applicant, _), Query::Place) => {
                 applicant.remember(now, url, &report);

@@ -9,8 +9,10 @@
 //!   and its requests have their responses. It waits at most an election timeout for that.
 //! - So does a removed member, but only after a second, in which its peers can learn of the commit.
 
+use std::collections::BTreeSet;
+
 use quorate_core::Node;
-use quorate_core::base::id::MemberId;
+use quorate_core::base::id::{CallId, MemberId};
 use quorate_core::base::note::Note;
 use quorate_core::base::time::{Duration, Instant};
 use quorate_core::interface::v3::NodeRequest;
@@ -41,6 +43,8 @@ pub(super) struct LeadershipTransfer {
     /// The first term in which it has led since then. It hands over only in that term.
     handover_term: Option<u64>,
     is_port_open: bool,
+    /// The tasks that have failed on a damaged value, and have not succeeded since.
+    failed_tasks: BTreeSet<CallId>,
     /// The members whose removal was requested from this member.
     removals: Vec<MemberId>,
     /// The term in which the member has led since the previous wake.
@@ -55,6 +59,8 @@ impl LeadershipTransfer {
     pub(super) fn on_input(&mut self, process: &Observer, input: &Input) {
         match input {
             Input::Stop => self.stopped_at = self.stopped_at.or(Some(process.now)),
+            Input::TaskFailed { call, .. } => drop(self.failed_tasks.insert(*call)),
+            Input::Computed { call, .. } => drop(self.failed_tasks.remove(call)),
             Input::ClientPort { is_open } => self.is_port_open = *is_open,
             Input::Link { event: LinkEvent::SaysRemoved, .. } if process.state.is_some() => {
                 self.removed_at = self.removed_at.or(Some(process.now));
@@ -171,8 +177,10 @@ impl LeadershipTransfer {
             let Note::Transferring { to } = *note else { continue };
             let leaves =
                 self.stopped_at.or(self.removed_at).is_some() || self.removals.contains(&step.id());
-            let is_sick =
-                self.lacks_space || step.may_be_full || step.stalled_term == self.led_term;
+            let is_sick = self.lacks_space
+                || !self.failed_tasks.is_empty()
+                || step.may_be_full
+                || step.stalled_term == self.led_term;
             ensure!(
                 step,
                 self.is_asked

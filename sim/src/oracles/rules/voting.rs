@@ -130,7 +130,7 @@ fn check_request(
     } else if is_later && has_lease && !transfer {
         None
     } else {
-        let is_free = is_later || vote == Some(request.from) || vote.or(leader).is_none();
+        let is_free = is_later || vote == Some(request.from) && !pre || vote.or(leader).is_none();
         if is_later && !pre {
             (term, vote) = (request.term, None);
         }

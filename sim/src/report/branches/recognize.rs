@@ -115,6 +115,9 @@ impl BootObserver {
         for output in outputs {
             match output {
                 Output::Note(note) => self.on_note(machine, note, counts),
+                Output::Notice(notice @ Notice::FoundersMissing { .. }) => {
+                    self.on_note(machine, &notice.clone().into(), counts);
+                }
                 Output::Notice(Notice::FormingBlocked { .. }) => {
                     counts.count(Branch::WaitForUnlistedMember);
                 }

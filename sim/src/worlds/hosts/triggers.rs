@@ -63,7 +63,7 @@ impl<'a> HostEvent<'a> {
                 ..Self::new("note", "").with_variant(note)
             },
             // Both waits are the same moment of a start, so a fault needs only one kind of event.
-            Output::Notice(Notice::FormingBlocked { .. }) => {
+            Output::Notice(Notice::FoundersMissing { .. } | Notice::FormingBlocked { .. }) => {
                 static WAIT: Note = Note::WaitingToForm { missing: Vec::new() };
                 Self::new("note", "").with_variant(&WAIT)
             }

@@ -134,10 +134,15 @@ impl Forcer {
         }
     }
 
-    pub(super) fn targets(&self) -> Vec<Target> {
-        let both = |url: &Url| [Query::Members, Query::Confirmed].map(|query| (query, url.clone()));
-        let own = self.fallback.iter().flat_map(Restarter::targets);
-        self.peers.keys().flat_map(both).chain(own).collect()
+    /// The own URLs come first, so that a quorum ends the start at once.
+    pub(super) fn targets(&self, seen: &Observations) -> Vec<Target> {
+        let mut targets = self.fallback.as_ref().map(Restarter::targets).unwrap_or_default();
+        if targets.iter().all(|own| matches!(seen.reports.get(own), Some(Some(_)))) {
+            let both =
+                |url: &Url| [Query::Members, Query::Confirmed].map(|query| (query, url.clone()));
+            targets.extend(self.peers.keys().flat_map(both));
+        }
+        targets
     }
 
     pub(super) fn remember(&mut self, url: &Url, report: &PeerReport) {

@@ -40,9 +40,9 @@ impl Operator<'_> {
         Ok(())
     }
 
-    /// Lets the wiped founder of a grown cluster form a second one behind a partition. It must exit
-    /// once the partition heals, and again at its next start, which no peer reaches. Returns whether
-    /// the cluster still has a quorum.
+    /// Lets the wiped founder of a grown cluster form a second one behind a partition. If the others
+    /// are a majority, it must exit once the partition heals, and again at its next start, which no
+    /// peer reaches. Otherwise it must keep serving. Returns whether the cluster still has a quorum.
     pub(super) fn duplicate_cluster(&mut self) -> Result<bool, Failure> {
         let founder = initial_id(&self.world.options, 0);
         let peers: Vec<usize> = self.hosts.iter().copied().filter(|host| *host != 0).collect();
@@ -64,12 +64,14 @@ impl Operator<'_> {
         })?;
         self.world.network.heal_all();
         let refusals = |world: &World| world.stats.branches.get(Branch::RefuseSecondCluster);
+        if peer_voters <= voters / 2 {
+            self.sleep(QUIET_TIME)?;
+            expect("the exits for a minority", &refusals(self.world), &0)?;
+            return Ok(false);
+        }
         self.wait_until("the second cluster to stop", |world| refusals(world) == 1)?;
         self.start_isolated(0);
         self.wait_until("its restart to be refused", |world| refusals(world) == 2)?;
-        if peer_voters <= voters / 2 {
-            return Ok(false);
-        }
         // The recovery that follows starts from a leader among the peers.
         self.wait_until("a leader", |world| peers.iter().any(|host| world.is_leader(*host)))?;
         self.epochs = self.world.epochs(&peers);
