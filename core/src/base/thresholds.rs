@@ -159,6 +159,11 @@ thresholds! {
     UnsavedSegments = 16,
     /// The damaged files that one checkpoint replaces. New values stay on the heap until it ends.
     RepairedSegments = 32,
+
+    // Checkpoints.
+    /// Writes wait for a checkpoint once this many bytes are unsaved, however large the memory is.
+    /// They wait for a whole checkpoint, which must end well before their timeout.
+    UnsavedBytes = 256 << 20,
 }
 
 /// The value of each [`Threshold`] in one process, and a mark for each path that it has taken. Clones

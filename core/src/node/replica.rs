@@ -385,7 +385,8 @@ impl Replica {
 
     /// Proposes the writes and the membership change that clients are waiting for.
     fn propose_requests(&mut self, now: Now, fx: &mut Effects<'_>) {
-        for message in self.clients.forwarded.release(&self.cx) {
+        let backpressure = self.snapshots.backpressure(&self.cx);
+        for message in self.clients.forwarded.release(&self.cx, backpressure) {
             self.step_raft(message, fx);
         }
         let Self { cx, log, peers, clients, expiry, data_loss, .. } = self;
@@ -393,7 +394,7 @@ impl Replica {
         // Nothing repeats a proposal that is lost with its connection. And without a stream, each would
         // need a request of its own, for which only a few can queue.
         if !data_loss.will_reconnect() && !cx.awaits_leader_stream() {
-            clients.proposals.propose(cx, log, stamp_ttl, fx);
+            clients.proposals.propose(cx, log, backpressure, stamp_ttl, fx);
         }
         clients.promotions.send(cx, now, &mut clients.conf_changes, fx);
         clients.conf_changes.propose(cx, log, peers, fx);

@@ -4,7 +4,8 @@ use alloc::string::String;
 use alloc::vec::Vec;
 
 use super::Replica;
-use super::disk::snapshots;
+use super::disk::durable_log::is_growing_entry;
+use super::disk::snapshots::{self, Backpressure};
 use super::membership::migration;
 use super::membership::peers::Admission;
 use super::membership::promote;
@@ -122,7 +123,15 @@ impl Replica {
             return self.peers.refuse(&self.cx, from, cause.into(), fx);
         }
         self.peers.record_peer_ack(&mut self.cx, &message);
-        if let Some(message) = self.clients.forwarded.hold(&self.cx, message) {
+        let backpressure = self.snapshots.backpressure(&self.cx);
+        if backpressure == Backpressure::Replication
+            && let Body::Append { entries, .. } = &message.body
+            && entries.iter().any(is_growing_entry)
+        {
+            // The leader sends these entries again, as after any loss.
+            return;
+        }
+        if let Some(message) = self.clients.forwarded.hold(&self.cx, message, backpressure) {
             self.step_raft(message, fx);
         }
     }

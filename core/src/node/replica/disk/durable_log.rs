@@ -373,15 +373,14 @@ impl DurableLog {
         from: MemberId,
         entries: &mut Vec<Entry>,
     ) {
-        let grows = |entry: &Entry| entry.kind == EntryKind::Normal && grows_store(&entry.data);
         // A full follower refuses such a request itself. So its report is outdated, and must not make
         // its client wait for a timeout.
-        self.full_peers.withdraw_if(from, || entries.iter().any(grows));
+        self.full_peers.withdraw_if(from, || entries.iter().any(is_growing_entry));
         if entries.pop_if(|entry| entry.data.is_empty()).is_some() {
             self.full_peers.record(cx, from);
         }
         if self.full_peers.are_needed(cx, self.must_shrink(cx)) {
-            entries.retain(|entry| !grows(entry));
+            entries.retain(|entry| !is_growing_entry(entry));
         }
     }
 
@@ -414,8 +413,13 @@ impl DurableLog {
     }
 }
 
-/// Whether an entry writes a client's key, or grants a lease.
-fn grows_store(data: &Bytes) -> bool {
+/// Whether an entry has a request that [grows the store](grows_store).
+pub(crate) fn is_growing_entry(entry: &Entry) -> bool {
+    entry.kind == EntryKind::Normal && grows_store(&entry.data)
+}
+
+/// Whether a request writes a client's key, or grants a lease.
+pub(crate) fn grows_store(data: &Bytes) -> bool {
     match EntryRequest::decode(data) {
         Ok(EntryRequest::V2(command)) => {
             matches!(command.verb, Verb::Put | Verb::Post)

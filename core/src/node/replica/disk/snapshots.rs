@@ -8,6 +8,7 @@
 //! One job runs at a time. Encoding and decoding run outside the event loop. A snapshot is valid
 //! for recovery only once its *mark*, a record in the WAL, is durable.
 
+mod backlog;
 mod convert;
 mod damage;
 mod download;
@@ -49,6 +50,8 @@ use crate::storage::checkpoint::{
 use crate::storage::dump::StateSnapshot;
 use crate::storage::snap::{SnapshotDir, SnapshotEncoder, SnapshotWriter};
 use crate::storage::wal::SnapshotMark;
+use backlog::Backlog;
+pub(crate) use backlog::Backpressure;
 use convert::ConversionStage;
 use download::Download;
 use etcd_upload::EtcdUploads;
@@ -74,6 +77,7 @@ pub(crate) struct Snapshots {
     /// The last entry whose bytes were counted, and the bytes of all entries so far.
     counted_index: u64,
     applied_bytes: u64,
+    backlog: Backlog,
     schedule: SnapshotSchedule,
     reserve: CheckpointReserve,
     retention: LogRetention,
@@ -175,6 +179,7 @@ impl Snapshots {
             unmapped: Vec::new(),
             counted_index: applied,
             applied_bytes: 0,
+            backlog: Backlog::default(),
             schedule: SnapshotSchedule::new(due),
             reserve: CheckpointReserve::default(),
             retention: LogRetention::new(due),
@@ -205,6 +210,7 @@ impl Snapshots {
         self.newest = Some(SavedSnapshot { last, conf, catalog: catalog.map(Arc::new) });
         self.dropped = dropped;
         self.unmapped.clear();
+        self.backlog.saved_bytes = self.applied_bytes;
         state
     }
 

@@ -19,6 +19,7 @@ use crate::base::id::{CallId, LogId};
 use crate::base::note::Note;
 use crate::base::retry::Retry;
 use crate::base::time::Instant;
+use crate::config::Bounds;
 use crate::interface::Task;
 use crate::internal::{Effects, NodeTask};
 use crate::node::replica::context::Context;
@@ -55,7 +56,7 @@ pub(super) struct SnapshotSchedule {
     /// The applied index at which a small snapshot is due.
     due: u64,
     /// The bytes of all applied entries when the last snapshot began.
-    applied_bytes: u64,
+    pub(super) applied_bytes: u64,
     /// Bytes of the last snapshot file.
     size: u64,
     /// Bytes of its segments.
@@ -65,7 +66,7 @@ pub(super) struct SnapshotSchedule {
     /// Bytes of the records that were dropped since.
     dropped_bytes: u64,
     /// Whether the last attempt has failed for lack of space or descriptors.
-    has_failed: bool,
+    pub(super) has_failed: bool,
     /// Whether it was for lack of space, and that is likely to hold still.
     lacks_space: bool,
     /// `None` unless the disk is full.
@@ -122,6 +123,11 @@ impl SnapshotSchedule {
     /// Bytes of the entries since the last snapshot if a newer one has failed, otherwise 0.
     pub(super) const fn unsaved_bytes(&self, applied_bytes: u64) -> u64 {
         if self.has_failed { applied_bytes - self.applied_bytes } else { 0 }
+    }
+
+    /// The bytes of entries after which the next snapshot is due.
+    pub(super) fn interval_bytes(&self, bounds: &Bounds) -> u64 {
+        bounds.log_bytes.max(self.size)
     }
 
     pub(super) const fn is_cleaning_up(&self) -> bool {
@@ -314,7 +320,7 @@ impl Snapshots {
         let schedule = &self.schedule;
         let index = cx.raft.applied_index();
         let grown = self.applied_bytes - schedule.applied_bytes;
-        let is_log_large = grown >= bounds.log_bytes.max(schedule.size);
+        let is_log_large = grown >= schedule.interval_bytes(bounds);
         let is_small_snapshot = schedule.size + schedule.segment_bytes <= bounds.small_snapshot;
         let due = is_small_snapshot && index >= schedule.due;
         cx.bounds_reached.log_bytes |= is_log_large && !due;
@@ -354,7 +360,7 @@ impl Snapshots {
     /// Whether a checkpoint would free much more than it writes.
     fn can_free_space(&self, cx: &Context) -> bool {
         let schedule = &self.schedule;
-        let threshold = cx.config.bounds.log_bytes.max(schedule.size);
+        let threshold = schedule.interval_bytes(&cx.config.bounds);
         let excess = schedule.dropped_bytes.saturating_sub_signed(schedule.garbage_budget);
         let obsolete = self.files.obsolete_bytes();
         // A member that is not ready may hold the segments of a transfer that will resume. A
@@ -403,7 +409,7 @@ impl Snapshots {
         let rewrite = if self.schedule.has_failed || is_urgent(&cx.raft) {
             0
         } else {
-            (bounds.log_bytes.max(self.schedule.size) * 2) >> self.schedule.halvings
+            (self.schedule.interval_bytes(bounds) * 2) >> self.schedule.halvings
         };
         let sizes = CheckpointLimits { segment: bounds.segment_bytes(), rewrite };
         let catalog = self.catalog().cloned().unwrap_or_default();

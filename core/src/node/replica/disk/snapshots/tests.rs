@@ -1,5 +1,6 @@
 //! Tests a whole member that receives snapshots from etcd, and sends them to etcd.
 
+mod backpressure;
 mod harness;
 
 use alloc::format;

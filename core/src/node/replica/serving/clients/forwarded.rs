@@ -1,47 +1,81 @@
-//! Holds the proposals that followers forward during a leadership transfer.
+//! Holds the proposals that followers forward during a leadership transfer, or under backpressure.
 //!
 //! If the transfer succeeds, the followers offer them to the next leader. If it fails, the term
 //! continues, so the followers cannot know that their proposals were not appended.
 
+use alloc::collections::VecDeque;
 use alloc::vec::Vec;
 use core::mem;
 
 use serde::{Deserialize, Serialize};
 
+use crate::base::time::Instant;
 use crate::node::replica::context::Context;
+use crate::node::replica::disk::durable_log::is_growing_entry;
+use crate::node::replica::disk::snapshots::Backpressure;
 use crate::raft::{Body, Message};
 use crate::state::entry::redactor::Redactor;
 
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub(crate) struct HeldProposals {
-    messages: Vec<Message>,
+    held: VecDeque<HeldProposal>,
     bytes: usize,
+}
+
+#[derive(Clone, Debug, Serialize, Deserialize)]
+struct HeldProposal {
+    message: Message,
+    bytes: usize,
+    /// By then, the follower has failed the request.
+    deadline: Instant,
 }
 
 impl HeldProposals {
     /// Returns the message, unless it must wait. The leader holds no more than it could append.
-    pub(crate) fn hold(&mut self, cx: &Context, message: Message) -> Option<Message> {
+    pub(crate) fn hold(
+        &mut self,
+        cx: &Context,
+        message: Message,
+        backpressure: Backpressure,
+    ) -> Option<Message> {
         let Body::Propose { entries } = &message.body else { return Some(message) };
-        let has_room = self.bytes < cx.config.bounds.raft.uncommitted_bytes;
-        if !cx.raft.is_transferring() || message.term > cx.raft.term() || !has_room {
+        let awaits_checkpoint = backpressure >= Backpressure::Writes
+            && cx.raft.leads()
+            && entries.iter().any(is_growing_entry);
+        if !(awaits_checkpoint || cx.raft.is_transferring()) || message.term > cx.raft.term() {
             return Some(message);
         }
-        self.bytes += entries.iter().map(|entry| entry.data.len()).sum::<usize>();
-        self.messages.push(message);
+        if self.bytes >= cx.config.bounds.raft.uncommitted_bytes {
+            // During a transfer, Raft drops it.
+            return (!awaits_checkpoint).then_some(message);
+        }
+        let bytes = entries.iter().map(|entry| entry.data.len()).sum();
+        self.bytes += bytes;
+        self.held.push_back(HeldProposal {
+            message,
+            bytes,
+            deadline: cx.now + cx.request_timeout(),
+        });
         None
     }
 
-    /// Returns the proposals to append once the transfer has failed. Drops them if it has succeeded.
-    pub(crate) fn release(&mut self, cx: &Context) -> Vec<Message> {
-        if cx.raft.is_transferring() {
-            return Vec::new();
+    /// Returns the proposals to append once the wait has ended. Drops them if another member leads.
+    pub(crate) fn release(&mut self, cx: &Context, backpressure: Backpressure) -> Vec<Message> {
+        if !cx.raft.leads() {
+            *self = Self::default();
+        } else if backpressure >= Backpressure::Writes {
+            // A checkpoint can take any time, and a late write could overwrite its client's next one.
+            while let Some(expired) = self.held.pop_front_if(|held| held.deadline <= cx.now) {
+                self.bytes -= expired.bytes;
+            }
+        } else if !cx.raft.is_transferring() {
+            return mem::take(self).held.into_iter().map(|held| held.message).collect();
         }
-        let held = mem::take(self).messages;
-        if cx.raft.leads() { held } else { Vec::new() }
+        Vec::new()
     }
 
     pub(crate) fn redact(&mut self, redactor: &Redactor) {
-        for message in &mut self.messages {
+        for HeldProposal { message, .. } in &mut self.held {
             message.for_each_data(&mut |data| redactor.redact(data));
         }
     }

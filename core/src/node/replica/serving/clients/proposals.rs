@@ -20,7 +20,8 @@ use crate::interface::{MembershipConfirmation, RequestFailure, Response};
 use crate::internal::Effects;
 use crate::node::replica::context::Context;
 use crate::node::replica::context::attempt::Attempt;
-use crate::node::replica::disk::durable_log::DurableLog;
+use crate::node::replica::disk::durable_log::{DurableLog, grows_store};
+use crate::node::replica::disk::snapshots::Backpressure;
 use crate::raft::{EntryKind, ProposeResult};
 use crate::state::cluster::record::MEMBERS_DIR;
 use crate::state::entry::redactor::Redactor;
@@ -73,6 +74,8 @@ struct PendingRequest {
     is_barrier: bool,
     /// Whether the client has given up, and only the driver waits for the response.
     is_abandoned: bool,
+    /// Whether the request grows the store. It is decoded for that only under backpressure, and once.
+    grows: Option<bool>,
     /// Bytes of existing values that the request writes again without carrying them.
     reused_bytes: u64,
 }
@@ -96,6 +99,7 @@ impl PendingRequests {
             proposed: None,
             is_barrier: false,
             is_abandoned: false,
+            grows: None,
             reused_bytes,
         };
         self.insert(id, request, draft, cx.now + cx.request_timeout());
@@ -112,6 +116,7 @@ impl PendingRequests {
             proposed: None,
             is_barrier: true,
             is_abandoned: false,
+            grows: None,
             reused_bytes: 0,
         };
         let deadline = cx.now + BARRIER_TIMEOUT + cx.config.peer_slack();
@@ -149,9 +154,12 @@ impl PendingRequests {
         &mut self,
         cx: &mut Context,
         log: &mut DurableLog,
+        backpressure: Backpressure,
         mut stamp_ttl: impl FnMut(&mut Context, EntryDraft) -> Bytes,
         fx: &mut Effects<'_>,
     ) {
+        // A full disk refuses the same writes at once, and says why.
+        let delays_growth = backpressure >= Backpressure::Writes && !log.must_shrink(cx);
         let mut delayed = 0;
         while let Some(&(id, ref draft)) = self.unproposed.get(delayed) {
             if let Some(request) = self.by_id.get(&id).filter(|request| request.is_abandoned) {
@@ -159,7 +167,11 @@ impl PendingRequests {
                 self.cancel(request.client);
                 continue;
             }
-            if draft.revokes && cx.revocations_wait_until().is_some() {
+            let awaits_checkpoint = delays_growth
+                && self.by_id.get_mut(&id).is_some_and(|request| {
+                    *request.grows.get_or_insert_with(|| grows_store(&draft.data))
+                });
+            if awaits_checkpoint || draft.revokes && cx.revocations_wait_until().is_some() {
                 delayed += 1;
                 continue;
             }

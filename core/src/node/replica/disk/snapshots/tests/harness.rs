@@ -15,7 +15,7 @@ use crate::base::time::{Duration, Instant, Now, WallTime};
 use crate::base::transfer::EtcdSnapshotOrder;
 use crate::config::{Config, Settings};
 use crate::interface::{Request, Response, View};
-use crate::internal::{Exit, Input, Output};
+use crate::internal::{Exit, Input, NodeTask, Output};
 use crate::node::Node;
 use crate::peer::etcd_transfer::{OutgoingSnapshot, TransferRequest};
 use crate::peer::members::{STATE_FORMING, STATE_HEADER};
@@ -45,6 +45,8 @@ pub(super) struct Member {
     pub(super) disk: MockDisk,
     /// How many disk operations may still run.
     pub(super) disk_budget: usize,
+    /// While checkpoints are paused, the results of their tasks.
+    paused_results: Option<Vec<Input>>,
     pub(super) view: Arc<View>,
     /// The introduction of the peer.
     pub(super) intro: Introduction,
@@ -88,6 +90,7 @@ impl Member {
             last_client: 0,
             disk,
             disk_budget: usize::MAX,
+            paused_results: None,
             view: Arc::new(View::new([])),
             intro: Introduction { server: Some(Version::new(3, 5, 30)), ..Default::default() },
             sent: Vec::new(),
@@ -127,7 +130,10 @@ impl Member {
         match output {
             Output::Disk(op) => self.disk.push(op),
             Output::Compute { call, task } => {
-                self.inputs.push(Input::Computed { call, result: task.run_without_files() });
+                let paused =
+                    self.paused_results.as_mut().filter(|_| !matches!(task, NodeTask::Apply(_)));
+                let result = task.run_without_files();
+                paused.unwrap_or(&mut self.inputs).push(Input::Computed { call, result });
             }
             Output::Listen { .. } => self.inputs.push(Input::Listening { result: Ok(()) }),
             Output::Http { call, request } if request.url.ends_with("/members") => {
@@ -151,6 +157,24 @@ impl Member {
             Output::Halt(exit) => self.exit = Some(exit),
             _ => {}
         }
+    }
+
+    pub(super) fn pause_checkpoints(&mut self) {
+        self.paused_results = Some(Vec::new());
+    }
+
+    pub(super) fn resume_checkpoints(&mut self) {
+        self.inputs.extend(self.paused_results.take().into_iter().flatten());
+        self.settle();
+    }
+
+    /// Makes a request as a new client.
+    pub(super) fn submit(&mut self, request: Request) -> ClientId {
+        self.last_client += 1;
+        let id = ClientId(self.last_client);
+        self.inputs.push(Input::Client { id, request });
+        self.settle();
+        id
     }
 
     pub(super) fn pass(&mut self, duration: Duration) {
@@ -180,10 +204,7 @@ impl Member {
 
     /// Makes a request. Fails with `no response` if the member has none yet.
     pub(super) fn request(&mut self, request: TransferRequest) -> Result<(), String> {
-        self.last_client += 1;
-        let id = ClientId(self.last_client);
-        self.inputs.push(Input::Client { id, request: Request::Transfer(request.into()) });
-        self.settle();
+        let id = self.submit(Request::Transfer(request.into()));
         match self.responses.pop_if(|(client, _)| *client == id) {
             Some((_, Response::Transfer(result))) => result,
             _ => Err("no response".into()),
