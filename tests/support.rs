@@ -17,6 +17,7 @@ pub(crate) mod corruption;
 pub(crate) mod dataset;
 pub(crate) mod dns;
 pub(crate) mod etcd;
+pub(crate) mod faulty_disk;
 pub(crate) mod generated;
 pub(crate) mod go_client;
 pub(crate) mod grpc;

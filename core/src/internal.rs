@@ -41,6 +41,7 @@ pub use crate::state::v3::keyspace::damage::{
     DamagedValue, lost_pages, record_lost_page, set_copy_source, set_damage_handler,
 };
 pub use crate::state::v3::keyspace::remap::{first_damaged_value, remap_segment};
+pub use crate::storage::wal::unreadable::mark_unreadable_log_end;
 pub use audit_quota::{AuditClass, AuditQuota};
 pub use defragment::is_defragmented;
 pub(crate) use effects::Effects;

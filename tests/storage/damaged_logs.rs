@@ -6,6 +6,7 @@ use std::path::PathBuf;
 use crate::support::binary;
 use crate::support::cluster::{Cluster, clean_command, dir_contents};
 use crate::support::corruption::{assert_verified, await_repaired, files_in, overwrite};
+use crate::support::faulty_disk::fail_reads;
 use crate::support::refusal::run;
 use crate::support::wait::wait_until;
 
@@ -161,4 +162,30 @@ fn founder_whose_log_has_lost_its_peers_does_not_act_alone() {
     (1..3).for_each(|member| cluster.start(member));
     cluster.await_ready();
     assert_keys(&cluster, 1);
+}
+
+#[test]
+fn read_error_is_damage_at_the_end_of_the_log_but_not_in_its_free_space() {
+    let mut cluster = cluster_with_keys(1);
+    cluster.kill(0);
+    // The marker is written only now and then, so after a crash it may prove nothing.
+    for file in files_in(&cluster, 0, "") {
+        if file.to_string_lossy().ends_with(".durable.wal-end") {
+            fs::remove_file(file).expect("a file is removed");
+        }
+    }
+    let (log, at) = find(&cluster, 0, KEYS - 1);
+    let free = at + (64 << 10);
+    let mut start = cluster.command(0);
+    fail_reads(&mut start, cluster.dir(), &log, at..free);
+    cluster.start_with(0, start);
+    assert!(!cluster.process(0).wait().success());
+    assert!(cluster.process(0).log().contains("the log is damaged at offset"));
+    cluster.mark_exited(0);
+
+    let mut start = cluster.command(0);
+    fail_reads(&mut start, cluster.dir(), &log, free..free + 1);
+    cluster.start_with(0, start);
+    cluster.await_ready();
+    assert_keys(&cluster, KEYS);
 }

@@ -27,6 +27,7 @@ mod replay;
 pub(crate) mod salvage;
 mod segment;
 mod spare;
+pub(crate) mod unreadable;
 mod writer;
 
 #[cfg(test)]

@@ -31,7 +31,7 @@ use crate::raft::{Entry, EntryKind, HardState};
 pub const ENTRY_OVERHEAD: u64 = 128;
 
 const ALIGNMENT: usize = 8;
-const HEADER_LEN: usize = 32;
+pub(super) const HEADER_LEN: usize = 32;
 const RECORD_HEADER_LEN: usize = 12;
 /// The smallest unit that a disk writes atomically.
 const SECTOR_LEN: usize = 512;
@@ -319,6 +319,13 @@ pub(super) fn is_torn(file: &[u8], at: u64, salt: u64) -> bool {
     let durable = bytes.get(DURABLE_OFFSET_AT..).and_then(|rest| Cursor::new(rest).u64());
     durable.is_some_and(|durable| durable <= at as u64)
         && first_bad_record(bytes, salt).is_some_and(is_unwritten)
+}
+
+/// The length of an unverified batch by its header. Without a header, it is the length of one.
+pub(super) fn claimed_len(batch: &[u8], salt: u64) -> usize {
+    let mut header = Cursor::new(batch);
+    let body = header.u64().filter(|found| *found == salt).and_then(|_| header.u32());
+    (HEADER_LEN + body.unwrap_or(0) as usize).next_multiple_of(ALIGNMENT)
 }
 
 /// Returns the extent of the first record of a batch that is not intact. `None` if only the header of

@@ -3,10 +3,12 @@
 
 use std::fs::{self, File};
 use std::io;
+use std::ops::Range;
 use std::os::unix::fs::FileExt as _;
 use std::path::Path;
 
 use bytes::Bytes;
+use quorate_core::internal::mark_unreadable_log_end;
 
 use crate::mmap;
 
@@ -38,23 +40,33 @@ pub(super) fn read(path: &Path) -> io::Result<Bytes> {
     }
 }
 
-/// Copies `len` bytes to the heap. Also returns how many of them the disk cannot read.
+/// Copies a file of `len` bytes to the heap. Also returns how many of them the disk cannot read.
 pub(crate) fn read_pages(
     len: u64,
     read_at: impl Fn(&mut [u8], u64) -> io::Result<()>,
 ) -> io::Result<(Bytes, u64)> {
+    let (mut content, unreadable) = read_or_zero(len, read_at)?;
+    mark_unreadable_log_end(&mut content, &unreadable);
+    Ok((content.into(), unreadable.iter().map(|page| page.len() as u64).sum()))
+}
+
+/// Reads `len` bytes. Also returns the pages that are zero because the disk cannot read them.
+fn read_or_zero(
+    len: u64,
+    read_at: impl Fn(&mut [u8], u64) -> io::Result<()>,
+) -> io::Result<(Vec<u8>, Vec<Range<usize>>)> {
     let mut content = vec![0; len as usize];
-    let mut bad_bytes = 0;
+    let mut unreadable = Vec::new();
     for (page, at) in content.chunks_mut(PAGE_BYTES).zip((0..).step_by(PAGE_BYTES)) {
-        match read_at(page, at) {
+        match read_at(page, at as u64) {
             Err(error) if is_disk_fault(&error) => {
                 page.fill(0);
-                bad_bytes += page.len() as u64;
+                unreadable.push(at..at + page.len());
             }
             result => result?,
         }
     }
-    Ok((content.into(), bad_bytes))
+    Ok((content, unreadable))
 }
 
 /// Writes at an offset. Returns whether that has replaced unreadable bytes by zeros.
@@ -69,12 +81,11 @@ pub(super) fn write(file: &File, bytes: &[u8], at: u64) -> io::Result<bool> {
     let (page, end) = (mmap::page_bytes() as u64, at + bytes.len() as u64);
     let start = at - at % page;
     let len = end.next_multiple_of(page).min(file.metadata()?.len()).saturating_sub(start);
-    let (pages, bad_bytes) =
-        read_pages(len, |page, offset| file.read_exact_at(page, start + offset))?;
-    if bad_bytes == 0 {
+    let (mut pages, unreadable) =
+        read_or_zero(len, |page, offset| file.read_exact_at(page, start + offset))?;
+    if unreadable.is_empty() {
         return Err(error);
     }
-    let mut pages = Vec::from(pages);
     pages.resize(len.max(end - start) as usize, 0);
     pages[(at - start) as usize..][..bytes.len()].copy_from_slice(bytes);
     file.write_all_at(&pages, start).map(|()| true)
