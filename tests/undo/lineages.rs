@@ -226,3 +226,22 @@ fn history_continues_after_a_gap_only_if_the_cluster_has_not_forked() {
         assert_prints(&cluster, "history k --from archive --rev 4", 0, "second");
     }
 }
+
+#[test]
+fn restore_picks_the_newest_state_in_the_layout_of_the_package() {
+    let cluster = Cluster::started(1);
+    put(&cluster, "k", "daily");
+    run(&cluster, "backup -to-dir backups", 0);
+    let mut follower = follow(&cluster, "");
+    await_stored(&cluster);
+    put(&cluster, "k", "continuous");
+    await_stored(&cluster);
+    follower.kill();
+    let backups = cluster.dir().join("backups");
+    fs::rename(archive(&cluster), backups.join("continuous")).expect("a directory is moved");
+    assert_prints(&cluster, "restore -check -from backups", 0, "revisions 2 to 3");
+
+    put(&cluster, "k", "next day");
+    run(&cluster, "backup -to-dir backups", 0);
+    assert_prints(&cluster, "restore -check -from backups", 0, &files(&backups, ".backup")[1]);
+}

@@ -16,6 +16,9 @@ use super::{BackupHeader, refusals};
 use crate::base::error::Refusal;
 use crate::base::time::rfc3339::Rfc3339;
 
+/// The Debian package keeps the continuous backup in this subdirectory of the scheduled ones.
+const CONTINUOUS_DIR: &str = "continuous";
+
 /// The path of something that can be restored.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum BackupSource {
@@ -29,11 +32,36 @@ pub enum BackupSource {
 #[derive(Debug)]
 pub struct DirContents {
     path: String,
-    continuous: Vec<(LineageDir, Archive)>,
+    continuous: Vec<ContinuousBackup>,
     /// The path and the header of the newest scheduled backup of each lineage.
     scheduled: BTreeMap<Lineage, (String, BackupHeader)>,
     /// The path of the newest scheduled backup. It may be damaged, which must not go unnoticed.
     newest: Option<String>,
+}
+
+/// One lineage of a continuous backup.
+#[derive(Debug)]
+struct ContinuousBackup {
+    /// The follower's `-to-dir`.
+    root: String,
+    dir: LineageDir,
+    archive: Archive,
+}
+
+impl ContinuousBackup {
+    /// Reads the lineages in `root` that have any files.
+    fn all<D: ArchiveFiles>(root: &str, open: impl Fn(&str) -> D) -> Result<Vec<Self>, Refusal> {
+        let mut all = Vec::new();
+        for dir in LineageDir::all(&open(root))? {
+            let archive = scan(&open(&dir.path(root)))?;
+            all.extend(archive.has_files().then(|| Self { root: root.into(), dir, archive }));
+        }
+        Ok(all)
+    }
+
+    fn source(&self) -> BackupSource {
+        BackupSource::Continuous(self.dir.path(&self.root))
+    }
 }
 
 impl DirContents {
@@ -47,13 +75,13 @@ impl DirContents {
         open: impl Fn(&str) -> D,
         identify: impl Fn(&str) -> Option<(BackupHeader, Lineage)>,
     ) -> Result<Self, Refusal> {
-        let root = open(path);
-        let mut continuous = Vec::new();
-        for dir in LineageDir::all(&root)? {
-            let archive = scan(&open(&dir.path(path)))?;
-            continuous.extend(archive.has_files().then_some((dir, archive)));
+        let mut continuous = ContinuousBackup::all(path, &open)?;
+        let names = open(path).list().map_err(|cause| refusals::unreadable(path, &cause))?;
+        if names.iter().any(|name| name == CONTINUOUS_DIR) {
+            // A follower that has not got its first base must not hide the scheduled backups.
+            let nested = ContinuousBackup::all(&path_of(path, CONTINUOUS_DIR), &open)?;
+            continuous.extend(nested.into_iter().filter(|it| !it.archive.spans().is_empty()));
         }
-        let names = root.list().map_err(|cause| refusals::unreadable(path, &cause))?;
         let mut names: Vec<_> = names.iter().filter_map(|name| BackupName::parse(name)).collect();
         names.sort_unstable();
         let (mut scheduled, mut newest) = (BTreeMap::new(), None);
@@ -71,33 +99,34 @@ impl DirContents {
     /// # Errors
     /// Several lineages may be meant. The hints list them.
     pub fn choose(&self, point: RestorePoint) -> Result<BackupSource, Refusal> {
-        let source = |dir: &LineageDir| BackupSource::Continuous(dir.path(&self.path));
         // Unlike a revision, a time usually belongs to one cluster.
-        let mut matching = self.continuous.iter().filter(|(_, it)| it.base_for("", point).is_ok());
+        let mut matching =
+            self.continuous.iter().filter(|it| it.archive.base_for("", point).is_ok());
         if matches!(point, RestorePoint::Time(_))
-            && let (Some((dir, _)), None) = (matching.next(), matching.next())
+            && let (Some(only), None) = (matching.next(), matching.next())
         {
-            return Ok(source(dir));
+            return Ok(only.source());
         }
         let is_own = |archive: &Archive, lineage: &Lineage| archive.lineage() == Some(*lineage);
         match (&self.continuous[..], &self.newest) {
-            ([], None) => Ok(source(&LineageDir::FIRST)),
+            ([], None) => Ok(BackupSource::Continuous(self.path.clone())),
             ([], Some(file)) if self.scheduled.len() <= 1 => Ok(BackupSource::File(file.clone())),
-            ([(dir, archive)], _) if self.scheduled.keys().all(|it| is_own(archive, it)) => {
+            ([only], _) if self.scheduled.keys().all(|it| is_own(&only.archive, it)) => {
                 let later = self.scheduled.values().find(|(_, header)| {
-                    point == RestorePoint::Latest && header.last.index > archive.last_index()
+                    point == RestorePoint::Latest && header.last.index > only.archive.last_index()
                 });
-                Ok(later.map_or_else(|| source(dir), |(file, _)| BackupSource::File(file.clone())))
+                Ok(later
+                    .map_or_else(|| only.source(), |(file, _)| BackupSource::File(file.clone())))
             }
             _ => Err(self.ambiguity()),
         }
     }
 
     fn ambiguity(&self) -> Refusal {
-        let continuous = self.continuous.iter().map(|(dir, archive)| {
+        let continuous = self.continuous.iter().map(|ContinuousBackup { root, dir, archive }| {
             let spans = Some(archive.spans().join("; ")).filter(|text| !text.is_empty());
             let spans = spans.as_deref().unwrap_or("nothing can be restored");
-            format!("{}: {spans}", dir.name_in(&self.path))
+            format!("{}: {spans}", dir.name_in(root))
         });
         let mut scheduled: Vec<_> = self.scheduled.values().collect();
         scheduled.sort_by_key(|(file, _)| file);
