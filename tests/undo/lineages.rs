@@ -85,6 +85,21 @@ fn fork_with_the_same_index_term_and_revision_begins_a_new_lineage() {
 }
 
 #[test]
+fn lagging_survivor_is_backed_up_after_a_forced_start() {
+    let mut cluster = Cluster::started(3);
+    put(&cluster, "k", "common");
+    let _follower = follow(&cluster, "");
+    await_stored(&cluster);
+    cluster.kill(0);
+    cluster.put(1, "/key", "lost");
+    await_stored(&cluster);
+    cluster.kill_all();
+    cluster.start_with_args(0, &["-force-new-cluster"]);
+    cluster.await_ready();
+    await_base(&cluster, "lineage-2");
+}
+
+#[test]
 fn backup_directories_of_each_release_are_restored_and_continued() {
     for release in ["0.3.0", "0.4.0", "0.5.0", "0.6.0", "0.6.1", "0.6.2", "0.7.0"] {
         let mut cluster = Cluster::new(1);

@@ -65,6 +65,8 @@ struct Round {
     restart: Option<BatchHeader>,
     /// The lineage of each member that has another history.
     others: Vec<Lineage>,
+    /// The lineage of such a member, if it has the backup's nonce and a quorum.
+    fork: Option<Lineage>,
     is_unauthorized: bool,
 }
 
@@ -78,7 +80,7 @@ pub struct BackupFollower {
     pub(super) fingerprint: Option<Fingerprint>,
     /// Whether the caller handles `successor`. Otherwise another cluster is an error.
     has_successors: bool,
-    /// The other history that most members have.
+    /// The other history that the cluster has now.
     pub(super) successor: Option<Lineage>,
     /// The last stored batch.
     end: Option<BatchHeader>,
@@ -179,7 +181,7 @@ impl BackupFollower {
             return self.handle_failure(&format!("it is a member of {other}"));
         }
         if header.has_diverged {
-            self.round.others.push(header.lineage);
+            self.record_fork(&header);
             return self
                 .handle_failure("its history differs: it has other entries than the backup");
         }
@@ -201,13 +203,25 @@ impl BackupFollower {
                 self.handle_failure("it no longer has the next changes")
             }
             Some(end) => {
-                self.round.others.push(header.lineage);
+                self.record_fork(&header);
                 self.handle_failure(&format!(
                     "its history differs: it has revision {} at entry {} of term {}, and the backup \
                      has revision {} at entry {} of term {}",
                     after.revision, after.index, after.term, end.revision, end.index, end.term
                 ))
             }
+        }
+    }
+
+    /// Records a member whose log contradicts the backup.
+    ///
+    /// With the same nonce and a quorum, it is no stale address, but the cluster itself after a forced
+    /// start. Most endpoints are dead then, and the data has one copy, so the backup must not wait.
+    fn record_fork(&mut self, header: &BatchHeader) {
+        self.round.others.push(header.lineage);
+        if header.is_confirmed && header.lineage.nonce != 0 && self.lineage == Some(header.lineage)
+        {
+            self.round.fork = self.lineage;
         }
     }
 
@@ -231,7 +245,7 @@ impl BackupFollower {
         let is_majority = |it: &Lineage| {
             round.others.iter().filter(|other| *other == it).count() * 2 > self.sources.count()
         };
-        self.successor = round.others.iter().copied().find(is_majority);
+        self.successor = round.others.iter().copied().find(is_majority).or(round.fork);
         if self.has_successors && self.successor.is_some() {
             return Ok(FollowerStep { notices: round.causes, ..FollowerStep::default() });
         }
