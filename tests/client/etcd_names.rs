@@ -191,3 +191,17 @@ fn variables_of_an_environment_file_from_windows_log_in() {
     let expected = "User root created\nAuthentication Enabled\nOK\nOK\n";
     assert_eq!(with_links(&cluster, script), expected);
 }
+
+#[test]
+fn flags_of_a_command_may_precede_it() {
+    let script = "etcdctl put a 1; etcdctl put a 2
+        etcdctl --rev 2 --print-value-only get a
+        quorate --prefix --rev 2 get a
+        etcdctl snapshot save saved.db &>log
+        etcdutl --data-dir one snapshot restore saved.db &>log
+        etcdctl snapshot --data-dir two --name default restore saved.db &>log
+        quorate --data-dir snapshot snapshot restore saved.db &>log
+        echo {one,two,snapshot}/m*";
+    let expected = "OK\nOK\n1\na\n1\none/member two/member snapshot/member\n";
+    assert_eq!(with_links(&Cluster::started(1), script), expected);
+}

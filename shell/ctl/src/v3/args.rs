@@ -84,8 +84,9 @@ impl CommandLine {
                 "help" | "h" => self.global.push("help", "true"),
                 _ if looks_like_flag(&text) => {
                     rest.push(word.clone());
-                    let flag = global_flag(&text).filter(|_| !text.contains('='));
-                    if flag.is_some_and(|flag| flag.kind != FlagKind::Switch) {
+                    let next = words.as_slice().first().map(|next| String::from_utf8_lossy(next));
+                    if takes_next_word(&self.next_commands(), &text, next.as_deref()) == Some(true)
+                    {
                         rest.extend(words.next().cloned());
                     }
                 }
@@ -94,6 +95,14 @@ impl CommandLine {
         }
         rest.extend(words.cloned());
         Ok(rest)
+    }
+
+    /// The commands that can continue the path.
+    fn next_commands(&self) -> Vec<&'static Command> {
+        match self.command() {
+            Some(group) => group.commands.iter().collect(),
+            None => COMMANDS.iter().chain(extra_commands(self.program)).collect(),
+        }
     }
 
     fn descend(&mut self, name: &str) -> Result<(), CliError> {
@@ -229,6 +238,30 @@ pub(super) fn global_flag(word: &str) -> Option<&'static Flag> {
     let found = args::find(&GLOBAL_FLAGS, word).or_else(|| args::find(&v2::GLOBAL_FLAGS, word));
     // After the command, `-3` is more likely a negative value.
     found.map(|(flag, _)| flag).filter(|flag| flag.names[0] != "3")
+}
+
+/// Whether `next` is the value of a flag that precedes one of `commands`. `None` if the flag is
+/// neither global, nor belongs to one of them.
+pub(super) fn takes_next_word(
+    commands: &[&'static Command],
+    word: &str,
+    next: Option<&str>,
+) -> Option<bool> {
+    let flags = match global_flag(word) {
+        Some(flag) => vec![flag],
+        None => commands.iter().flat_map(|command| flags_within(command, word)).collect(),
+    };
+    let switches = flags.iter().filter(|flag| flag.kind == FlagKind::Switch).count();
+    // One command's switch may be another's flag with a value.
+    let is_command = commands.iter().any(|command| Some(command.name) == next);
+    let is_switch = switches == flags.len() || switches > 0 && is_command;
+    (!flags.is_empty()).then(|| !is_switch && !word.contains('='))
+}
+
+/// The flags that `word` names in a command, or in those of a group.
+fn flags_within(command: &'static Command, word: &str) -> Vec<&'static Flag> {
+    let nested = command.commands.iter().flat_map(|command| flags_within(command, word));
+    nested.chain(args::find(command.flags, word).map(|(flag, _)| flag)).collect()
 }
 
 /// Checks that a flag's value has its type. The error is the message of Go's parser.

@@ -2,11 +2,11 @@
 
 use std::time::Duration;
 
-use super::args::{check_value, global_flag};
+use super::args::{check_value, global_flag, is_binary_command, takes_next_word};
 use super::client::Limits;
-use super::commands::GLOBAL_FLAGS;
+use super::commands::{GLOBAL_FLAGS, binary_commands};
 use super::error::{BAD_ARGUMENTS, UNSUPPORTED, bad_arguments, error};
-use crate::args::{FlagKind, ParsedArgs, looks_like_flag};
+use crate::args::{ParsedArgs, looks_like_flag};
 use crate::failure::CliError;
 use crate::settings::{self, Api, Environment, Settings, TlsFiles, split_endpoints};
 
@@ -57,19 +57,20 @@ pub(crate) fn is_format_shorthand(word: &str) -> bool {
     word.strip_prefix("-w").and_then(Format::parse).is_some()
 }
 
-/// Returns the index of the first word that is no flag, if only global flags of the client precede it.
+/// Returns the index of the first word that is no flag, if only flags of the client precede it. Flags
+/// that are not global can precede only a command of the client.
 pub fn command_position(words: &[String]) -> Option<usize> {
-    let mut at = 0;
+    let commands: Vec<_> = binary_commands().collect();
+    let (mut at, mut are_global) = (0, true);
     while looks_like_flag(words.get(at)?) {
         let word = &words[at];
-        let takes_next = match global_flag(word) {
-            Some(flag) => flag.kind != FlagKind::Switch && !word.contains('='),
-            None if is_format_shorthand(word) => false,
-            None => return None,
-        };
-        at += 1 + usize::from(takes_next);
+        at += 1;
+        if global_flag(word).is_some() || !is_format_shorthand(word) {
+            are_global &= global_flag(word).is_some();
+            at += usize::from(takes_next_word(&commands, word, words.get(at).map(String::as_str))?);
+        }
     }
-    Some(at)
+    (are_global || is_binary_command(&words[at])).then_some(at)
 }
 
 /// The settings of one run.
