@@ -169,3 +169,15 @@ fn peer_certificate_for_another_host_is_refused_unless_the_check_is_skipped() {
     cluster = cluster.with_flags(&["-peer-skip-client-san-verification"]);
     cluster.start_and_await_all();
 }
+
+#[test]
+fn password_variable_of_bitnami_is_reported_while_auth_is_off() {
+    let mut cluster = Cluster::new(1).with_flags(&["-bcrypt-cost", "4"]);
+    let mut command = cluster.command(0);
+    command.env("ETCD_ROOT_PASSWORD", "secret");
+    cluster.start_with(0, command);
+    cluster.await_ready();
+    assert!(open_access_warnings(&cluster).contains("-root-password-file"));
+    enable_auth(&cluster);
+    assert_eq!(open_access_warnings(&cluster), "null");
+}

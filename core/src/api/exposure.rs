@@ -8,6 +8,7 @@ use super::Route;
 use super::v2::KEYS_DIR;
 use super::v2::error::{V2Code, V2Error};
 use crate::base::http::{Method, Reply, reply};
+use crate::config::environment::PASSWORD_VARIABLE;
 use crate::config::{Exposure, V2Keys};
 use crate::interface::View;
 use crate::interface::condition::OpenAccess;
@@ -48,7 +49,11 @@ impl Exposure {
                 "turn on auth for the v2 API, or set -enable-v2=false; -enable-v2 accepts this",
             ),
         });
-        certificates.chain(v2).collect()
+        let password = (self.has_password_variable && !view.users.enabled()).then(|| OpenAccess {
+            what: format!("ignores {PASSWORD_VARIABLE}, and serves all keys without a login"),
+            remedy: String::from("write the password to a file, and set -root-password-file"),
+        });
+        certificates.chain(v2).chain(password).collect()
     }
 
     fn is_v2_unprotected(&self, view: &View) -> bool {

@@ -12,6 +12,9 @@ pub use crate::compat::config::environment::*;
 /// The only etcd variable without a flag. etcd needs it to start on some CPU architectures.
 const ARCH_VARIABLE: &str = "ETCD_UNSUPPORTED_ARCH";
 
+/// With this variable, the start script of Bitnami's image enables auth. etcd itself ignores it.
+pub(crate) const PASSWORD_VARIABLE: &str = "ETCD_ROOT_PASSWORD";
+
 /// The variables that were not used.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct UnusedVariables {
@@ -36,6 +39,7 @@ impl Settings {
         variables.sort();
         let mut unused = UnusedVariables::default();
         for (name, text) in variables {
+            self.has_password_variable |= name == PASSWORD_VARIABLE && !text.is_empty();
             match flag_of(&name) {
                 None => unused.unknown.push(match suggest_variable(&name) {
                     Some(suggestion) => format!("{name} (perhaps {suggestion})"),

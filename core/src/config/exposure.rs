@@ -19,6 +19,8 @@ pub struct Exposure {
     pub(crate) optional_certificates: Vec<&'static str>,
     /// The address that a proxy lists in place of the members.
     pub(crate) proxy_address: Option<String>,
+    /// Whether the operator has set a root password that has no effect.
+    pub(crate) has_password_variable: bool,
     certificates_name_users: bool,
     http_urls: Vec<Url>,
 }
@@ -62,6 +64,7 @@ impl Exposure {
             gateway: settings.is_on("enable-grpc-gateway"),
             optional_certificates: Vec::new(),
             proxy_address: None,
+            has_password_variable: false,
             http_urls: super::network::http_urls(settings),
             certificates_name_users: settings.is_on("client-cert-auth")
                 || !settings.value("ca-file").is_empty(),
@@ -88,6 +91,7 @@ impl Config {
         Exposure {
             optional_certificates: optional.collect(),
             proxy_address: self.first_start.proxy_address.clone(),
+            has_password_variable: self.first_start.has_password_variable,
             ..self.parsed().exposure.clone()
         }
     }

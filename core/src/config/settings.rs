@@ -65,6 +65,9 @@ pub struct Settings {
     /// Why that file is unreadable. The member then serves only if auth is already enabled.
     #[serde(default)]
     pub(crate) root_password_error: Option<String>,
+    /// Whether the environment has the root password of Bitnami's image, which has no effect.
+    #[serde(skip)]
+    pub(super) has_password_variable: bool,
     #[serde(skip)]
     parsed: ParsedCache,
 }
@@ -134,6 +137,7 @@ impl Settings {
             thresholds: Thresholds::DEFAULT,
             root_hash: None,
             root_password_error: None,
+            has_password_variable: false,
             parsed: ParsedCache(OnceBox::new()),
         }
     }
