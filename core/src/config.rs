@@ -45,6 +45,7 @@ pub(crate) mod storage;
 mod suggest;
 mod v3;
 mod validate;
+mod yaml;
 
 pub use crate::compat::config::*;
 pub use bounds::{Bounds, BoundsReached};

@@ -11,10 +11,11 @@ use alloc::format;
 use alloc::string::String;
 use alloc::vec::Vec;
 
-use saphyr_parser::{Event, Marker, Parser, ScalarStyle};
+use saphyr_parser::{Event, Marker, ScalarStyle};
 
 use super::grammar::Grammar;
 use super::settings::display_name;
+use super::yaml::Events;
 use super::{Flag, GivenValue, Scope, Settings, ValueSource, closest, flags};
 use crate::base::error::Refusal;
 use crate::base::secret::{REDACTED, redact};
@@ -211,6 +212,9 @@ fn plain_scalar(flag: &Flag, text: &str) -> Result<Option<String>, String> {
             "no" | "n" | "off" => "false".into(),
             _ => text.into(),
         },
+        Grammar::Number | Grammar::Integer if let Some(number) = whole_float(text) => {
+            format!("{number}")
+        }
         Grammar::Number | Grammar::Integer if text.len() > 1 && text.starts_with('0') => {
             return Err(format!(
                 "{text} is an octal number in YAML: remove the leading 0 for a decimal one"
@@ -219,6 +223,12 @@ fn plain_scalar(flag: &Flag, text: &str) -> Result<Option<String>, String> {
         Grammar::Number | Grammar::Integer => text.replace('_', ""),
         _ => text.into(),
     }))
+}
+
+/// Reads a whole number that is written as a float. Helm prints large numbers so: `8.589934592e+09`.
+fn whole_float(text: &str) -> Option<i64> {
+    let float: f64 = text.parse().ok().filter(|_| text.contains(['.', 'e', 'E']))?;
+    Some(float as i64).filter(|whole| *whole as f64 == float)
 }
 
 fn is_null(text: &str) -> bool {
@@ -248,7 +258,7 @@ fn read_error(path: &str, cause: &str) -> Refusal {
 
 /// Parses the first YAML document. As in etcd, later ones are ignored.
 fn entries(text: &str) -> Result<Vec<YamlEntry<'_>>, ParseError> {
-    let mut parser = Parser::new_from_str(text);
+    let mut parser = Events::new(text);
     loop {
         let (event, at) = next(&mut parser)?;
         match event {
@@ -261,14 +271,8 @@ fn entries(text: &str) -> Result<Vec<YamlEntry<'_>>, ParseError> {
     }
 }
 
-type Events<'a> = Parser<'a, saphyr_parser::StrInput<'a>>;
-
 fn next<'a>(parser: &mut Events<'a>) -> Result<(Event<'a>, Marker), ParseError> {
-    match parser.next_event() {
-        Some(Ok((event, span))) => Ok((event, span.start)),
-        Some(Err(error)) => Err(error_at(error.info(), *error.marker())),
-        None => Ok((Event::StreamEnd, Marker::new(0, 1, 0))),
-    }
+    parser.next_event().map_err(|error| error_at(error.info(), *error.marker()))
 }
 
 /// Parses a mapping to its end. The file itself is the mapping at `depth` 0.
@@ -277,10 +281,14 @@ fn mapping<'a>(
     depth: u8,
     max_depth: u8,
 ) -> Result<Vec<YamlEntry<'a>>, ParseError> {
-    let mut entries = Vec::new();
+    let (mut entries, mut inherited) = (Vec::new(), Vec::new());
     loop {
         let (key, line) = match next(parser)? {
-            (Event::MappingEnd, _) => return Ok(entries),
+            (Event::MappingEnd, _) => return Ok(inherited.into_iter().fold(entries, inherit)),
+            (Event::Scalar(key, ScalarStyle::Plain, ..), _) if key == "<<" => {
+                inherited.extend(merged_mappings(parser, depth, max_depth)?);
+                continue;
+            }
             (Event::Scalar(key, ..), at) => (key, at.line()),
             (_, at) => return Err(error_at("a key must be a single word", at)),
         };
@@ -292,14 +300,35 @@ fn mapping<'a>(
             (Event::MappingStart(..), _) if depth < max_depth => {
                 YamlValue::Section(mapping(parser, depth + 1, max_depth)?)
             }
-            (Event::Alias(_), at) => {
-                let cause = "YAML aliases (*) are not supported: write the value itself";
-                return Err(error_at(cause, at));
-            }
             (_, at) => return Err(error_at("the nesting is too deep", at)),
         };
         entries.push(YamlEntry { key, line, value });
     }
+}
+
+/// Parses the value of the merge key `<<`: a mapping, or a list of them.
+fn merged_mappings<'a>(
+    parser: &mut Events<'a>,
+    depth: u8,
+    max_depth: u8,
+) -> Result<Vec<Vec<YamlEntry<'a>>>, ParseError> {
+    let (mut mappings, mut is_list) = (Vec::new(), false);
+    while is_list || mappings.is_empty() {
+        match next(parser)? {
+            (Event::MappingStart(..), _) => mappings.push(mapping(parser, depth, max_depth)?),
+            (Event::SequenceStart(..), _) if !is_list => is_list = true,
+            (Event::SequenceEnd, _) => break,
+            (_, at) => return Err(error_at("<< takes a mapping, or a list of mappings", at)),
+        }
+    }
+    Ok(mappings)
+}
+
+/// Adds the entries of a merged mapping, unless their keys are taken.
+fn inherit<'a>(own: Vec<YamlEntry<'a>>, mut merged: Vec<YamlEntry<'a>>) -> Vec<YamlEntry<'a>> {
+    merged.retain(|entry| own.iter().all(|own| own.key != entry.key));
+    merged.extend(own);
+    merged
 }
 
 fn sequence<'a>(parser: &mut Events<'a>) -> Result<Vec<Cow<'a, str>>, ParseError> {

@@ -6,9 +6,10 @@ use alloc::format;
 use alloc::string::{String, ToString as _};
 use alloc::vec::Vec;
 
-use saphyr_parser::{Event, Parser};
+use saphyr_parser::Event;
 
 use super::file::decode;
+use super::yaml::Events;
 use crate::base::error::Refusal;
 
 /// The deepest nesting that is read. A pod's manifest has about ten levels.
@@ -117,11 +118,12 @@ impl Node<'_> {
 
 /// Parses the first YAML document. An error never quotes the file, which may hold passwords.
 fn parse(text: &str) -> Result<Node<'_>, String> {
-    let mut parser = Parser::new_from_str(text);
+    let mut parser = Events::new(text);
     let mut open: Vec<Vec<Node<'_>>> = Vec::new();
-    while let Some(event) = parser.next_event() {
-        let (event, _) =
-            event.map_err(|error| format!("line {}: {}", error.marker().line(), error.info()))?;
+    loop {
+        let (event, _) = parser
+            .next_event()
+            .map_err(|error| format!("line {}: {}", error.marker().line(), error.info()))?;
         let node = match event {
             Event::SequenceStart(..) | Event::MappingStart(..) if open.len() == MAX_DEPTH => {
                 return Err("there are too many levels".to_string());
@@ -133,7 +135,6 @@ fn parse(text: &str) -> Result<Node<'_>, String> {
             Event::SequenceEnd => Node::List(open.pop().unwrap_or_default()),
             Event::MappingEnd => Node::Map(open.pop().unwrap_or_default()),
             Event::Scalar(text, ..) => Node::Text(text),
-            Event::Alias(_) => Node::Absent,
             Event::StreamEnd => break,
             _ => continue,
         };

@@ -135,6 +135,19 @@ fn values_follow_yaml_syntax() {
         ("{\n\t\"name\": \"infra0\",\n\t\"debug\": true\n}\n", "name", Some("infra0")),
         ("\u{feff}---\r\nname: infra0\r\n...\r\n", "name", Some("infra0")),
         ("name: a\n---\nname: b\n", "name", Some("a")),
+        ("name: &n a\ndata-dir: *n\n", "data-dir", Some("a")),
+        ("name: &a a\nhost-whitelist: &b [*a, b]\ncors: *b", "cors", Some("a,b")),
+        (
+            "client-transport-security: &t {key-file: k}\npeer-transport-security: *t",
+            "peer-key-file",
+            Some("k"),
+        ),
+        ("<<: [&a {name: a}, *a, {name: b}]", "name", Some("a")),
+        ("name: b\n<<: {name: a}", "name", Some("b")),
+        ("quota-backend-bytes: 8.589934592e+09", "quota-backend-bytes", Some("8589934592")),
+        ("snapshot-count: 0.0", "snapshot-count", Some("0")),
+        ("snapshot-count: 1.5", "snapshot-count", Some("1.5")),
+        ("name: 1e3", "name", Some("1e3")),
         ("name: a\nname: b\n", "name", Some("b")),
     ] {
         assert_eq!(value(text, flag).as_deref(), expected, "{text}");
@@ -191,7 +204,9 @@ fn malformed_file_is_refused_with_its_line() {
         ("name: a\nsnapshot-count: 010\n", 2, "octal"),
         ("name:\n  first: a\n", 1, "not a mapping"),
         ("client-transport-security: on\n", 1, "must be a mapping"),
-        ("name: &n a\ndata-dir: *n\n", 2, "aliases"),
+        ("name: a\ndata-dir: *n\n", 2, "anchor"),
+        ("cors: &n [*n]", 1, "contains it"),
+        ("<<: a", 1, "takes a mapping"),
         ("cors: [[a]]", 1, "scalar values"),
         ("a: {b: {c: d}}", 1, "nesting is too deep"),
         ("[a]: b", 1, ""),
@@ -211,4 +226,15 @@ fn invalid_value_is_refused_with_its_line() {
     let refusal = crate::config::Config::validate(settings, [0; 32]).unwrap_err();
     let expected = "invalid value \"1s\" for election-timeout in line 2 of the configuration file: parse error";
     assert_eq!((refusal.message.as_str(), refusal.code()), (expected, 1));
+}
+
+#[test]
+fn aliases_and_merges_cannot_exhaust_the_memory_or_the_stack() {
+    let doubling = (0..30).map(|it| format!("x: &a{} {{<<: [*a{it}, *a{it}]}}\n", it + 1));
+    let doubling = format!("x: &a0 {{}}\n{}", doubling.collect::<String>());
+    let nested = "{<<: ".repeat(200) + "{}" + &"}".repeat(200);
+    for (text, cause) in [(doubling, "too many values"), (nested, "too deep")] {
+        let message = read(&text).unwrap_err().message;
+        assert!(message.contains(cause), "{message}");
+    }
 }
