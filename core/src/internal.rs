@@ -54,7 +54,7 @@ pub use path_mapper::{DirSyscalls, PathMapper, RealPath};
 pub use peer_access::PeerAccess;
 pub use restart::{PanicRemedy, confirms_load};
 pub use rollout::{RolloutMember, unsafe_restart};
-pub use root_password::{load_root_password, set_root_hash};
+pub use root_password::{load_root_password, set_root_hash, trim_login, trim_password};
 pub(crate) use succession::successor_config;
 pub use succession::{AfterExit, Succession};
 pub use task::{NodeTask, NodeTaskResult};

@@ -2,8 +2,9 @@
 
 use std::fs;
 
-use crate::support::cluster::Cluster;
-use crate::support::refusal::{self, assert_refused};
+use crate::support::binary;
+use crate::support::cluster::{Cluster, clean_command};
+use crate::support::refusal::{self, assert_refused, succeed};
 use crate::support::undo::{assert_prints, command, put, run};
 use crate::support::wait::wait_for;
 
@@ -105,4 +106,27 @@ fn root_password_enables_auth_if_only_the_role_exists() {
     start_with_password(&mut cluster, 0);
     assert_prints(&cluster, "get k --command-timeout 60s", 1, "user name is empty");
     run(&cluster, "get k --user root:secret", 0);
+}
+
+#[test]
+fn every_command_logs_in_with_the_content_of_the_password_file() {
+    let mut cluster = Cluster::new(1);
+    start_with_password(&mut cluster, 0);
+    cluster.await_ready();
+    let file = cluster.dir().join("password0");
+    let password = fs::read_to_string(&file).expect("the file exists");
+    let login = format!("root:{password}");
+    let get = "get k --command-timeout 60s";
+    for line in [get, "backup -to-dir backups"] {
+        succeed(command(&cluster, line).args(["--user", &login]));
+        succeed(command(&cluster, line).env("ETCDCTL_USER", &login));
+        succeed(command(&cluster, line).arg("--user=root").env("ETCDCTL_PASSWORD", &password));
+    }
+    succeed(command(&cluster, "backup -to-dir backups").env("QUORATE_BACKUP_USER", &login));
+    let mut v2_syntax = clean_command(binary());
+    v2_syntax.args(["ctl", "--api=3", "--timeout=60s", "--endpoint", &cluster.url(0, "")]);
+    v2_syntax.args(["--total-timeout=60s", "--username=root", "set", "/k", "v"]);
+    let output =
+        v2_syntax.stdin(fs::File::open(file).expect("the file exists")).output().expect("it runs");
+    assert!(output.status.success(), "{output:?}");
 }

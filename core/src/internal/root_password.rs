@@ -43,10 +43,23 @@ pub fn set_root_hash(config: &mut Config, hash: String) {
     config.first_start.root_hash = Some(hash);
 }
 
-/// Drops what editors add. Spaces and quotation marks stay, because a password may have them.
+/// Drops what editors add to a file with a password. Spaces and quotation marks stay, because a
+/// password may have them.
+pub fn trim_password(text: &str) -> &str {
+    text.trim_start_matches('\u{feff}').trim_matches(['\r', '\n'])
+}
+
+/// Like [`trim_password`], for `NAME:PASSWORD`.
+pub fn trim_login(login: &str) -> String {
+    match login.split_once(':') {
+        Some((name, password)) => format!("{name}:{}", trim_password(password)),
+        None => login.into(),
+    }
+}
+
 fn parse(content: &[u8]) -> Result<&str, &'static str> {
     let text = str::from_utf8(content).ok().filter(|text| !text.contains('\0'));
-    match text.ok_or("it is not UTF-8")?.trim_start_matches('\u{feff}').trim_matches(['\r', '\n']) {
+    match trim_password(text.ok_or("it is not UTF-8")?) {
         blank if blank.trim().is_empty() => Err("it is empty"),
         lines if lines.contains(['\r', '\n']) => Err("it has more than one line"),
         password => Ok(password),

@@ -2,6 +2,7 @@
 
 use std::io::{BufRead as _, IsTerminal as _, stdin};
 
+use quorate_core::internal::trim_password;
 use rustix::termios::{
     LocalModes, OptionalActions, SpecialCodeIndex, Termios, tcgetattr, tcsetattr,
 };
@@ -33,7 +34,7 @@ pub(crate) async fn prompt(console: Console, prompt: &str) -> Result<String, Cli
     console.print("\n");
     match read {
         None => Err(CliError::with_status(INTERRUPTED, String::new())),
-        Some(Ok(Ok(line))) => Ok(line.trim_end_matches(['\n', '\r']).to_owned()),
+        Some(Ok(Ok(line))) => Ok(trim_password(&line).to_owned()),
         Some(Ok(Err(error))) => Err(CliError::new(format!("Error reading password: {error}\n"))),
         Some(Err(error)) => Err(CliError::new(format!("Error reading password: {error}\n"))),
     }

@@ -6,6 +6,7 @@ mod watch;
 
 use std::io::{Read as _, stdin};
 
+use quorate_core::internal::trim_password;
 use quorate_shell::Platform;
 
 use crate::args::{Command, ParsedArgs};
@@ -77,7 +78,7 @@ impl CommandRun<'_> {
     /// Executes the command.
     pub(crate) async fn run<P: Platform>(&self, platform: P) -> Result<(), CliError> {
         let user = self.credentials().await?;
-        let user = user.as_ref().map(|(name, password)| (name.as_str(), password.as_str()));
+        let user = user.as_ref().map(|(name, password)| (name.as_str(), trim_password(password)));
         // The v3 API uses a token instead.
         let basic = user.filter(|_| self.settings.api == Api::V2);
         let basic = basic.map(|(name, password)| basic_auth(name, password));

@@ -16,6 +16,7 @@ use quorate_core::base::error::Refusal;
 use quorate_core::base::http::{Call, CallResponse};
 use quorate_core::base::units::format_bytes;
 use quorate_core::internal::DiskSpace;
+use quorate_core::internal::trim_login;
 use quorate_core::tools::backup::continuous::BackupFollower;
 use quorate_core::tools::backup::continuous::internal::check_reserve;
 use quorate_core::tools::backup::fetch::BackupSources;
@@ -83,7 +84,7 @@ pub(crate) fn run(cli: &CommandLine) -> Result<Vec<String>, Refusal> {
         sources = sources.with_user("--user", user)?;
     }
     if let Some(user) = read_variable(USER_VARIABLE) {
-        sources = sources.with_user(USER_VARIABLE, &user)?;
+        sources = sources.with_user(USER_VARIABLE, &trim_login(&user))?;
     }
     let config = Config::validate(cli.settings.clone(), TokioPlatform::random())?;
     match target {

@@ -8,6 +8,7 @@ use std::io::{IsTerminal as _, stdin};
 use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
 use quorate_core::base::error::Refusal;
 use quorate_core::base::tls::TlsRole;
+use quorate_core::internal::trim_password;
 use quorate_ctl::{Connection, TlsFiles, prompt_on_terminal, with_host};
 
 use crate::environment::read_variable;
@@ -114,7 +115,7 @@ fn login(
         Refusal::new("the user of --user or ETCDCTL_USER has no password")
             .hint("use the form NAME:PASSWORD")
     })?;
-    Ok(Some([name, password]))
+    Ok(Some([name, trim_password(&password).to_owned()]))
 }
 
 /// Drops the values of variables that one of the command's own spellings overrides.

@@ -12,6 +12,7 @@ use std::time::Duration;
 
 use prost::Message;
 use quorate_core::api::v3::{RpcError, RpcMethod, RpcRequest};
+use quorate_core::internal::trim_password;
 use quorate_core::proto::auth::{AuthenticateRequest, AuthenticateResponse};
 use quorate_shell::Platform;
 use quorate_shell::grpc_client::GrpcChannel;
@@ -281,7 +282,7 @@ impl<P: Platform> Client<P> {
             self.fail_over::<AuthenticateResponse>(&request, "", policy).await
         };
         // A Secret from a file has its line end, which `-root-password-file` drops.
-        let line = password.trim_start_matches('\u{feff}').trim_matches(['\r', '\n']);
+        let line = trim_password(password);
         let login = match log_in(password).await {
             Err(error) if line != password && error.is(RpcError::AuthenticationFailed) => {
                 log_in(line).await
