@@ -129,3 +129,31 @@ fn metrics_of_etcd_3_7_time_requests_and_watch_messages() {
         await_metric(&cluster, 0, name, 1.0);
     }
 }
+
+#[test]
+fn calls_of_the_json_gateway_count_as_grpc_calls() {
+    let cluster = Cluster::started(1);
+    let watch = V3Client::new(cluster.client.clone(), "root").watch_all(&cluster.url(0, ""));
+    let mut watch = watch.expect("the watch is accepted");
+    watch.next_event().expect("the watch is created");
+    for lease in [0, 7] {
+        cluster.post_v3(0, "kv/put", &json!({"key": "YQ==", "lease": lease}));
+    }
+    watch.next_event().expect("the put is reported");
+    let puts = r#"grpc_method="Put",grpc_service="etcdserverpb.KV",grpc_type="unary""#;
+    let watches =
+        r#"grpc_method="Watch",grpc_service="etcdserverpb.Watch",grpc_type="bidi_stream""#;
+    for (name, labels, expected) in [
+        ("started", puts, 2.0),
+        ("msg_received", puts, 2.0),
+        ("msg_sent", puts, 1.0),
+        ("handled", &format!(r#"grpc_code="OK",{puts}"#), 1.0),
+        ("handled", &format!(r#"grpc_code="NotFound",{puts}"#), 1.0),
+        ("started", watches, 1.0),
+        ("msg_received", watches, 1.0),
+        ("msg_sent", watches, 2.0),
+    ] {
+        let name = format!("grpc_server_{name}_total{{{labels}}}");
+        assert_eq!(metric(&cluster, 0, &name), expected, "{name}");
+    }
+}

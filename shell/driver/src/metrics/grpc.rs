@@ -1,4 +1,6 @@
-//! The metrics of gRPC calls, under the names that go-grpc-prometheus uses.
+//! The metrics of v3 calls, under the names that go-grpc-prometheus uses.
+//!
+//! etcd's gateway turns JSON and WebSocket calls into gRPC calls, so they count here too.
 
 use std::mem;
 use std::sync::{Arc, OnceLock};
@@ -143,7 +145,7 @@ impl GrpcMetrics {
         &self.methods[method as usize]
     }
 
-    pub(crate) fn record_client(&self, method: RpcMethod, version: ClientApiVersion) {
+    fn record_client(&self, method: RpcMethod, version: ClientApiVersion) {
         let is_stream = method.streams() != Streaming::None;
         let kind = if is_stream { "stream" } else { "unary" };
         let lookup = || self.requests.with_label_values(&[kind, version.to_string().as_str()]);
@@ -165,7 +167,13 @@ pub(crate) struct CallTracker {
 }
 
 impl CallTracker {
-    pub(crate) fn start(metrics: Arc<NodeMetrics>, method: RpcMethod, now: Instant) -> Self {
+    pub(crate) fn start(
+        metrics: Arc<NodeMetrics>,
+        method: RpcMethod,
+        version: ClientApiVersion,
+        now: Instant,
+    ) -> Self {
+        metrics.registry.grpc.record_client(method, version);
         metrics.registry.grpc.method_metrics(method).started.inc();
         Self { metrics, method, started: now, is_finished: false }
     }

@@ -9,6 +9,7 @@ use std::time::Duration;
 use bytes::{Bytes, BytesMut};
 use quorate_core::api::usage::RequestOutcome;
 use quorate_core::api::v3::caller::{Credentials, strip_bearer};
+use quorate_core::api::v3::client_version::ClientApiVersion;
 use quorate_core::api::v3::gateway::{body_limit, error_line, refusal, requests, stream};
 use quorate_core::api::v3::method::Streaming;
 use quorate_core::api::v3::{GrpcCode, RpcMethod, RpcRequest, Status, check, cost, timeout};
@@ -24,6 +25,7 @@ use crate::client::auth::common_name;
 use crate::client::trace::RequestTrace;
 use crate::client::{ClientPort, ReadBodyError};
 use crate::http::{BodyError, BodyStream, Incoming, ServerResponse, StreamedBody};
+use crate::metrics::CallTracker;
 use crate::platform::{ConnectInfo, Platform};
 
 /// A client may close its sending side after the request. So that ends only a read that takes longer.
@@ -84,6 +86,8 @@ impl<P: Platform> ClientPort<P> {
                 Err(status) => Some(stream_error_reply(&status).into()),
             };
         }
+        let mut tracker = self.track_json_call(method);
+        self.shared.metrics.registry.grpc.record_received(method, text.len());
         let permit = match &metadata {
             Ok(metadata) => self.wait_for_stream(metadata, body).await?.map(Some),
             Err(_) => Ok(None),
@@ -99,8 +103,14 @@ impl<P: Platform> ClientPort<P> {
         };
         let result = responding.await.transpose()?;
         let now = self.platform.mono();
+        tracker.finish(now, &result.as_ref().map(drop).map_err(Status::clone));
         Some(match result {
             Ok(mut response) => {
+                let streamed_len = response.streamed.as_ref().and_then(|body| body.length);
+                tracker.record_sent(
+                    1,
+                    streamed_len.map_or_else(|| response.body_len(), |len| len as usize),
+                );
                 response.streamed = response
                     .streamed
                     .map(|body| StreamedBody { chunks: trace.follow(now, body.chunks), ..body });
@@ -112,6 +122,27 @@ impl<P: Platform> ClientPort<P> {
                 refusal(&status).into()
             }
         })
+    }
+
+    fn track_json_call(&self, method: RpcMethod) -> CallTracker {
+        let metrics = self.shared.metrics.clone();
+        CallTracker::start(metrics, method, ClientApiVersion::default(), self.platform.mono())
+    }
+
+    /// Starts a streaming call of the gateway or of a WebSocket, with its deadline and its metrics.
+    pub(super) async fn start_json_stream(
+        &self,
+        method: RpcMethod,
+        requests: RequestStream,
+        metadata: &CallMetadata,
+    ) -> Result<Outbox<P>, Status> {
+        let mut tracker = self.track_json_call(method);
+        let starting = pin!(self.start_stream(method, requests, metadata));
+        let started = self.with_deadline(metadata.deadline, starting).await;
+        if let Err(status) = &started {
+            tracker.finish(self.platform.mono(), &Err(status.clone()));
+        }
+        Ok(started?.tracked_by(Some(tracker)))
     }
 
     /// Waits until `-max-concurrent-streams` admits a call, or its deadline passes. Returns `None` if
@@ -252,11 +283,13 @@ impl<P: Platform> ClientPort<P> {
             Ok(permit) => permit,
             Err(status) => return Some(stream_error_reply(&status).into()),
         };
+        for request in requests.as_slice() {
+            self.shared.metrics.registry.grpc.record_received(method, request.encoded_len());
+        }
         let reservation = mem::replace(&mut body.reservation, metadata.account.charge(0));
         let requests =
             RequestStream::Buffered { requests, _reservations: (reservation, body.prepaid.take()) };
-        let starting = pin!(self.start_stream(method, requests, metadata));
-        let responses = match self.with_deadline(metadata.deadline, starting).await {
+        let responses = match self.start_json_stream(method, requests, metadata).await {
             Ok(responses) => responses,
             Err(status) => return Some(stream_error_reply(&status).into()),
         };

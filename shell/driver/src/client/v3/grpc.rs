@@ -56,10 +56,9 @@ impl<P: Platform> ClientPort<P> {
         drop(call);
         let result = match parsed {
             Ok((method, metadata)) => {
-                self.shared.metrics.registry.grpc.record_client(method, version);
                 let now = self.platform.mono();
                 let mut tracker =
-                    Some(CallTracker::start(self.shared.metrics.clone(), method, now));
+                    Some(CallTracker::start(self.shared.metrics.clone(), method, version, now));
                 if is_gzip || metadata.is_limited || !cost::can_be_brief(method) {
                     body.detach().await;
                 }
@@ -172,10 +171,8 @@ impl<P: Platform> ClientPort<P> {
         tracker: &mut Option<CallTracker>,
     ) -> Result<ResponseBody, Status> {
         let responses = self.start_stream(method, RequestStream::Grpc(requests), metadata).await?;
-        // From here on, the body records the call's metrics.
-        let tracker = tracker.take();
-        let platform = self.platform.clone();
-        let body = GrpcStreamBody { responses, outcome: None, tracker, platform };
+        let body =
+            GrpcStreamBody { responses: responses.tracked_by(tracker.take()), outcome: None };
         Ok(ResponseBody::Stream(Box::new(body)))
     }
 
@@ -278,8 +275,6 @@ struct GrpcStreamBody<P: Platform> {
     responses: Outbox<P>,
     /// Set once the call has finished.
     outcome: Option<Result<(), Status>>,
-    tracker: Option<CallTracker>,
-    platform: P,
 }
 
 impl<P: Platform> BodyStream for GrpcStreamBody<P> {
@@ -289,26 +284,16 @@ impl<P: Platform> BodyStream for GrpcStreamBody<P> {
         room: usize,
     ) -> Poll<Option<Result<Bytes, BodyError>>> {
         let mut out = BytesMut::new();
-        let mut messages = 0;
         while self.outcome.is_none()
             && out.len() < room
             && !self.responses.thresholds().is_reached(Threshold::StreamBatchBytes, out.len())
         {
             self.outcome = match self.responses.poll_into(cx, room - out.len(), &mut out) {
-                Poll::Ready(Ok(true)) => {
-                    messages += u64::from(self.responses.unsent() == 0);
-                    None
-                }
+                Poll::Ready(Ok(true)) => None,
                 Poll::Ready(end) => Some(end.map(drop)),
                 Poll::Pending if out.is_empty() => return Poll::Pending,
                 Poll::Pending => break,
             };
-        }
-        if let Some(tracker) = &mut self.tracker {
-            tracker.record_sent(messages, out.len());
-            if let Some(outcome) = &self.outcome {
-                tracker.finish(self.platform.mono(), outcome);
-            }
         }
         // Trailers cannot follow half a message. Clients resume a watch after the reset.
         if self.outcome.is_some() && self.responses.unsent() > 0 {

@@ -14,6 +14,7 @@ use super::{CallMetadata, ResponseStream};
 use crate::client::ClientPort;
 use crate::client::pinned::HistoryPin;
 use crate::http::BodyError;
+use crate::metrics::CallTracker;
 use crate::platform::Platform;
 use crate::timer::DeadlineTimer;
 
@@ -31,6 +32,7 @@ pub(super) struct Outbox<P: Platform> {
     unsent: usize,
     pinned: Option<HistoryPin>,
     deadline: DeadlineTimer<P>,
+    tracker: Option<CallTracker>,
 }
 
 impl<P: Platform> Outbox<P> {
@@ -61,7 +63,13 @@ impl<P: Platform> Outbox<P> {
             unsent: 0,
             pinned,
             deadline,
+            tracker: None,
         }
+    }
+
+    /// Takes over the metrics of the call, whatever its transport is.
+    pub(super) fn tracked_by(self, tracker: Option<CallTracker>) -> Self {
+        Self { tracker, ..self }
     }
 
     pub(super) fn thresholds(&self) -> &Thresholds {
@@ -75,6 +83,23 @@ impl<P: Platform> Outbox<P> {
 
     /// Appends a message to `out`, or about `room` bytes of one. Returns false at the end.
     pub(super) fn poll_into(
+        &mut self,
+        cx: &mut Context<'_>,
+        room: usize,
+        out: &mut BytesMut,
+    ) -> Poll<Result<bool, Status>> {
+        let before = out.len();
+        let result = ready!(self.poll_chunk(cx, room, out));
+        if let Some(tracker) = &mut self.tracker {
+            match &result {
+                Ok(true) => tracker.record_sent((self.unsent == 0).into(), out.len() - before),
+                end => tracker.finish(self.port.platform.mono(), &end.clone().map(drop)),
+            }
+        }
+        Poll::Ready(result)
+    }
+
+    fn poll_chunk(
         &mut self,
         cx: &mut Context<'_>,
         room: usize,

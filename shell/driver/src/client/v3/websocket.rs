@@ -1,6 +1,7 @@
 //! Serves the streaming calls of the JSON gateway over WebSockets.
 
-use std::pin::{Pin, pin};
+use std::pin::Pin;
+use std::sync::Arc;
 use std::task::{Context, Poll, ready};
 
 use bytes::{Bytes, BytesMut};
@@ -17,6 +18,7 @@ use super::requests::QueuedRequest;
 use super::{CallMetadata, Outbox, RequestStream};
 use crate::client::ClientPort;
 use crate::http::{BodyError, BodyStream, ServerResponse};
+use crate::metrics::NodeMetrics;
 use crate::platform::Platform;
 
 enum CallState<P: Platform> {
@@ -41,6 +43,7 @@ struct WebSocket<P: Platform> {
     /// Covers the partially received request.
     partial: Reservation,
     requests: mpsc::Sender<QueuedRequest>,
+    metrics: Arc<NodeMetrics>,
     _permit: StreamPermit,
 }
 
@@ -59,8 +62,7 @@ impl<P: Platform> ClientPort<P> {
         let partial = metadata.account.charge(0);
         let starting = async move {
             let requests = RequestStream::WebSocket { queue, _reservation: None };
-            let stream = pin!(port.start_stream(method, requests, &metadata));
-            port.with_deadline(metadata.deadline, stream).await
+            port.start_json_stream(method, requests, &metadata).await
         };
         let socket = WebSocket {
             method,
@@ -72,6 +74,7 @@ impl<P: Platform> ClientPort<P> {
             splitter: Splitter::new(body_limit(self.shared.options.v3.limits.message_bytes())),
             partial,
             requests,
+            metrics: self.shared.metrics.clone(),
             _permit: permit,
         };
         Ok(ServerResponse::streaming(accepted, socket))
@@ -88,6 +91,7 @@ impl<P: Platform> WebSocket<P> {
                 let bytes = cost::message(text.len()) + cost::decoding_json(&text);
                 let reservation = self.partial.account().reserve(bytes)?;
                 let request = RpcRequest::from_json(self.method, &text)?;
+                self.metrics.registry.grpc.record_received(self.method, text.len());
                 // Sending fails only if the call has already failed.
                 drop(self.requests.try_send((request, reservation)));
                 continue;
