@@ -6,6 +6,7 @@ use crate::operations::metrics::metric;
 use crate::support::binary;
 use crate::support::cluster::{Cluster, clean_command};
 use crate::support::connection::KeepAliveConnection;
+use crate::support::membership::{id_of, remove};
 use crate::support::process::Signal;
 use crate::support::v3_client::V3Client;
 use crate::support::wait::wait_until;
@@ -106,6 +107,17 @@ fn metrics_count_stalled_reads_and_late_heartbeats() {
     await_metric(&cluster, follower, "etcd_server_read_indexes_failed_total", 1.0);
     cluster.process(leader).signal(Signal::CONT);
     await_metric(&cluster, leader, "etcd_server_heartbeat_send_failures_total", 1.0);
+}
+
+#[test]
+fn removed_member_leaves_no_series() {
+    let cluster = Cluster::started(3);
+    let leader = cluster.leader();
+    let id = id_of(&cluster, leader, (leader + 1) % 3);
+    let has_series = || cluster.get(leader, "/metrics").body.contains(&id);
+    assert!(has_series());
+    remove(&cluster, leader, &id);
+    wait_until("its series are gone", || !has_series());
 }
 
 #[test]

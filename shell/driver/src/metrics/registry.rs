@@ -259,6 +259,16 @@ impl MetricsRegistry {
         self.peer_received.with_label_values(&[&peer.to_string()]).inc_by(bytes as u64);
     }
 
+    /// Drops the series of a removed member. Each scrape does, as a late message brings them back.
+    fn remove_peer(&self, peer: MemberId) {
+        let labels = [peer.to_string()];
+        // The only error is that there is no such series.
+        let _ = self.peer_round_trip.remove_label_values(&labels);
+        for counters in [&self.peer_sent, &self.peer_received, &self.peer_failed] {
+            let _ = counters.remove_label_values(&labels);
+        }
+    }
+
     pub(crate) fn record_failed_proposal(&self) {
         self.failed.inc();
     }
@@ -291,6 +301,7 @@ impl MetricsRegistry {
         scraped.corruption.update(input.view);
         scraped.health.update(input);
         scraped.migration.update(input.view);
+        input.view.cluster.removed.iter().for_each(|peer| self.remove_peer(*peer));
         let gathered = self.registry.gather();
         drop(scraped);
         // Encoding names and numbers cannot fail.
