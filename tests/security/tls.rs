@@ -10,13 +10,13 @@ use rcgen::DnValue;
 
 use crate::support::certificates::{IssuedCert, TestCa, ValidityPeriod, replace_file};
 use crate::support::client::Client;
-use crate::support::cluster::Cluster;
+use crate::support::cluster::{Cluster, clean_command};
 use crate::support::process::Signal;
 use crate::support::proxy::Proxy;
 use crate::support::refusal::{is_absent, run};
 use crate::support::require;
 use crate::support::wait::wait_until;
-use crate::support::{QUORATE, etcd};
+use crate::support::{QUORATE, binary, etcd};
 
 const SIZE: usize = 3;
 
@@ -532,4 +532,24 @@ fn follower_fetches_a_large_v2_store_with_its_certificate() {
     tls.await_log(follower, "fetching a snapshot from");
     tls.await_log(follower, "installed a snapshot");
     tls.cluster.await_converged("/large");
+}
+
+#[test]
+fn wildcard_before_a_single_label_matches_one_label() {
+    let ca = TestCa::new("headless service");
+    let mut cluster = Cluster::new(1).with_tls_by(&ca, "infra");
+    ca.issue(&["*.etcd", cluster.host()]).write(cluster.dir(), "member");
+    // The name of a socket is its host name for TLS, and needs no DNS.
+    let sockets = ["m0.etcd", "a.m0.etcd"]
+        .map(|name| format!("unixs://{}/{name}:0", cluster.dir().display()));
+    let urls = format!("{},{}", cluster.url(0, ""), sockets.join(","));
+    cluster.start_with_args(0, &["-listen-client-urls", &urls]);
+    cluster.await_ready();
+    for (socket, matches) in sockets.iter().zip([true, false]) {
+        let mut backup = clean_command(binary());
+        backup.current_dir(cluster.dir()).args(["backup", "-to-dir=saved", "--endpoints", socket]);
+        backup.args(["--cacert=ca.pem", "--cert=member.pem", "--key=member.key"]);
+        let output = backup.output().expect("it runs");
+        assert_eq!(output.status.success(), matches, "{output:?}");
+    }
 }

@@ -168,8 +168,11 @@ impl ServerCertVerifier for ChainVerifier {
     ) -> Result<ServerCertVerified, Error> {
         let chain = CertChain { leaf, intermediates };
         let result = self.verify(chain, KeyPurpose::Server, now).and_then(|()| {
-            let matches_host = EndEntityCert::try_from(leaf)
-                .is_ok_and(|leaf| leaf.verify_is_valid_for_subject_name(host).is_ok());
+            // webpki ignores a wildcard before a single label, such as `*.etcd`. Go accepts it.
+            let matches_host = EndEntityCert::try_from(leaf).is_ok_and(|parsed| {
+                parsed.verify_is_valid_for_subject_name(host).is_ok()
+                    || names_in(leaf).is_valid_for_host(&host.to_str())
+            });
             if matches_host { Ok(()) } else { Err(CertRejection::wrong_host(chain, host)) }
         });
         result.map(|()| ServerCertVerified::assertion()).map_err(rejection::report)
