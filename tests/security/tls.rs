@@ -87,6 +87,31 @@ impl TlsCluster {
 }
 
 #[test]
+fn reported_expiry_is_the_earliest_of_the_chain() {
+    let [expired, current] = [ValidityPeriod::Expired, ValidityPeriod::Current]
+        .map(|it| TestCa::with_validity("root", it));
+    // Both have the same name, and only the one that has signed counts.
+    let trusted = format!("{}{}", expired.pem, current.pem);
+    for (root, is_expired) in [(&expired, true), (&current, false)] {
+        let mut cluster = Cluster::new(1).with_peer_https();
+        let intermediate = root.intermediate("intermediate");
+        let mut issued = intermediate.issue(&[cluster.host()]);
+        issued.certificate += &intermediate.pem;
+        issued.write(cluster.dir(), "own");
+        replace_file(&cluster.dir().join("ca.pem"), &trusted);
+        let mut command = cluster.command(0);
+        command.current_dir(cluster.dir()).arg("-peer-trusted-ca-file=ca.pem");
+        command.args(["-peer-cert-file=own.pem", "-peer-key-file=own.key"]);
+        cluster.start_with(0, command);
+        cluster.await_ready();
+        let variables = cluster.get(0, "/debug/vars").body;
+        for text in ["its CA CN=root", "2001-01-01T"] {
+            assert_eq!(variables.contains(text), is_expired, "{variables}");
+        }
+    }
+}
+
+#[test]
 fn cluster_forms_and_serves_with_mutual_tls() {
     let mut tls = TlsCluster::new(SIZE);
     tls.start_all();

@@ -67,7 +67,6 @@ impl TestCa {
     }
 
     /// Issues an intermediate CA.
-    #[allow(dead_code, reason = "only the unit tests of the daemon use it")]
     pub(crate) fn intermediate(&self, name: &str) -> Self {
         let mut params = CertificateParams::default();
         params.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);

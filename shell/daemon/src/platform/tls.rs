@@ -47,7 +47,6 @@ pub(crate) use files::{read_private_key, read_public_key};
 pub(crate) use stream::MaybeTlsStream;
 
 use super::socket::Socket;
-use certificate::CertInfo;
 use context::{SharedTlsConfig, TlsContext};
 use revalidate::RevocationCheck;
 use self_signed::SelfSigned;
@@ -142,22 +141,18 @@ impl TlsManager {
         self.self_signed.save();
     }
 
-    /// Summarizes the leaf certificates that this member presents.
+    /// Summarizes the certificate chains that this member presents.
     pub(super) fn certificates(&self) -> Vec<CertificateSummary> {
         let flags = [(TlsRole::Client, "cert-file"), (TlsRole::Peer, "peer-cert-file")];
         let certificates = flags.into_iter().filter_map(|(role, flag)| {
             // Self-signed certificates are renewed at a start, so they are not reported.
             matches!(self.security.of(role).own, CertSource::Files { .. }).then_some(())?;
-            let info: CertInfo = self.with_context(role, TlsContext::local_cert_info)??;
-            let ends = info.expiry();
-            Some(CertificateSummary { flag: flag.to_owned(), subject: info.subject, ends })
+            self.with_context(role, |context| context.local_summary(flag))?
         });
         let flags =
             [(TlsRole::Client, "client-cert-file"), (TlsRole::Peer, "peer-client-cert-file")];
         let separate = flags.into_iter().filter_map(|(role, flag)| {
-            let info: CertInfo = self.with_context(role, TlsContext::client_cert_info)??;
-            let ends = info.expiry();
-            Some(CertificateSummary { flag: flag.to_owned(), subject: info.subject, ends })
+            self.with_context(role, |context| context.client_summary(flag))?
         });
         certificates.chain(separate).collect()
     }

@@ -5,6 +5,7 @@ use std::sync::{Arc, OnceLock};
 use quorate_core::base::tls::{AllowedCerts, CipherSuites, TlsRole, TlsVersion};
 use quorate_core::config::DiscoveryTls;
 use quorate_core::config::security::{CertSource, TlsConfig};
+use quorate_core::interface::condition::CertificateSummary;
 use quorate_ctl::TlsFiles;
 use rustls::client::Resumption;
 use rustls::crypto::CryptoProvider;
@@ -188,14 +189,45 @@ impl TlsContext {
         self.server_config.clone()
     }
 
-    /// Parses this member's certificate, if it has one.
-    pub(super) fn local_cert_info(&self) -> Option<CertInfo> {
-        CertInfo::parse(self.identity.as_ref()?.cert.first()?)
+    /// Summarizes this member's certificate, if it has one. `flag` names its file.
+    pub(super) fn local_summary(&self, flag: &str) -> Option<CertificateSummary> {
+        self.summarize(flag, &self.identity.as_ref()?.cert)
     }
 
-    /// Parses the separate certificate of outgoing connections, if there is one.
-    pub(super) fn client_cert_info(&self) -> Option<CertInfo> {
-        CertInfo::parse(self.client_identity.as_ref()?.cert.first()?)
+    /// Summarizes the separate certificate of outgoing connections, if there is one.
+    pub(super) fn client_summary(&self, flag: &str) -> Option<CertificateSummary> {
+        self.summarize(flag, &self.client_identity.as_ref()?.cert)
+    }
+
+    /// A chain stops working as soon as any of its certificates expires.
+    fn summarize(&self, flag: &str, chain: &[CertificateDer<'_>]) -> Option<CertificateSummary> {
+        let leaf = CertInfo::parse(chain.first()?)?;
+        let earliest = self.issuers(chain).into_iter().min_by_key(|ca| ca.not_after);
+        let (ends, subject) = match earliest.filter(|ca| ca.not_after < leaf.not_after) {
+            Some(ca) => (ca.expiry(), format!("its CA {}", ca.subject)),
+            None => (leaf.expiry(), leaf.subject),
+        };
+        Some(CertificateSummary { flag: flag.to_owned(), subject, ends })
+    }
+
+    /// The CAs of a sorted chain, up to the first trusted one. Other CAs in the files do not count.
+    fn issuers(&self, chain: &[CertificateDer<'_>]) -> Vec<CertInfo> {
+        let signatures = SignatureVerifier::of(&self.shared.provider);
+        let mut issuers = Vec::new();
+        for (at, signed) in chain.iter().map_while(|it| RawCertificate::parse(it)).enumerate() {
+            if let TrustSource::Loaded(roots) = &self.trust
+                && let Some(root) = roots.issuer_of(&signed, &signatures)
+            {
+                issuers.push(root.clone());
+                break;
+            }
+            let is_issuer = |next: &&CertificateDer<'_>| {
+                RawCertificate::parse(next).is_some_and(|next| next.subject == signed.issuer)
+            };
+            let Some(next) = chain.get(at + 1).filter(is_issuer) else { break };
+            issuers.extend(CertInfo::parse(next));
+        }
+        issuers
     }
 
     /// Whether the CA files of both roles have a CA in common, or one that the other has signed.

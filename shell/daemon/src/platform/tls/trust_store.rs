@@ -55,6 +55,19 @@ impl TrustStore {
         })
     }
 
+    /// The CA that has signed a certificate. If it was renewed, the one that is valid the longest.
+    pub(super) fn issuer_of(
+        &self,
+        certificate: &RawCertificate<'_>,
+        signatures: &SignatureVerifier,
+    ) -> Option<&CertInfo> {
+        let issuers = self.anchors.iter().zip(&self.cas).filter(|(anchor, _)| {
+            *anchor.subject == *certificate.issuer
+                && signatures.has_signed(&spki_for_anchor(anchor), certificate)
+        });
+        issuers.filter_map(|(_, ca)| ca.info.as_ref()).max_by_key(|info| info.not_after)
+    }
+
     pub(super) const fn is_empty(&self) -> bool {
         self.cas.is_empty()
     }
