@@ -33,6 +33,8 @@ use crate::restore::verify;
 use crate::threads::runtime;
 use directory::BackupDir;
 
+use crate::syscall;
+
 /// The default client URL of a member on this machine.
 const DEFAULT_ENDPOINTS: &str = "http://127.0.0.1:2379";
 
@@ -244,7 +246,7 @@ impl<'a> BackupFile<'a> {
 fn sync_and_verify(mut file: &File) -> io::Result<()> {
     file.sync_all()?;
     // Otherwise the read would only verify the page cache. Not every file system supports this.
-    let _ = fadvise(file, 0, None, Advice::DontNeed);
+    syscall::check("fadvise64", fadvise(file, 0, None, Advice::DontNeed));
     file.rewind()?;
     let damaged = |damage| Error::other(format!("the file is damaged when read back: {damage}"));
     verify(file)?.map_err(damaged)

@@ -6,8 +6,8 @@ use quorate_core::base::disk::{DirEntry, DiskError};
 use quorate_core::internal::{DiskSpace, HostSyscalls};
 use rustix::fs::statvfs;
 
-use crate::memory;
 use crate::platform::list_dir;
+use crate::{memory, syscall};
 
 /// The machine on which this process runs.
 pub(crate) struct LocalHost;
@@ -34,7 +34,7 @@ impl HostSyscalls for LocalHost {
     }
 
     fn disk_space(&self, dir: &str) -> Option<DiskSpace> {
-        let disk = statvfs(nearest_dir(Path::new(dir))).ok()?;
+        let disk = syscall::check("statfs", statvfs(nearest_dir(Path::new(dir))))?;
         let size = disk.f_blocks.saturating_mul(disk.f_frsize);
         Some(DiskSpace { size, free: disk.f_bavail.saturating_mul(disk.f_frsize) })
     }

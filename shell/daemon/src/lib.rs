@@ -35,6 +35,7 @@ mod restore;
 mod salvage;
 mod serve;
 mod signals;
+mod syscall;
 mod threads;
 
 use std::process::ExitCode;
@@ -48,20 +49,22 @@ use quorate_ctl::ProgramName;
 #[doc(hidden)]
 pub fn main() -> ExitCode {
     // With transparent huge pages, the kernel would merge a few used pages into a whole huge page,
-    // which makes memory that the store has released resident again. The call fails harmlessly on
-    // kernels without huge pages.
-    let _ = rustix::thread::disable_transparent_huge_pages(true);
+    // which makes memory that the store has released resident again.
+    let huge_pages = rustix::thread::disable_transparent_huge_pages(true).map_err(Into::into);
     panics::install_hook();
-    mmap::handle_unreadable_pages();
-    run().unwrap_or_else(|error| exit::report_fatal(&error))
+    let calls = [("prctl", huge_pages), ("sigaction", mmap::handle_unreadable_pages())];
+    let warnings = calls.into_iter().filter_map(|(name, it)| syscall::warning(name, &it.err()?));
+    run(warnings).unwrap_or_else(|error| exit::report_fatal(&error))
 }
 
-fn run() -> Result<ExitCode, Refusal> {
+/// Runs the command line. The `warnings` are for the log, once it has started.
+fn run(warnings: impl Iterator<Item = String>) -> Result<ExitCode, Refusal> {
     entrypoint::exec_named_binary()?;
     if ctl::is_called_as_etcdctl() {
         return ctl::run(ProgramName::Etcdctl);
     }
     let mut cli = flags::parse(std::env::args_os().skip(1), std::env::vars_os())?;
+    cli.notices.extend(warnings);
     connection::resolve(&mut cli)?;
     match &cli.command {
         Command::Print(text) => Ok(console::text(text)),

@@ -13,7 +13,7 @@ use bytes::Bytes;
 use memmap2::{Mmap, MmapOptions};
 use quorate_core::internal::{lost_pages, record_lost_page};
 
-use crate::{EXIT_FAULT, repair};
+use crate::{EXIT_FAULT, repair, syscall};
 
 /// The first address and the length of each mapping whose unreadable pages read as zeros.
 static CHECKSUMMED: Mutex<BTreeMap<usize, usize>> = Mutex::new(BTreeMap::new());
@@ -110,27 +110,30 @@ pub(crate) fn prefetch(bytes: &[u8]) -> bool {
     let offset = bytes.as_ptr().addr() % page;
     let (start, len) =
         (bytes.as_ptr().wrapping_sub(offset).cast_mut().cast(), offset + bytes.len());
-    let mut pages = vec![1_u8; len.div_ceil(page)];
+    let mut pages = vec![0_u8; len.div_ceil(page)];
     // SAFETY: `pages` has a byte for each page of the range. After an error, it is unchanged.
-    unsafe { libc::mincore(start, len, pages.as_mut_ptr()) };
+    let status = unsafe { libc::mincore(start, len, pages.as_mut_ptr()) };
+    let is_known = syscall::check("mincore", syscall::result(status)).is_some();
     let is_resident = pages.iter().all(|page| page & 1 == 1);
     if !is_resident {
         // SAFETY: this advice changes no content.
-        unsafe { libc::madvise(start, len, libc::MADV_WILLNEED) };
+        let status = unsafe { libc::madvise(start, len, libc::MADV_WILLNEED) };
+        syscall::check("madvise", syscall::result(status));
     }
-    is_resident
+    // Most pages are resident, so a forbidden call must not send every read to another thread.
+    is_resident || !is_known
 }
 
 /// Replaces an unreadable page of a [checksummed](map_checksummed) file by zeros. Any other ends the
 /// process with a message.
-pub(crate) fn handle_unreadable_pages() {
+pub(crate) fn handle_unreadable_pages() -> io::Result<()> {
     // SAFETY: zeros are a valid `sigaction`, and the handler has the signature for `SA_SIGINFO`. It
     // replaces that of std, which would restore the default action after the first signal.
     unsafe {
         let mut action: libc::sigaction = std::mem::zeroed();
         action.sa_sigaction = on_bus_error as *const () as usize;
         action.sa_flags = libc::SA_SIGINFO;
-        libc::sigaction(libc::SIGBUS, &raw const action, std::ptr::null_mut());
+        syscall::result(libc::sigaction(libc::SIGBUS, &raw const action, std::ptr::null_mut()))
     }
 }
 
@@ -167,7 +170,8 @@ pub(crate) fn drop_in_background(value: impl Send + 'static) {
     static QUEUE: LazyLock<mpsc::Sender<Box<dyn Send>>> = LazyLock::new(|| {
         let (queue, values) = mpsc::channel();
         // If spawning fails, the receiver is dropped, and `send` drops each value in place.
-        let _ = thread::Builder::new().spawn(move || values.into_iter().for_each(drop));
+        let spawned = thread::Builder::new().spawn(move || values.into_iter().for_each(drop));
+        syscall::check("clone", spawned);
         queue
     });
     let _ = QUEUE.send(Box::new(value));

@@ -17,7 +17,7 @@ use quorate_shell::{LivenessProbe, ReadinessListener};
 use rustix::time::{ClockId, clock_gettime};
 use tracing::warn;
 
-use crate::threads;
+use crate::{syscall, threads};
 
 /// The maximum length of a status in bytes. systemd ignores messages of more than 4096.
 const MAX_STATUS_BYTES: usize = 1024;
@@ -61,7 +61,9 @@ impl ServiceManager {
         let (sender, receiver) = channel();
         // Sending blocks while the manager is busy, so it has its own thread.
         let spawned = threads::spawn("notify", move || {
-            let send = |text: &str| socket.send_to_addr(text.as_bytes(), &to).is_ok();
+            let send = |text: &str| {
+                syscall::check("sendto", socket.send_to_addr(text.as_bytes(), &to)).is_some()
+            };
             forward(&receiver, watchdog.as_ref(), send);
         });
         spawned.inspect_err(|error| warn!(event = "notify_failed", "{}", error.message)).ok()?;

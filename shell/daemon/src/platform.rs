@@ -53,7 +53,7 @@ use tokio::runtime::{Builder, Handle, Runtime};
 use tokio::time::Sleep;
 use tracing::{Instrument as _, Span};
 
-use crate::{logging, mmap, panics, repair};
+use crate::{logging, mmap, panics, repair, syscall};
 use disk::DiskThread;
 use listener::{BoundListener, ListenerSet};
 use peer_threads::PeerTraffic;
@@ -75,7 +75,9 @@ const MAX_SCAN_THREADS: usize = 16;
 static SCAN_POOL: LazyLock<Runtime> = LazyLock::new(|| {
     let mut builder = Builder::new_current_thread();
     // On Linux, this affects only the calling thread.
-    builder.thread_name("scan").on_thread_start(|| _ = rustix::process::nice(5));
+    builder.thread_name("scan").on_thread_start(|| {
+        syscall::check("setpriority", rustix::process::nice(5));
+    });
     builder.build().expect("a runtime without drivers needs no resources")
 });
 

@@ -26,7 +26,7 @@ use rustix::io::Errno;
 
 use super::bad_blocks;
 use super::open_file::{OpenFile, is_other_inode};
-use crate::mmap;
+use crate::{mmap, syscall};
 
 const DIR_MODE: u32 = 0o700;
 const FILE_MODE: u32 = 0o600;
@@ -153,7 +153,9 @@ impl DirSyscalls for RealDirs {
     fn create_if_absent(&mut self, file: &RealPath, text: &str) -> Result<(), DiskError> {
         let path = self.path(file);
         match OpenOptions::new().write(true).create_new(true).mode(FILE_MODE).open(&path) {
-            Ok(file) => drop(file.write_all_at(text.as_bytes(), 0)),
+            Ok(file) => {
+                syscall::check("pwrite64", file.write_all_at(text.as_bytes(), 0));
+            }
             Err(error) if error.kind() == ErrorKind::AlreadyExists => {}
             Err(error) => return Err(disk_error("create", &path, &error)),
         }
@@ -455,7 +457,8 @@ fn locked_error(path: &Path) -> DiskError {
 /// preallocated range, and fails on a full disk. Other file systems reject the flag, and write in
 /// place anyway.
 fn disable_cow(file: &File) {
-    let _ = ioctl_getflags(file).and_then(|flags| ioctl_setflags(file, flags | IFlags::NOCOW));
+    let result = ioctl_getflags(file).and_then(|flags| ioctl_setflags(file, flags | IFlags::NOCOW));
+    syscall::check("ioctl", result);
 }
 
 /// Frees the blocks of a file that was removed from `dir`, unless their space is needed at once. On a
@@ -464,22 +467,23 @@ fn free_gradually(file: File, dir: PathBuf) {
     const STEP_BYTES: u64 = 2 << 20;
     const PAUSE: Duration = Duration::from_millis(5);
     const AMPLE_BYTES: u64 = 2 << 30;
-    let has_space =
-        fstatvfs(&file).is_ok_and(|it| it.f_bavail.saturating_mul(it.f_frsize) > AMPLE_BYTES);
+    let has_space = syscall::check("fstatfs", fstatvfs(&file))
+        .is_some_and(|it| it.f_bavail.saturating_mul(it.f_frsize) > AMPLE_BYTES);
     // A backup may have another link to the file.
     let Some(meta) =
         file.metadata().ok().filter(|it| has_space && it.nlink() == 0 && it.len() > STEP_BYTES)
     else {
         return;
     };
-    let _ = thread::Builder::new().spawn(move || {
+    let spawned = thread::Builder::new().spawn(move || {
         // Otherwise a crash could bring back a truncated file.
-        sync_dir(&dir)?;
+        syscall::check("fsync", sync_dir(&dir))?;
         (0..meta.len() / STEP_BYTES).rev().try_for_each(|steps| {
             thread::sleep(PAUSE);
-            file.set_len(steps * STEP_BYTES)
+            syscall::check("ftruncate", file.set_len(steps * STEP_BYTES))
         })
     });
+    syscall::check("clone", spawned);
 }
 
 fn fill_zeros(file: &File, from: u64, to: u64) -> io::Result<()> {

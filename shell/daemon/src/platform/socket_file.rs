@@ -10,6 +10,7 @@ use rustix::fs::{Access, access};
 use tokio::net::{UnixListener, UnixStream};
 
 use super::parent_dir;
+use crate::syscall;
 
 /// The longest path that fits into `sockaddr_un`.
 const MAX_PATH_BYTES: usize = 107;
@@ -43,7 +44,7 @@ impl Drop for SocketFile {
         // An operator may have replaced the file.
         if fs::symlink_metadata(&self.path).is_ok_and(|file| file.ino() == self.inode) {
             // The next start replaces a file that stays.
-            let _ = fs::remove_file(&self.path);
+            syscall::check("unlink", fs::remove_file(&self.path));
         }
     }
 }

@@ -9,7 +9,7 @@ use bytes::Bytes;
 use memmap2::MmapMut;
 use rustix::fs::{Advice, fadvise};
 
-use crate::mmap;
+use crate::{mmap, syscall};
 
 /// Direct reads need aligned lengths. No file system has larger blocks.
 const ALIGNMENT: usize = 64 << 10;
@@ -28,7 +28,7 @@ pub(super) fn read(path: &Path, len: u64) -> io::Result<Bytes> {
     match direct.and_then(|file| read_aligned(&file, len as usize)) {
         // The file system does not support direct reads. Evicting the file comes close.
         Err(error) if error.kind() == io::ErrorKind::InvalidInput => {
-            let _ = fadvise(&cached, 0, None, Advice::DontNeed);
+            syscall::check("fadvise64", fadvise(&cached, 0, None, Advice::DontNeed));
             read_aligned(&cached, len as usize)
         }
         result => result,
