@@ -117,6 +117,15 @@ pub(crate) fn config(cli: &CommandLine) -> Result<Config, Refusal> {
         return grpc_proxy::config(cli.settings.clone(), given, TokioPlatform::random());
     }
     let config = member_config(&cli.settings)?;
+    if let Ok(volume) = std::env::var(internal::IMAGE_VOLUME_VARIABLE) {
+        let working_dir = std::env::current_dir().unwrap_or_default();
+        internal::check_image_volume(
+            &cli.settings,
+            &volume,
+            &working_dir.to_string_lossy(),
+            &LocalHost,
+        )?;
+    }
     match cli.command {
         Command::Join => {
             let endpoints = cli.subcommand_flag("endpoints").unwrap_or_default();
