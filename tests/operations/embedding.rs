@@ -8,6 +8,7 @@ use serde_json::{Value, json};
 
 use crate::support::certificates::TestCa;
 use crate::support::client::Client;
+use crate::support::cluster::dir_contents;
 use crate::support::v3_client::base64;
 use crate::support::wait::wait_until;
 
@@ -131,4 +132,17 @@ fn removed_member_cannot_restart_and_does_not_block_the_others() {
     assert!(error.contains("member 2: it was removed"), "{error}");
     cluster.restart(0).unwrap();
     put(&endpoints[0], "key");
+}
+
+#[test]
+fn member_needs_a_few_mib_of_disk_and_still_takes_large_values() {
+    let mut cluster = Cluster::start(1).unwrap();
+    cluster.stop(0).unwrap();
+    let bytes: usize = dir_contents(cluster.dir()).iter().map(|(_, content)| content.len()).sum();
+    assert!(bytes < 3 << 20, "{bytes}");
+    cluster.restart(0).unwrap();
+    let large = json!({"key": base64("large"), "value": "AAAA".repeat(500_000)});
+    for _ in 0..2 {
+        call(&Client::new(), &cluster.endpoints()[0], "kv/put", &large);
+    }
 }

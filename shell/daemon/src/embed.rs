@@ -19,6 +19,11 @@
 //! The members have their own threads, so the caller needs no async runtime, and may be inside
 //! any. All methods block.
 //!
+//! # Beside rustls with `ring`
+//!
+//! This crate enables the provider `aws-lc-rs` of rustls, which has no default among two providers. If
+//! your project uses `ring`, depend on this crate with `default-features = false, features = ["ring"]`.
+//!
 //! # Effects on the process
 //!
 //! - The members log through [`tracing`], in a span `member`. Install a subscriber to see the log.

@@ -45,6 +45,9 @@ use flags::{Command, CommandLine};
 use quorate_core::base::error::Refusal;
 use quorate_ctl::ProgramName;
 
+#[cfg(not(any(feature = "aws-lc-rs", feature = "ring")))]
+compile_error!("enable the feature `aws-lc-rs` or `ring` of quorate, as for rustls");
+
 /// Runs the binary. It takes over the whole process, so it is no part of the API.
 #[doc(hidden)]
 pub fn main() -> ExitCode {

@@ -16,6 +16,9 @@ use crate::logging::AuditWriter;
 use crate::serve::{self, MemberRunner};
 use crate::{fd_limit, flags, panics, threads};
 
+/// The size of a log file. It is preallocated, and a test suite may run many clusters on a tmpfs.
+const WAL_SEGMENT_BYTES: u64 = 2 << 20;
+
 /// What stays the same from one start of a member to the next.
 pub(super) struct Member {
     pub(super) index: usize,
@@ -46,6 +49,7 @@ impl Member {
         let mut settings = self.settings.clone();
         serve::probe_host(&mut settings);
         let mut config = serve::member_config(&settings)?;
+        config.wal_segment_bytes = config.wal_segment_bytes.min(WAL_SEGMENT_BYTES);
         fd_limit::raise_and_share(&mut config, size);
         let audit = AuditWriter::start(&settings)?;
         let span = Some(info_span!("member", node = %self.name));

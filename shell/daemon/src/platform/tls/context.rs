@@ -9,6 +9,10 @@ use quorate_core::interface::condition::CertificateSummary;
 use quorate_ctl::TlsFiles;
 use rustls::client::Resumption;
 use rustls::crypto::CryptoProvider;
+#[cfg(feature = "aws-lc-rs")]
+use rustls::crypto::aws_lc_rs::default_provider;
+#[cfg(not(feature = "aws-lc-rs"))]
+use rustls::crypto::ring::default_provider;
 use rustls::pki_types::CertificateDer;
 use rustls::server::NoServerSessionStorage;
 use rustls::sign::{CertifiedKey, SingleCertAndKey};
@@ -38,7 +42,7 @@ pub(super) struct SharedTlsConfig {
 
 impl SharedTlsConfig {
     pub(super) fn new(suites: &CipherSuites, system: &Arc<SystemRoots>) -> Arc<Self> {
-        let mut provider = rustls::crypto::aws_lc_rs::default_provider();
+        let mut provider = default_provider();
         if !suites.is_empty() {
             let rank = |suite: &SupportedCipherSuite| suites.rank(u16::from(suite.suite()));
             provider.cipher_suites.retain(|suite| rank(suite).is_some());
