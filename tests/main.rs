@@ -114,6 +114,7 @@ mod operations {
     mod planted;
     mod recording;
     mod routines;
+    mod shipped;
     pub(crate) mod status;
     mod status_page;
 }

@@ -47,6 +47,7 @@ pub(crate) mod sandbox;
 pub(crate) mod scenario;
 pub(crate) mod service;
 pub(crate) mod service_manager;
+pub(crate) mod shipped;
 pub(crate) mod systemd_unit;
 pub(crate) mod template;
 pub(crate) mod token;

@@ -39,3 +39,10 @@ int fdatasync(int fd) {
     return syscall(SYS_fdatasync, fd);
 }
 #endif
+
+#ifdef FORBIDS_MINCORE
+int mincore(void *start, size_t len, unsigned char *pages) {
+    errno = EPERM;
+    return -1;
+}
+#endif

@@ -7,6 +7,7 @@ use serde_json::json;
 
 use crate::support::cluster::Cluster;
 use crate::support::corruption::overwrite;
+use crate::support::faulty_disk::forbid_mincore;
 use crate::support::v3_client::base64;
 use crate::support::wait::wait_until;
 
@@ -69,4 +70,20 @@ fn damaged_value_is_not_served_after_a_put_with_ignore_value() {
     let (segment, at) = find_value(&cluster.data_dir(0)).remove(0);
     overwrite(&segment, at, b"x");
     assert_damage_is_detected(&mut cluster);
+}
+
+#[test]
+fn forbidden_system_call_is_logged_once() {
+    let mut cluster = member_with_mapped_values();
+    cluster.kill(0);
+    let mut command = cluster.command(0);
+    forbid_mincore(&mut command, cluster.dir());
+    cluster.start_with(0, command);
+    cluster.await_ready();
+    for key in ["a", "b"] {
+        cluster.post_v3(0, "kv/range", &json!({"key": base64(key)})).ok();
+    }
+    let line = "the system call mincore failed";
+    cluster.await_log(0, line);
+    assert_eq!(cluster.process(0).log().matches(line).count(), 1);
 }

@@ -13,6 +13,7 @@ use super::binary;
 use super::certificates::TestCa;
 use super::client::{Client, TestResponse};
 use super::process::{Process, Signal};
+use super::shipped::Shipped;
 use super::v3_client::authorization;
 use super::wait::wait_for;
 
@@ -40,6 +41,7 @@ pub(crate) struct Cluster {
     etcd: Option<(Vec<usize>, PathBuf)>,
     /// Whether a relay listens on the advertised peer ports, instead of the members.
     is_relayed: bool,
+    shipped: Option<Shipped>,
 }
 
 impl Cluster {
@@ -55,6 +57,7 @@ impl Cluster {
             initial_members: (0..size).collect(),
             etcd: None,
             is_relayed: false,
+            shipped: Shipped::from_env(),
             members: (0..size).map(|_| None).collect(),
         }
     }
@@ -138,6 +141,12 @@ impl Cluster {
     /// Leaves the advertised peer ports to a relay. Members listen on other ports.
     pub(crate) fn relayed(mut self) -> Self {
         self.is_relayed = true;
+        self
+    }
+
+    /// Runs the members as users get them.
+    pub(crate) fn shipped_as(mut self, shipped: Shipped) -> Self {
+        self.shipped = Some(shipped);
         self
     }
 
@@ -257,6 +266,12 @@ impl Cluster {
     pub(crate) fn start_with(&mut self, member: usize, command: Command) {
         assert!(self.members[member].is_none(), "member {member} is already running");
         let log = self.dir().join(format!("{}.log", name(member)));
+        let command = match self.shipped {
+            Some(shipped) if command.get_program() == binary() => {
+                shipped.wrap(&command, self.dir())
+            }
+            _ => command,
+        };
         self.members[member] = Some(Process::start(command, &log));
     }
 

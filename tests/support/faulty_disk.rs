@@ -19,6 +19,11 @@ pub(crate) fn slow_down(command: &mut Command, dir: &Path, mb_per_second: u64) {
     preload(command, dir, &format!("-DMB_PER_SECOND={mb_per_second}"));
 }
 
+/// Keeps the command from asking which pages are in memory, as a sandbox may.
+pub(crate) fn forbid_mincore(command: &mut Command, dir: &Path) {
+    preload(command, dir, "-DFORBIDS_MINCORE");
+}
+
 fn preload(command: &mut Command, dir: &Path, macros: &str) {
     let library = dir.join("faulty_disk.so");
     let mut compiler = Command::new("cc");
