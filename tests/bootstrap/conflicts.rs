@@ -106,7 +106,9 @@ fn refused_member_joins_with_the_same_data_dir_once_added() {
 fn cluster_id_mismatch_reports_the_ids_of_the_guide() {
     let addresses = [7001, 7002, 7003, 7004].map(|port| format!("127.0.0.1:{port}"));
     // The IDs depend on the addresses, so these are fixed.
-    let _fixed = FixedAddressLock::acquire(&addresses.each_ref().map(String::as_str));
+    let Some(_fixed) = FixedAddressLock::acquire(&addresses.each_ref().map(String::as_str)) else {
+        return;
+    };
     let dir = tempfile::tempdir().expect("a directory for the test");
     let start = |member: u16, size: u16| {
         let pair = |member: u16| format!("infra{member}=http://localhost:{}", 7001 + member);

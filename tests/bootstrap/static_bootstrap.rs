@@ -240,7 +240,9 @@ fn guide_static_commands_form_a_cluster_on_loopback() {
     let urls = guide.members.iter().flat_map(|(peer, client)| [peer, client]);
     let addresses: Vec<_> = urls.map(|url| url.trim_start_matches("http://")).collect();
     // The IDs depend on the addresses, so these are fixed.
-    let _fixed = crate::support::address::FixedAddressLock::acquire(&addresses);
+    let Some(_fixed) = crate::support::address::FixedAddressLock::acquire(&addresses) else {
+        return;
+    };
     run_guide(&guide, None, |_| Command::new(QUORATE));
 }
 

@@ -235,7 +235,7 @@ fn every_recorded_command_line_is_classified() {
         "127.0.0.1:2380",
     ];
     // The IDs depend on the addresses, so these are fixed.
-    let _fixed = FixedAddressLock::acquire(&addresses);
+    let Some(_fixed) = FixedAddressLock::acquire(&addresses) else { return };
     let scenarios = recorded_scenarios();
     let dns = recorded_zones();
     let kinds: Vec<Coverage> = scenarios.iter().map(|scenario| classify(scenario, &dns)).collect();

@@ -7,6 +7,8 @@ use std::hash::BuildHasher as _;
 use std::net::{Ipv4Addr, TcpListener};
 use std::sync::atomic::{AtomicU64, Ordering};
 
+use super::sandbox;
+
 const MAX_ATTEMPTS: usize = 100;
 
 /// Returns a loopback address for one test, with etcd's ports free on it.
@@ -35,20 +37,27 @@ pub(crate) struct FixedAddressLock {
 }
 
 impl FixedAddressLock {
-    /// Waits for the lock.
+    /// Waits for the lock. If a server such as `quorate dev` has one of the addresses, runs the test
+    /// in a network of its own instead, and returns `None`.
     ///
     /// # Panics
-    /// If one of the addresses is taken nevertheless.
-    pub(crate) fn acquire(addresses: &[&str]) -> Self {
+    /// If that fails, as on a system that denies namespaces to users.
+    pub(crate) fn acquire(addresses: &[&str]) -> Option<Self> {
+        if sandbox::is_inside() {
+            sandbox::sh("ip link set lo up");
+        }
         let path = temp_dir().join("quorate-tests-fixed-addresses.lock");
         // Opening the file for reading is enough for the lock, if another user has created it.
         drop(OpenOptions::new().append(true).create(true).open(&path));
         let lock = File::open(&path).and_then(|file| file.lock().map(|()| file));
         let lock = lock.unwrap_or_else(|error| panic!("{}: {error}", path.display()));
-        for address in addresses {
-            let is_free = TcpListener::bind(address).is_ok();
-            assert!(is_free, "this test needs {address}: stop the server that listens there");
-        }
-        Self { _lock: lock }
+        let Some(taken) = addresses.iter().find(|it| TcpListener::bind(it).is_err()) else {
+            return Some(Self { _lock: lock });
+        };
+        drop(lock);
+        eprintln!("this test needs {taken}, or namespaces: stop the server that listens there");
+        let is_inside = sandbox::enter(&["--map-root-user", "--net"], &["ip"]);
+        assert!(!is_inside, "{taken} is not free in a new network either");
+        None
     }
 }

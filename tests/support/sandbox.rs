@@ -15,10 +15,12 @@ const SANDBOX_VAR: &str = "QUORATE_TEST_INSIDE";
 /// # Panics
 /// If the namespaces cannot be made, or the test fails inside them.
 pub(crate) fn enter(namespaces: &[&str], tools: &[&str]) -> bool {
-    if std::env::var_os(SANDBOX_VAR).is_some() {
+    if is_inside() {
         return true;
     }
-    require::root();
+    if !namespaces.contains(&"--map-root-user") {
+        require::root();
+    }
     for tool in ["unshare"].iter().chain(tools) {
         require::program(tool);
     }
@@ -39,6 +41,11 @@ pub(crate) fn enter(namespaces: &[&str], tools: &[&str]) -> bool {
     // The harness also succeeds if no test has this name.
     assert!(stdout.contains("1 passed"), "{name} did not run within its namespaces:\n{stdout}");
     false
+}
+
+/// Whether this process runs a test inside its namespaces.
+pub(crate) fn is_inside() -> bool {
+    std::env::var_os(SANDBOX_VAR).is_some()
 }
 
 /// Runs a shell script that must succeed.

@@ -167,7 +167,7 @@ const DEV_ADDRS: [[&str; 2]; 3] = [
 
 #[test]
 fn dev_reports_a_busy_port_instead_of_its_banner() {
-    let _fixed = address::FixedAddressLock::acquire(DEV_ADDRS.as_flattened());
+    let Some(_fixed) = address::FixedAddressLock::acquire(DEV_ADDRS.as_flattened()) else { return };
     let _busy = TcpListener::bind(DEV_ADDRS[1][0]).expect("the port is free");
     let dir = tempfile::tempdir().expect("a directory for the test");
     let mut command = Command::new(QUORATE);
@@ -180,7 +180,7 @@ fn dev_reports_a_busy_port_instead_of_its_banner() {
 
 #[test]
 fn dev_runs_a_persistent_three_member_cluster() {
-    let _fixed = address::FixedAddressLock::acquire(DEV_ADDRS.as_flattened());
+    let Some(_fixed) = address::FixedAddressLock::acquire(DEV_ADDRS.as_flattened()) else { return };
     let dir = tempfile::tempdir().expect("a directory for the test");
     let data = dir.path().join("data");
     let start = || {
