@@ -148,6 +148,11 @@ fn chart_checks_its_values_and_renders_custom_resources() {
     assert_eq!(assigned.matches(" image: ").count(), assigned.matches("256Mi").count());
     let own_list = "tls.secretName=tls,extraArgs={-peer-cert-allowed-cn=member}";
     assert!(!stdout_of(&mut helm_template(own_list)).contains(&allow_list));
+
+    let mut install = Command::new(require::path_in("QUORATE_HELM", "Helm"));
+    install.args(["install", "--dry-run=client", "quorate"]).arg(packaged("chart"));
+    let notes = stdout_of(install.env("KUBECONFIG", "/dev/null"));
+    assert!(notes.contains("may not pause for minReadySeconds"), "{notes}");
 }
 
 /// The objects of a rendered chart, by `KIND/NAME`.

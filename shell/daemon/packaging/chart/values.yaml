@@ -48,6 +48,7 @@ podAnnotations: {}
 # Whether the platform assigns the user and the group, as OpenShift does. Otherwise both are 65532.
 platformAssignsUser: false
 # The pause between two restarts of a rollout. It must cover the time for which DNS is cached.
+# Kubernetes 1.33 and earlier ignore it, and wait only until the member is ready.
 minReadySeconds: 30
 # For all pods: members, jobs and backups.
 resources:
