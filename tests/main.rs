@@ -85,7 +85,7 @@ mod migration {
 /// The ports and their limits, the proxy and the gateway.
 mod network {
     mod abandoned_writes;
-    mod client_memory;
+    pub(crate) mod client_memory;
     mod client_port;
     mod fd_limits;
     mod gateway;
@@ -145,10 +145,12 @@ mod security {
 
 /// Long runs under faults and load.
 mod soak {
+    mod bulk_load;
     mod discovery;
     mod kills;
     mod large_store;
     mod mixed;
+    mod ordinary_life;
     mod patroni;
     mod proxy;
     mod repair;

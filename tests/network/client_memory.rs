@@ -25,7 +25,7 @@ use crate::support::wait::wait_until;
 const MB: usize = 1_000_000;
 const NO_SPACE: &str = "8 etcdserver: mvcc: database space exceeded";
 
-pub(super) fn block_on<T>(test: impl Future<Output = T>) -> T {
+pub(crate) fn block_on<T>(test: impl Future<Output = T>) -> T {
     let mut runtime = tokio::runtime::Builder::new_current_thread();
     runtime.enable_all().build().expect("a runtime").block_on(test)
 }
@@ -50,29 +50,29 @@ fn metric(cluster: &Cluster, name: &str) -> usize {
     value.and_then(|value| value.parse().ok()).unwrap_or_else(|| panic!("no {name}: {text}"))
 }
 
-pub(super) fn put(key: impl Into<Bytes>, len: usize) -> PutRequest {
+pub(crate) fn put(key: impl Into<Bytes>, len: usize) -> PutRequest {
     PutRequest { key: key.into(), value: vec![b'x'; len].into(), ..PutRequest::default() }
 }
 
 /// All keys that begin with this letter.
-pub(super) fn prefix_range(letter: u8) -> RangeRequest {
+pub(crate) fn prefix_range(letter: u8) -> RangeRequest {
     let key = vec![letter].into();
     let range_end = vec![letter + 1].into();
     RangeRequest { key, range_end, ..RangeRequest::default() }
 }
 
-pub(super) fn txn(operations: impl IntoIterator<Item = Operation>) -> RpcRequest {
+pub(crate) fn txn(operations: impl IntoIterator<Item = Operation>) -> RpcRequest {
     let success = operations.into_iter().map(|op| RequestOp { request: Some(op) }).collect();
     RpcRequest::Txn(TxnRequest { success, ..TxnRequest::default() })
 }
 
-pub(super) fn watch(create: WatchCreateRequest) -> RpcRequest {
+pub(crate) fn watch(create: WatchCreateRequest) -> RpcRequest {
     RpcRequest::Watch(WatchRequest {
         request_union: Some(WatchRequestUnion::CreateRequest(create)),
     })
 }
 
-pub(super) fn grant(id: i64, ttl: i64) -> RpcRequest {
+pub(crate) fn grant(id: i64, ttl: i64) -> RpcRequest {
     RpcRequest::LeaseGrant(LeaseGrantRequest { ttl, id })
 }
 

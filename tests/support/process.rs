@@ -67,6 +67,13 @@ impl Process {
         self.child.id()
     }
 
+    /// The bytes of its memory that no file backs. 0 once it has exited.
+    pub(crate) fn heap_bytes(&self) -> usize {
+        let status = fs::read_to_string(format!("/proc/{}/status", self.id())).unwrap_or_default();
+        let kib = status.lines().find_map(|it| it.strip_prefix("RssAnon:")?.strip_suffix("kB"));
+        kib.map_or(0, |kib| kib.trim().parse::<usize>().expect("a number") << 10)
+    }
+
     /// Waits until the process exits by itself.
     pub(crate) fn wait(&mut self) -> ExitStatus {
         let child = &mut self.child;
