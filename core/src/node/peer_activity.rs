@@ -33,7 +33,7 @@ impl PeerActivity {
             }
             PeerReport::Silent(CallError { kind: CallErrorKind::Refused, .. })
             | PeerReport::Empty(_)
-            | PeerReport::NoMembers
+            | PeerReport::NoMembers(_)
             | PeerReport::Repairing { .. } => Self::Idle,
             PeerReport::Running(info)
                 if info.log.as_ref().is_some_and(|it| !it.is_ready && !it.is_leader) =>

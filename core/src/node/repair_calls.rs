@@ -173,7 +173,7 @@ impl QuorumPoll {
             report,
             PeerReport::Running(_)
                 | PeerReport::Empty(_)
-                | PeerReport::NoMembers
+                | PeerReport::NoMembers(_)
                 | PeerReport::Repairing { .. }
         ) {
             self.responded.extend(self.poll.peers().get(&url));

@@ -120,6 +120,12 @@ enum Action {
     Force(usize),
 }
 
+impl State {
+    fn is_caller_added(&self) -> bool {
+        self.hosts.iter().filter_map(|it| it.data()).any(|data| data.has_caller)
+    }
+}
+
 impl Host {
     const fn data(self) -> Option<Data> {
         match self {
@@ -301,10 +307,16 @@ impl Bootstrap {
                         .for_each(|it| *it = EMPTY);
                     tried.retain(|it| *it == cause);
                 }
-                // "Start those members". A forced start among them ends by itself.
+                // "Start those members". A forced start among them ends, and those that lag catch up.
                 WaitCause::FoundersMissing | WaitCause::VotersMissing => {
                     is_caller_stopped &= cause == WaitCause::FoundersMissing;
                     state.hosts = state.hosts.map(|host| host.data().map_or(host, Host::Running));
+                    let is_added = state.is_caller_added();
+                    for host in &mut state.hosts {
+                        if let Host::Running(data) = host {
+                            data.has_caller = is_added;
+                        }
+                    }
                 }
                 _ => {}
             }
@@ -387,7 +399,7 @@ impl Model for Bootstrap {
     }
 
     fn actions(&self, state: &State, actions: &mut Vec<Action>) {
-        let is_added = state.hosts.iter().filter_map(|it| it.data()).any(|data| data.has_caller);
+        let is_added = state.is_caller_added();
         for at in self.hosts().filter(|at| state.violation.is_none() && (*at != CALLER || is_added))
         {
             match state.hosts[at] {

@@ -276,21 +276,25 @@ impl Model for OlderCopies {
     }
 }
 
-fn check(is_noticed: bool, fault: Option<Fault>) -> impl stateright::Checker<OlderCopies> {
+fn check(
+    is_noticed: bool,
+    fault: Option<Fault>,
+    until: HasDiscoveries,
+) -> impl stateright::Checker<OlderCopies> {
     let model = OlderCopies { is_noticed, fault, scope: Scope::three_voters() };
-    let checker = model.checker().finish_when(HasDiscoveries::AnyFailures).spawn_bfs().join();
+    let checker = model.checker().finish_when(until).spawn_bfs().join();
     println!("noticed: {is_noticed}, {fault:?}: {} states", checker.unique_state_count());
     checker
 }
 
 #[test]
 fn noticed_older_copies_lose_no_commit_that_a_disk_still_has() {
-    check(true, None).assert_properties();
+    check(true, None, HasDiscoveries::AnyFailures).assert_properties();
 }
 
 #[test]
 fn unnoticed_older_copies_use_no_term_twice() {
-    check(false, None).assert_properties();
+    check(false, None, HasDiscoveries::AnyFailures).assert_properties();
 }
 
 #[test]
@@ -300,6 +304,7 @@ fn each_rule_for_older_copies_is_needed() {
         (true, Fault::IgnoresFloor, COMMITS_SURVIVE),
         (false, Fault::SkipsNoTerms, ONE_ELECTION_PER_TERM),
     ] {
-        assert!(check(is_noticed, Some(fault)).discovery(property).is_some(), "{fault:?}");
+        let until = HasDiscoveries::AnyOf([property].into());
+        assert!(check(is_noticed, Some(fault), until).discovery(property).is_some(), "{fault:?}");
     }
 }

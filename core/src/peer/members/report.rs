@@ -43,7 +43,7 @@ pub(crate) enum PeerReport {
         has_other_token: bool,
     },
     /// The peer has lost its whole log. Its empty member list is no evidence of a removal.
-    NoMembers,
+    NoMembers(ClusterId),
     /// The peer has damaged files. `last` is the end of its log.
     Repairing {
         nonce: Option<Nonce>,
@@ -71,6 +71,7 @@ pub(crate) struct EmptyPeer {
 /// The response of a running member. etcd sends only the cluster ID and the members.
 #[derive(Clone, Debug)]
 pub(crate) struct ClusterInfo {
+    pub(crate) runs_quorate: bool,
     /// The responding member. The list may have another member at that URL.
     pub(crate) responder: Option<MemberId>,
     pub(crate) incarnation: Option<Incarnation>,
@@ -177,7 +178,7 @@ impl PeerReport {
             (200, state) => {
                 let (cluster, members) = (cluster()?, members()?);
                 if members.is_empty() {
-                    return Ok(Self::NoMembers);
+                    return Ok(Self::NoMembers(cluster));
                 }
                 let confirmed_by = match (state, header(CONFIRMED_HEADER)) {
                     (None, _) | (_, Some(UNCONFIRMED_AS_MIXED)) => ConfirmedBy::Mixed,
@@ -186,6 +187,7 @@ impl PeerReport {
                     (_, None) => ConfirmedBy::Responder("it reports no confirmation".into()),
                 };
                 Self::Running(Box::new(ClusterInfo {
+                    runs_quorate: state.is_some(),
                     responder,
                     incarnation,
                     cluster,
@@ -229,7 +231,7 @@ impl PeerReport {
                 false
             }
             Self::Denied { .. }
-            | Self::NoMembers
+            | Self::NoMembers(_)
             | Self::Repairing { .. }
             | Self::Forcing(_)
             | Self::Running(_) => true,
@@ -245,7 +247,7 @@ impl PeerReport {
             Self::Own => "this URL leads to this member".into(),
             Self::Starting => "it is starting, or has no data".into(),
             Self::Empty(_) => "it has no cluster yet".into(),
-            Self::NoMembers => "it has lost its log, and knows no members".into(),
+            Self::NoMembers(_) => "it has lost its log, and knows no members".into(),
             Self::Repairing { .. } => "it has damaged files, and waits for a repair".into(),
             Self::Forcing(_) => "it is starting with -force-new-cluster".into(),
             Self::Running(info) => format!("it runs in cluster {}", info.cluster),

@@ -112,8 +112,7 @@ impl Survey {
                 (empty.cluster, empty.founders)
             }
             report::PeerReport::Running(info) => {
-                // Only Quorate reports an incarnation (the random ID of its data directory).
-                peer.is_quorate = info.incarnation.is_some();
+                peer.is_quorate = info.runs_quorate;
                 match self.local.filter(|local| local.cluster == info.cluster) {
                     Some(local) if info.member(local.member).is_some() => self.listed_by += 1,
                     Some(_) => self.unlisted_by += 1,

@@ -7,7 +7,7 @@ use super::joiner::Locator;
 use super::*;
 use crate::base::disk::DiskOps;
 use crate::base::http::CallResponse;
-use crate::base::id::LogOwner;
+use crate::base::id::{ClusterId, LogOwner};
 use crate::base::member::Member;
 use crate::config::flags::DEFAULT_CLUSTER_TOKEN as DEFAULT;
 use crate::config::{Config, RejoinCause, Settings};
@@ -249,7 +249,7 @@ fn forming_by_majority_is_advised_only_where_it_works() {
     let empty = || reply('a', "abc").empty().into();
     let auto = Process::new(Role::Founder(Founder { may_join: true, ..founder(DEFAULT, "abc") }));
     assert!(advises(static_founder(), empty(), silence()));
-    assert!(!advises(static_founder(), empty(), PeerReport::NoMembers));
+    assert!(!advises(static_founder(), empty(), PeerReport::NoMembers(ClusterId(1))));
     assert!(!advises(auto, empty(), silence()));
     assert!(!advises(Process::applicant("own", "abc", None), silence(), silence()));
 }
@@ -412,7 +412,11 @@ fn caller_without_a_founder_is_joined_only_as_the_successor() {
     assert_eq!(c.hear(Query::Place, 'x', alone("own", "abc")), Apply(0));
     assert_eq!(c.after(3).decide(), NOT_ADMITTED, "its list was corrected");
     let mut c = c.dialled_by("x");
-    assert_eq!(c.hear(Query::Place, 'y', PeerReport::NoMembers), NOT_ADMITTED, "another has data");
+    assert_eq!(
+        c.hear(Query::Place, 'y', PeerReport::NoMembers(ClusterId(1))),
+        NOT_ADMITTED,
+        "another has data"
+    );
 }
 
 #[test]

@@ -127,7 +127,7 @@ impl LogComparison {
         self.is_waiting
     }
 
-    /// Whether an election could part from the history of a voter that has not responded.
+    /// Whether an election could part from the history of a voter that takes no part in it.
     pub(crate) const fn may_fork(&self) -> bool {
         self.may_fork
     }

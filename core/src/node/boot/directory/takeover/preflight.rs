@@ -23,7 +23,7 @@ use crate::internal::Effects;
 use crate::node::boot::{name_or_id, refusals};
 use crate::node::join_versions::server_version;
 use crate::peer::hash::HashRequest;
-use crate::peer::members::STATE_HEADER;
+use crate::peer::members::report::{EmptyPeer, PeerReport};
 use crate::peer::poll::PeerPoll;
 use crate::proto::maintenance::AlarmType;
 use crate::state::cluster::Cluster;
@@ -145,14 +145,15 @@ impl Preflight {
         let Some((id, query)) = self.poll.finish(call) else { return };
         let Some(peer) = self.poll.peer_mut(&id) else { return };
         match (query, result) {
-            (Query::Members, Ok(response)) if response.status == 200 => {
-                if let Some(id) =
-                    response.header("x-etcd-cluster-id").and_then(ClusterId::parse_hex)
-                {
-                    peer.cluster = Ok(id);
-                    peer.is_quorate = response.header(STATE_HEADER).is_some();
+            (Query::Members, Ok(response)) => match PeerReport::parse(&response) {
+                PeerReport::Running(info) => {
+                    (peer.cluster, peer.is_quorate) = (Ok(info.cluster), info.runs_quorate)
                 }
-            }
+                PeerReport::Empty(EmptyPeer { cluster, .. }) | PeerReport::NoMembers(cluster) => {
+                    (peer.cluster, peer.is_quorate) = (Ok(cluster), true);
+                }
+                _ => {}
+            },
             (Query::Members, Err(cause)) if peer.cluster.is_err() => {
                 peer.cluster = Err(cause);
             }

@@ -125,9 +125,11 @@ pub fn stance(
     known: Circumstances,
 ) -> Stance {
     let (outcome, own) = (compare(logs), &logs[&local].summary);
-    // Without a ready member, all voters of a campaign may be older copies. A voter that has not
-    // responded may then have used the next term already.
-    let skips_terms = !has_ready_member(logs) && outcome == Outcome::Incomplete;
+    // Without a ready member, all voters of a campaign may be older copies. The next term may then
+    // have had a leader already: a voter that has not responded, or that is in a later term.
+    let is_next_term_unused =
+        outcome != Outcome::Incomplete && logs.values().all(|log| log.summary.term <= own.term);
+    let skips_terms = !has_ready_member(logs) && !is_next_term_unused;
     let least = Stance { vote_floor: least_floor(logs, local), skips_terms, ..Stance::default() };
     match outcome {
         Outcome::Incomplete | Outcome::Conflict { .. } => least,
