@@ -18,7 +18,7 @@ const CONSENT: Offer = Offer {
     is_consent: true,
     entry: Entry::Absent,
     is_added_again: false,
-    has_listed_id: true,
+    has_listed_cluster_id: true,
     has_other_founder: true,
     has_most_founders: true,
 };
@@ -172,7 +172,7 @@ fn applicants() -> Situations {
     let found = |search| Facts::AutoJoin { search, founding: Some(founding([EMPTY; 2], &[])) };
     let replace =
         |own_url| ask(Search { own_url, ..search(&[Offer { entry: Entry::Started, ..CONSENT }]) });
-    let stranger = Offer { has_listed_id: false, has_most_founders: false, ..CONSENT };
+    let stranger = Offer { has_listed_cluster_id: false, has_most_founders: false, ..CONSENT };
     let successor = |has_own_token, had_founders| {
         let source = OfferSource::Caller { had_founders, is_only_cluster: true, is_dialling: true };
         let offer = Offer { source, has_other_founder: false, has_most_founders: false, ..CONSENT };

@@ -64,8 +64,8 @@ impl Boot {
             may_join: cluster.may_join && !auto_joins,
             srv_token: self.srv_refresh.is_some().then(|| cluster.params.token.clone()),
         };
-        match self.role_mut() {
-            Some(Role::Applicant(_, slot)) => *slot = Some(founder),
+        match &mut self.survey {
+            Some(survey) if auto_joins => survey.set_founder(founder),
             _ if is_hasty => self.begin_survey(now, Role::HastyFounder),
             _ => self.begin_survey(now, Role::Founder(founder)),
         }
@@ -174,7 +174,7 @@ impl Boot {
                 self.advance(now, BootPath::Announce, fx)
             }
             WaitCause::OwnUrlSilent if !self.is_bound_and_locked => {
-                self.advance(now, BootPath::AwaitPlace, fx)
+                self.advance(now, BootPath::SearchAgain, fx)
             }
             _ => Ok(()),
         }

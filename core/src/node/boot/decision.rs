@@ -5,6 +5,8 @@
 //!
 //! A *founder* is a member in the list of a new cluster, whether that comes from the flags, from a
 //! discovery service or from DNS. A *caller* is a member that dials this process, but is not in that list.
+//! This member's *place* in a peer's list is *taken* if it has run before, and otherwise *free*. An *offer*
+//! is a peer's response to the request for a new place, and is a *consent* if a quorum confirms it.
 //!
 //! Two promises explain most rules:
 //! 1. No second cluster forms while a founder with data is reachable, or after a caller has shown data.
@@ -92,7 +94,7 @@ fn has_quorum(peer: &Survivor, all: &[Survivor]) -> bool {
 }
 
 /// The flag may be rolled out to all members. If this one stayed down, the next would find no quorum,
-/// and remove the others. So it restarts as usual, if an ordinary start would.
+/// and remove the others. So it restarts as usual, if it has its recorded name and URLs.
 fn decline_force(peer: usize, own_url: OwnUrl, may_restart: bool) -> Decision {
     if may_restart && own_url != OwnUrl::SameMember {
         Decision::Restart
@@ -150,7 +152,8 @@ pub(super) fn blocks(caller: Caller, is_sole_founder: bool) -> bool {
         Caller::HasData => true,
         // A restore changes the cluster ID. With `-auto-join`, no operator has declared this cluster new.
         Caller::MayShareToken => true,
-        // A sole founder has no peer that could tell it about an earlier cluster.
+        // A sole founder has no peer that could tell it about an earlier cluster. Like the case
+        // above, this ends when the dials stop.
         Caller::Stranger => is_sole_founder,
     }
 }
@@ -265,7 +268,9 @@ pub(super) fn doubt(search: &Search, offer: &Offer) -> Option<Doubt> {
         OfferSource::ListedByOtherCluster => return Some(Doubt::UrlReused),
         // Any cluster may dial an address that it once had.
         OfferSource::Caller { .. }
-            if !search.has_own_token && !offer.has_other_founder && !offer.has_listed_id =>
+            if !search.has_own_token
+                && !offer.has_other_founder
+                && !offer.has_listed_cluster_id =>
         {
             return Some(Doubt::UnrelatedCaller);
         }
@@ -273,8 +278,10 @@ pub(super) fn doubt(search: &Search, offer: &Offer) -> Option<Doubt> {
         // The caller's cluster has no founder left. It is theirs if an operator has forced it while they
         // waited. Otherwise the addresses may have been reused, and only a token can tell.
         OfferSource::Caller { had_founders, is_only_cluster, is_dialling } => {
-            let is_successor =
-                search.has_own_token && offer.has_listed_id && is_only_cluster && is_dialling;
+            let is_successor = search.has_own_token
+                && offer.has_listed_cluster_id
+                && is_only_cluster
+                && is_dialling;
             if !had_founders && !is_successor {
                 return Some(Doubt::NoFounderLeft);
             }
@@ -288,12 +295,12 @@ pub(super) fn doubt(search: &Search, offer: &Offer) -> Option<Doubt> {
     // may have passed to any of them.
     plant!(JoinAnyCluster, return None);
     let is_meant =
-        search.has_own_token || offer.has_listed_id || offer.has_most_founders || is_listed;
+        search.has_own_token || offer.has_listed_cluster_id || offer.has_most_founders || is_listed;
     (!is_meant).then_some(Doubt::OtherMembers)
 }
 
-/// A removed member starts anew only if a quorum has added its URL again. Otherwise a removal would
-/// not last. Until then it keeps its files, because the report of its removal may have been false.
+/// A removed member starts anew only if a quorum has added its URL again. Otherwise it exits, or no
+/// removal would last. It keeps its files, because the report of its removal may have been false.
 fn rejoin(search: &Search, is_out_of_time: bool) -> Decision {
     let offers = || trusted(search).map(|(_, offer)| offer);
     match offers().find(|offer| offer.is_consent) {

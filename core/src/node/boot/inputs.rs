@@ -268,6 +268,7 @@ impl Boot {
                     BootPath::Form(_)
                     | BootPath::Join(_)
                     | BootPath::AwaitPlace
+                    | BootPath::SearchAgain
                     | BootPath::Announce
                     | BootPath::Discover(_),
                 )

@@ -93,6 +93,8 @@ pub(super) enum BootPath {
     Join(JoinInfo),
     /// Listen until a running cluster has a place for this member.
     AwaitPlace,
+    /// Look up the SRV records and ask for a place again, now that this member's URL can lead to it.
+    SearchAgain,
     /// Set the files of a removed or damaged member aside, then start as an empty one.
     SetAside,
     /// Tell the peers that this voter has no data, and continue to wait for their responses.

@@ -111,6 +111,16 @@ impl Survey {
         if let Role::Applicant(applicant, _) = &self.role { Some(applicant) } else { None }
     }
 
+    /// Lets an applicant form the cluster too. The responses about any earlier list no longer count.
+    pub(super) fn set_founder(&mut self, founder: Founder) {
+        if let Role::Applicant(_, slot) = &mut self.role {
+            *slot = Some(founder);
+            let lists =
+                self.seen.reports.iter_mut().filter(|((query, _), _)| *query == Query::Members);
+            lists.for_each(|(_, report)| *report = None);
+        }
+    }
+
     /// Brings the table up to date with the time and with the role. This precedes each decision.
     pub(super) fn advance(&mut self, now: Instant) {
         self.now = now;
@@ -229,7 +239,7 @@ impl Survey {
     /// Records a dial from a member with the cluster ID of the list.
     pub(super) fn record_contact(&mut self, now: Instant, from: MemberId, urls: &[Url]) {
         let Some(founder) = self.founder() else { return };
-        if from == founder.local.id || founder.voters(&self.seen).any(|voter| voter.id == from) {
+        if from == founder.local.id || founder.others().any(|other| other.id == from) {
             return;
         }
         if self.seen.unlisted.len() < MAX_CALLERS {

@@ -220,6 +220,9 @@ impl Boot {
                 BootStage::TakingOver(Takeover::begin(&self.config, plan, fx))
             }
             (BootPath::AwaitPlace, _) => BootStage::Joining,
+            (BootPath::SearchAgain, _) => {
+                return self.begin_bootstrap(now, self.config.bootstrap()?, fx);
+            }
             (BootPath::SetAside, _) => {
                 self.rejoin = None;
                 let cause = format!("its old files move to {}", self.config.real_path(SET_ASIDE));

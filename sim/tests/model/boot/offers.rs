@@ -24,7 +24,7 @@ fn offers() -> impl Iterator<Item = Offer> {
             move |[
                 is_consent,
                 is_added_again,
-                has_listed_id,
+                has_listed_cluster_id,
                 has_other_founder,
                 has_most_founders,
             ]| Offer {
@@ -32,7 +32,7 @@ fn offers() -> impl Iterator<Item = Offer> {
                 is_consent,
                 entry,
                 is_added_again,
-                has_listed_id,
+                has_listed_cluster_id,
                 has_other_founder,
                 has_most_founders,
             },

@@ -242,7 +242,7 @@ pub struct Offer {
     /// Whether that member cannot be the removed one.
     pub is_added_again: bool,
     /// Whether its cluster ID is the one that the list gives.
-    pub has_listed_id: bool,
+    pub has_listed_cluster_id: bool,
     /// Whether it lists a founder besides this process.
     pub has_other_founder: bool,
     /// Whether it lists more than half of the founders.

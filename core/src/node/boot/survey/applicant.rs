@@ -138,7 +138,6 @@ impl Applicant {
         for url in info.members.iter().flat_map(|member| &member.peer_urls) {
             self.add_contact(url.clone(), Reason::Member(info.key()));
         }
-        self.request.is_standby |= info.offers_standby;
         if info.confirmed_by == ConfirmedBy::Quorum {
             self.first_consent.get_or_insert(now);
         }
@@ -312,7 +311,7 @@ impl Applicant {
             is_consent: info.confirmed_by == ConfirmedBy::Quorum,
             entry,
             is_added_again: is_new && entry != Entry::OldId,
-            has_listed_id: info.cluster == self.listed_cluster_id(),
+            has_listed_cluster_id: info.cluster == self.listed_cluster_id(),
             has_other_founder: self.has_other_founder(info),
             has_most_founders: shared * 2 > expected,
         }

@@ -96,6 +96,7 @@ impl Survey {
             fx.log(Note::WaitingToJoin { missing: Vec::from([(leader.to_string(), cause)]) });
         }
         applicant.request.replaces = replaces;
+        applicant.request.is_standby |= info.offers_standby;
 
         let target = (Query::Place, leader);
         let call = fx.http(Call {

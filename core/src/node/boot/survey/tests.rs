@@ -240,6 +240,15 @@ fn late_start_finds_its_cluster_through_an_added_member() {
 }
 
 #[test]
+fn late_founder_remembers_an_added_voter_that_has_dialled() {
+    let mut c = static_founder();
+    c.hear(Query::Members, 'a', reply('a', "abcd"));
+    c.0.record_contact(START, id('d', DEFAULT), &[url('d')]);
+    c.hear(Query::Members, 'a', reply('a', "abc").empty());
+    assert_eq!(c.hear(Query::Members, 'b', reply('b', "abc").empty()), Wait(CallerMayHaveData));
+}
+
+#[test]
 fn forming_by_majority_is_advised_only_where_it_works() {
     let advises = |mut c: Process, a: PeerReport, b| {
         c.hear(Query::Members, 'a', a);

@@ -331,7 +331,7 @@ fn describe_doubt(
             _ if !search.has_own_token => {
                 "the token is the default, so these addresses may have been reused"
             }
-            _ if !offer.has_listed_id => "it was restored, or founded from another list",
+            _ if !offer.has_listed_cluster_id => "it was restored, or founded from another list",
             OfferSource::Caller { is_only_cluster: false, .. } => {
                 "another peer has had the data of another cluster"
             }

@@ -32,7 +32,10 @@ use crate::internal::{Effects, Exit};
 use crate::node::boot::refusals;
 use crate::node::replica::context::{Context, Start};
 use crate::node::replica::durable_file::{DurableFile, DurableFileKind, WriteEvent};
-use crate::peer::members::report::{ClusterInfo, ClusterKey, ClusterMatch, PeerReport};
+use crate::peer::members::CONFIRM_QUERY;
+use crate::peer::members::report::{
+    ClusterInfo, ClusterKey, ClusterMatch, ConfirmedBy, PeerReport,
+};
 use crate::state::cluster::Cluster;
 use crate::state::cluster::identity::Nonce;
 use crate::state::cluster::list::describe_members;
@@ -96,11 +99,11 @@ impl OriginCheck {
         if !is_founder || was_asked || !cx.mode().is_pure() || planted!(IgnoreEarlierCluster) {
             return;
         }
-        for url in urls.iter().take(MAX_CALLS - self.calls.len()) {
-            let call = fx.http_for(
-                Owner::Origin,
-                Call::get(format!("{url}/members"), TlsRole::Peer, CALL_TIMEOUT),
-            );
+        // A confirmed list shows a majority that cannot reach this founder. Without a leader, only the
+        // plain one comes in time.
+        let both = |url| [format!("{url}/members"), format!("{url}/members?{CONFIRM_QUERY}")];
+        for url in urls.iter().flat_map(both).take(MAX_CALLS - self.calls.len()) {
+            let call = fx.http_for(Owner::Origin, Call::get(url, TlsRole::Peer, CALL_TIMEOUT));
             self.calls.insert(call, (from, Retry::default()));
         }
     }
@@ -158,7 +161,8 @@ impl OriginCheck {
     ) -> bool {
         self.rivals.retain(|_, at| now.since(*at) < RIVAL_TIMEOUT + slack * 2);
         self.rivals.insert(id, now);
-        remote.has_majority(|voter| self.rivals.contains_key(&voter))
+        remote.confirmed_by == ConfirmedBy::Quorum
+            || remote.has_majority(|voter| self.rivals.contains_key(&voter))
     }
 
     pub(crate) fn deadline(&self) -> Option<Instant> {

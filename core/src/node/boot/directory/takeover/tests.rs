@@ -19,14 +19,14 @@ use crate::storage::wal::MIN_SEGMENT_BYTES;
 
 /// One of three members, restored with `--bump-revision 1000`.
 const LOG: &[u8] = include_bytes!(
-    "../../../../tests/data/etcd-3.5.30/restored/0000000000000000-0000000000000000.wal"
+    "../../../../../tests/data/etcd-3.5.30/restored/0000000000000000-0000000000000000.wal"
 );
-const DATABASE: &[u8] = include_bytes!("../../../../tests/data/etcd-3.5.30/restored/db");
+const DATABASE: &[u8] = include_bytes!("../../../../../tests/data/etcd-3.5.30/restored/db");
 const REVISION: i64 = 1009;
 
 /// The log of a member that has run.
 const USED_LOG: &[u8] = include_bytes!(
-    "../../../../tests/data/etcd-3.5.30/killed/0000000000000000-0000000000000000.wal"
+    "../../../../../tests/data/etcd-3.5.30/killed/0000000000000000-0000000000000000.wal"
 );
 
 /// The places of etcd's log: in its directory, or in `-wal-dir`.
@@ -259,18 +259,18 @@ struct Killed(&'static [u8], &'static [(&'static str, &'static [u8])]);
 
 const KILLED_3_5: Killed = Killed(
     USED_LOG,
-    &[(DATABASE_FILE, include_bytes!("../../../../tests/data/etcd-3.5.30/killed/db"))],
+    &[(DATABASE_FILE, include_bytes!("../../../../../tests/data/etcd-3.5.30/killed/db"))],
 );
 const KILLED_3_6: Killed = Killed(
     include_bytes!(
-        "../../../../tests/data/etcd-3.6.6/killed/0000000000000000-0000000000000000.wal"
+        "../../../../../tests/data/etcd-3.6.6/killed/0000000000000000-0000000000000000.wal"
     ),
     &[
-        (DATABASE_FILE, include_bytes!("../../../../tests/data/etcd-3.6.6/killed/db")),
+        (DATABASE_FILE, include_bytes!("../../../../../tests/data/etcd-3.6.6/killed/db")),
         (
             "0000000000000002-0000000000000011.snap",
             include_bytes!(
-                "../../../../tests/data/etcd-3.6.6/killed/0000000000000002-0000000000000011.snap"
+                "../../../../../tests/data/etcd-3.6.6/killed/0000000000000002-0000000000000011.snap"
             ),
         ),
     ],

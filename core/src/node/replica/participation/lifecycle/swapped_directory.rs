@@ -13,7 +13,6 @@ use alloc::string::String;
 use crate::base::command_line::quote;
 use crate::base::error::Refusal;
 use crate::base::id::MemberId;
-use crate::base::member::Member;
 use crate::config::Config;
 use crate::internal::Exit;
 use crate::node::boot::{changed_peer_urls, member_flags};
@@ -53,8 +52,7 @@ pub(crate) fn refuse_swapped_directory(cx: &mut Context) {
         }
         return;
     };
-    if cx.members().members.get(&local).is_some_and(|own| is_at_own_address(&cx.config, first, own))
-    {
+    if is_at_own_address(&cx.config, first, cx.members(), local) {
         return;
     }
     let refusal = Refusal::new(format!(
@@ -71,13 +69,25 @@ pub(crate) fn refuse_swapped_directory(cx: &mut Context) {
 }
 
 /// Whether the flags place this process where the cluster has the directory's member.
-fn is_at_own_address(config: &Config, first: Option<&MemberFlags>, own: &Member) -> bool {
+fn is_at_own_address(
+    config: &Config,
+    first: Option<&MemberFlags>,
+    cluster: &Cluster,
+    local: MemberId,
+) -> bool {
     if config.given_peer_urls().is_none() {
-        // A restart needs no peer URL in its flags. The client URLs then tell the machines apart.
-        let is_own = |url: &str| own.client_urls.iter().any(|it| it == url);
+        // A restart needs no peer URL in its flags. A client URL that no peer shares then tells
+        // the machines apart.
+        let is_own = |url: &str| {
+            let owners =
+                cluster.iter().filter(|member| member.client_urls.iter().any(|it| it == url));
+            owners.map(|member| member.id).eq([local])
+        };
         return config.advertise_client_urls.iter().any(|url| is_own(url.as_str()));
     }
-    changed_peer_urls(config, first).is_none_or(|urls| own.has_any_peer_url(&urls))
+    let own = cluster.members.get(&local);
+    changed_peer_urls(config, first)
+        .is_none_or(|urls| own.is_some_and(|it| it.has_any_peer_url(&urls)))
 }
 
 /// Whether `flags` may be those of a peer, although the names in `cluster` show no conflict.
@@ -111,6 +121,7 @@ fn find_name_conflict(
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::base::member::Member;
 
     #[test]
     fn swap_is_detected_only_by_name_of_another_member() {

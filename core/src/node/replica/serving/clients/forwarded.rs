@@ -39,7 +39,8 @@ impl HeldProposals {
         backpressure: Backpressure,
     ) -> Option<Message> {
         let Body::Propose { entries } = &message.body else { return Some(message) };
-        let awaits_checkpoint = backpressure >= Backpressure::Writes
+        // A later write must not overtake the held ones, which only the next wake releases.
+        let awaits_checkpoint = (backpressure >= Backpressure::Writes || !self.held.is_empty())
             && cx.raft.leads()
             && entries.iter().any(is_growing_entry);
         if !(awaits_checkpoint || cx.raft.is_transferring()) || message.term > cx.raft.term() {
@@ -61,14 +62,13 @@ impl HeldProposals {
 
     /// Returns the proposals to append once the wait has ended. Drops them if another member leads.
     pub(crate) fn release(&mut self, cx: &Context, backpressure: Backpressure) -> Vec<Message> {
+        // A checkpoint can take any time, and a late write could overwrite its client's next one.
+        while let Some(expired) = self.held.pop_front_if(|held| held.deadline <= cx.now) {
+            self.bytes -= expired.bytes;
+        }
         if !cx.raft.leads() {
             *self = Self::default();
-        } else if backpressure >= Backpressure::Writes {
-            // A checkpoint can take any time, and a late write could overwrite its client's next one.
-            while let Some(expired) = self.held.pop_front_if(|held| held.deadline <= cx.now) {
-                self.bytes -= expired.bytes;
-            }
-        } else if !cx.raft.is_transferring() {
+        } else if backpressure == Backpressure::None && !cx.raft.is_transferring() {
             return mem::take(self).held.into_iter().map(|held| held.message).collect();
         }
         Vec::new()
