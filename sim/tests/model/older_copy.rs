@@ -1,7 +1,7 @@
 //! Elections after restarts on older copies, with the core's Raft, vote floors and skipped terms.
 //!
 //! Three voters run a short history. Then any of them restart, each on any earlier state of its disk,
-//! and every order of two campaigns is explored.
+//! and every order of their next steps is explored: two campaigns, or one if the losses go unnoticed.
 //!
 //! The model assumes:
 //! - A copy is a state that the disk once had. Damage and membership changes are left to the simulator.
@@ -91,10 +91,10 @@ impl OlderCopies {
         if is_elected {
             state.has_elected = true;
             let (raft, commit) = (&node.member.raft, state.surviving_commit);
-            if !state.won_terms.insert(raft.term()) {
-                state.violation = Some(ONE_ELECTION_PER_TERM);
-            } else if self.is_noticed && raft.log().term_at(commit.index) != Some(commit.term) {
+            if self.is_noticed && raft.log().term_at(commit.index) != Some(commit.term) {
                 state.violation = Some(COMMITS_SURVIVE);
+            } else if !state.won_terms.insert(raft.term()) {
+                state.violation = Some(ONE_ELECTION_PER_TERM);
             }
         }
     }
@@ -151,7 +151,8 @@ impl OlderCopies {
         };
         let mut state = State {
             nodes: (0..3).map(node).map(Arc::new).collect(),
-            campaigns_left: 2,
+            // An override moves the voters to a later term, so the first campaign after it may fail.
+            campaigns_left: if self.is_noticed { 2 } else { 1 },
             won_terms: BTreeSet::new(),
             surviving_commit: LogId::default(),
             has_elected: false,

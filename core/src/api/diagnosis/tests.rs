@@ -194,7 +194,7 @@ fn founders_that_all_run_are_referred_to_the_cause_of_their_wait() {
     let first = &report.findings[0];
     assert!(first.what.starts_with("the cluster has not formed yet: 3 of 3"), "{first:?}");
     assert!(first.what.contains("infra1 waits for 7: it dials this address"), "{first:?}");
-    assert!(first.remedy.starts_with("if the wait lasts, remove its cause"), "{first:?}");
+    assert!(first.remedy.starts_with("if the wait lasts, remove that cause"), "{first:?}");
 }
 
 #[test]

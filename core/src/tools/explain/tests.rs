@@ -63,7 +63,7 @@ fn explain(
                 }
                 Output::Listen { .. } => Some(Input::Listening { result: Ok(()) }),
                 Output::Halt(Exit::Stopped(_)) => return explainer.findings().clone(),
-                Output::Note(_) | Output::Publish(_) => None,
+                Output::Note(_) | Output::Notice(_) | Output::Publish(_) => None,
                 other => panic!("{other:?} does more than read"),
             });
         }
