@@ -497,3 +497,15 @@ fn rollout_is_refused_only_if_it_would_cost_a_working_quorum() {
     cluster.kill_all();
     assert!(sync(&cluster, format!("{a} {b} {c}"), 0).contains("no quorum to protect"));
 }
+
+#[test]
+fn process_with_the_name_of_a_running_peer_is_not_told_to_remove_it() {
+    let mut cluster = form(Cluster::new(3));
+    let own = id_of(&cluster, 0, 2);
+    wipe(&mut cluster, 2);
+    let mut renamed = cluster.command(2);
+    let list = format!("infra0={},other={}", cluster.peer_url(2), cluster.peer_url(1));
+    renamed.args(["-name=infra0", "-initial-cluster", &list]);
+    cluster.start_with(2, renamed);
+    cluster.await_log(2, &format!("set -name to that of member {own}"));
+}

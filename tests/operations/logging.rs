@@ -34,6 +34,7 @@ fn every_log_statement_names_its_event() {
             continue;
         }
         let source = fs::read_to_string(&path).expect("a source file is text");
+        let source = source.replace("compile_error!(", "");
         for call in ["error!(", "warn!(", "info!(", "debug!(", "trace!("] {
             for arguments in source.split(call).skip(1).map(str::trim_start) {
                 assert!(arguments.starts_with("event = \""), "{path:?}: {call}{arguments:.80}");

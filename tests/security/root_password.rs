@@ -81,12 +81,9 @@ fn root_password_file_may_be_missing_only_while_auth_is_enabled() {
         member.arg("-root-password-file").arg(cluster.dir().join("missing"));
         member
     };
-    let assert_needs_file = |cluster: &Cluster| {
-        let exit = refusal::run(without_file(cluster));
-        assert_eq!(exit.status, Some(1), "{exit:?}");
-        assert!(exit.output.contains("cannot use -root-password-file"), "{exit:?}");
-    };
-    assert_needs_file(&cluster);
+    let exit = refusal::run(without_file(&cluster));
+    assert_eq!(exit.status, Some(1), "{exit:?}");
+    assert!(exit.output.contains("cannot use -root-password-file"), "{exit:?}");
     start_with_password(&mut cluster, 0);
     assert_prints(&cluster, "get k --command-timeout 60s", 1, "user name is empty");
     cluster.kill(0);
@@ -94,7 +91,11 @@ fn root_password_file_may_be_missing_only_while_auth_is_enabled() {
     assert_prints(&cluster, "get k --command-timeout 60s", 1, "user name is empty");
     run(&cluster, "auth disable --user root:secret --command-timeout 60s", 0);
     cluster.kill(0);
-    assert_needs_file(&cluster);
+    // Only a member that has caught up knows that auth is off, so `explain` cannot predict this.
+    cluster.start_with(0, without_file(&cluster));
+    assert_eq!(cluster.process(0).wait().code(), Some(1));
+    assert!(cluster.process(0).log().contains("cannot use -root-password-file"));
+    cluster.mark_exited(0);
 }
 
 #[test]

@@ -140,7 +140,7 @@ impl OlderCopies {
     }
 
     /// The first member commits with both peers, and in the next term with only the second one.
-    /// Returns the final state, and each state that each disk has had since the first commit.
+    /// Returns the final state, and the copies of each disk, the oldest first.
     fn history(&self) -> (State, [Vec<Disk>; 3]) {
         let node = |at| Node {
             member: Member::new(at, &self.scope),
@@ -161,6 +161,8 @@ impl OlderCopies {
         self.step(&mut state, 0, Input::Campaign);
         [1, 2].repeat(3).into_iter().for_each(|peer| self.exchange(&mut state, 0, peer));
         let mut disks = [0, 1, 2].map(|at| vec![state.nodes[at].member.disk.clone()]);
+        // Otherwise the third member could lose nothing, and no majority could outvote the first.
+        disks[2].insert(0, Member::new(2, &self.scope).disk);
         self.step(&mut state, 0, Input::Crash);
         self.step(&mut state, 0, Input::Campaign);
         for _ in 0..2 {

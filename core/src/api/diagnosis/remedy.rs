@@ -111,8 +111,8 @@ impl fmt::Display for QuorumRemedy {
             Self::StartFounders(missing) => {
                 write!(
                     f,
-                    "start {}. All members need the same -initial-cluster. If the cluster has run \
-                 before, start all its members",
+                    "start {} if down, or else remove that cause. If the cluster has run before, start \
+                     all its members",
                     labels(missing)
                 )
             }

@@ -218,7 +218,7 @@ impl Survey {
         for EndpointResult { url, outcome, .. } in &self.results {
             match outcome {
                 // A founder that waits has only the ID of its list.
-                Ok(state) if report.formed && state.boot_wait().is_some() => {}
+                Ok(state) if state.boot_wait().is_some() => {}
                 Ok(Responses { cluster_id, .. }) => {
                     if !cluster_id.is_empty() && !report.clusters.contains(cluster_id) {
                         report.clusters.push(cluster_id.clone());

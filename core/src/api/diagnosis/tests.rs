@@ -164,7 +164,7 @@ fn quorum_loss_is_reported_first_with_missing_members() {
         first.what.contains("1 of 3 voters are reachable. infra1 waits for infra2 (2)"),
         "{first:?}"
     );
-    assert!(first.remedy.starts_with("start infra2 and infra3. "), "{first:?}");
+    assert!(first.remedy.starts_with("start infra2 and infra3 if down"), "{first:?}");
     let report = survey(|member| Ok(responses(member, 0, &healthy_condition())));
     assert!(report.findings[0].remedy.contains("cannot reach each other"), "{report:?}");
 }
@@ -345,7 +345,7 @@ fn forming_cluster_is_not_advised_to_force_a_new_one() {
     assert!(first.what.starts_with("the cluster has not formed yet: 1 of 3"), "{first:?}");
     assert_eq!(
         first.remedy,
-        "start infra2 and infra3. All members need the same -initial-cluster. If the cluster has run \
+        "start infra2 and infra3 if down, or else remove that cause. If the cluster has run \
          before, start all its members"
     );
 }

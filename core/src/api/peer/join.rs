@@ -243,10 +243,23 @@ impl JoinAdmission {
             (member.name == request.name || member.client_urls.is_empty())
                 && request.has_exactly(&member.peer_urls)
         };
+        let responds = |member: &Member| {
+            let mut all = progress.members.iter();
+            all.any(|it| it.id == member.id && it.followed.as_ref().is_some_and(|it| it.heard))
+        };
         if let Some(other) = related.iter().find(|member| !is_same(member)) {
+            let at_url = related.iter().find(|member| request.shares_url_with(member));
+            let remedy = match at_url {
+                Some(own) if related.len() > 1 => format!("set -name to that of member {}", own.id),
+                _ if responds(other) || view.member == Some(other.id) => {
+                    "it is running, so correct -name or -initial-advertise-peer-urls".into()
+                }
+                _ => "remove that member if its data is lost, or else correct -name or \
+                      -initial-advertise-peer-urls"
+                    .into(),
+            };
             return Err(format!(
-                "member {} has this name or these peer URLs, but not both: correct -name or \
-                 -initial-advertise-peer-urls, or remove that member",
+                "member {} has this name or these peer URLs, but not both: {remedy}",
                 other.id
             ));
         }
@@ -261,10 +274,7 @@ impl JoinAdmission {
                 None => Ok(None),
             };
         };
-        let mut all = progress.members.iter();
-        let is_running =
-            all.any(|it| it.id == old.id && it.followed.as_ref().is_some_and(|it| it.heard));
-        if is_running && !planted!(ReplaceRunningMember) {
+        if responds(old) && !planted!(ReplaceRunningMember) {
             return Err(format!("member {} has this name, and still responds", old.id));
         }
         if view.status().is_some_and(|it| it.is_new_leader) && !planted!(ReplaceBeforeListening) {

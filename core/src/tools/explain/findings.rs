@@ -292,6 +292,9 @@ impl Findings {
         if decision != StartDecision::Wait {
             self.hints.clear();
         }
+        if decision == StartDecision::Form {
+            self.hints.push("a real start first listens for members of an earlier cluster".into());
+        }
         self.decision = Some(decision);
         self.reason = reason;
     }

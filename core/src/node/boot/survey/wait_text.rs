@@ -41,7 +41,8 @@ const OTHER_ID_CALLER: &str = "dials this address for a cluster with another ID,
 
 /// Only a restart forgets a caller with data.
 const DISCARD_CALLER: &str = "It has dialled this address, and has shown data, so no new cluster \
-    forms. To form one nevertheless, stop that member or end its dials, and then restart all founders";
+    forms. To form one nevertheless, take these addresses out of its member list and its \
+    -initial-cluster, or stop it. Then restart all founders";
 
 /// The most peers that an error for a client names. The log names all of them.
 const MAX_NAMED_PEERS: usize = 5;

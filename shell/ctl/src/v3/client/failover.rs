@@ -40,7 +40,7 @@ impl<P: Platform> Client<P> {
         if count == 0 {
             return Err(CallError::fatal("there are no endpoints".to_owned()));
         }
-        let mut causes = BTreeMap::new();
+        let mut causes = BTreeMap::<usize, String>::new();
         // The endpoint that has the request, and has not responded yet.
         let mut pending = None;
         let attempts = async {
@@ -81,7 +81,11 @@ impl<P: Platform> Client<P> {
         }
         let silent = pending.unwrap_or_else(|| self.current.get());
         if pending.is_some() || causes.is_empty() {
-            causes.insert(silent, "no response".to_owned());
+            // A waiting member delays each refusal, so the deadline usually ends a later attempt.
+            causes
+                .entry(silent)
+                .and_modify(|cause| *cause = format!("no response; before that: {cause}"))
+                .or_insert_with(|| "no response".to_owned());
         }
         self.leave_endpoint(silent);
         let hint = |(endpoint, cause): (usize, String)| format!("{}: {cause}", self.name(endpoint));
