@@ -42,9 +42,6 @@
 //!   host.
 //! - **DNS** ([`environment::dns`]): SRV records and addresses that are late, partial or wrong,
 //!   resolvers that fail or time out. Each host has its own resolver.
-//! - **Discovery** ([`environment::discovery`]): a service that is slow or unreachable, drops
-//!   registrations, lists members twice, or loses the responses to requests that took effect. A v3
-//!   service also restarts, compacts its history, lets logins expire, and has a dead endpoint.
 //! - **Operators**: wrong member lists and tokens; wiped, swapped and restored data directories; a
 //!   second process with a member's flags; conflicting membership changes. They read the status
 //!   among faults. If no quorum is left at the end, they follow its first remedy.
@@ -69,6 +66,15 @@
 //! as programs see it: retransmission timeouts, resets, half-closed connections, partial reads and
 //! writes. Its v3 clients use gRPC with small flow-control windows, and the JSON gateway.
 //!
+//! # In the bootstrap runs of `world`
+//! - **Deployments**: lists, SRV records and both discovery protocols; proxies and surplus members; names,
+//!   aliases, IPv6, several URLs and shared machines; flags, variables, and the flags of etcd 0.4.
+//! - **Discovery** ([`environment::discovery`]): a service that is slow or unreachable, drops
+//!   registrations, lists members twice, or loses the responses to requests that took effect. A v3
+//!   service also restarts, compacts its history, lets logins expire, and has a dead endpoint. In some
+//!   runs the service is a Quorate cluster, with the faults of any member.
+//! - Triggers, failed syncs, reset connections and the faults of DNS, until the routines begin.
+//!
 //! # After the faults, in `lockstep`
 //! The converged cluster meets *neighbours*: processes in its network that are not its members. They
 //! run in a second world, so that the cluster stays under all oracles.
@@ -92,25 +98,16 @@
 //!   member whose data is damaged.
 //!
 //! # Excuses
-//! `docs/operate/failures.md` lists these limits for operators. Each excuses only its own
-//! consequences, and has a [ceiling](report::stats::CEILINGS) in the swarm of `lockstep`.
-//! - `forks`: a forced start has dropped committed entries that no running member had. The member
-//!   must keep all others, and acknowledge a write. The oracles that need the earlier history end.
-//! - `all_data_lost`: no voter has intact data, so no remedy of the status can help.
-//! - `untold`: a member runs on an older copy of its directory, and no remaining peer can detect
-//!   that. Only the consequences of its forgotten votes and entries are excused, and printed.
-//! - `requests_overtaken`, `operations_disturbed` and `divergences_copied` end a last phase early.
-//! - `early_ttls` and `late_leases` allow an expiry the error of the clocks, or the time without a log.
-//! - `slow_leaders`: a leader cannot tell a slow network from slow followers. Writes must still succeed.
-//! - `missing_names`: etcd's format of the member list has no name for a member that has not started.
-//! - `outdated_rosters`: the membership has changed so much that a damaged member finds no quorum.
-//!   It then counts as lost.
+//! [`report::excuses`] lists all that the oracles let pass. `docs/operate/failures.md` describes the
+//! limits among them for operators.
 //!
 //! # Not modelled
 //! - In `lockstep`: HTTP, streams, TLS, the encoding of requests; merged syncs; the metrics and the
 //!   linearizable read that the status asks for.
-//! - In `world`: several threads; TLS for clients; v3 discovery; WebSockets, gzip and `Snapshot`
+//! - In `world`: several threads; TLS for clients; WebSockets, gzip and `Snapshot`
 //!   streams; members of older releases.
+//! - In bootstrap runs: damaged files; faults during the routines; configuration files; TLS for v3
+//!   discovery or through `-discovery-proxy`; search domains; the daemon's code that binds addresses.
 //! - Certificates at the client port, v2 writes to a full store; wide clients together with tenants. v2 users,
 //!   JWTs and `Observe` run only without faults, in the operations phase of `lockstep`. A forced
 //!   start removes members only after the faults have ended.
@@ -127,8 +124,8 @@
 //! - Damage to the files of a single member; the daemon's code that turns unreadable pages into zeros.
 //! - Backups with a login, with `-local` or with `-keep`; errors of the backup's own disk; a restore
 //!   while the follower writes; a restore on several members.
-//! - Media errors; `quorate join`, a `-wal-dir` that is lost alone, and
-//!   `-initial-cluster-form majority`. Tests of the core and of real processes cover those.
+//! - Media errors; failed renames; copy-on-write disks; files of mixed or later formats; `quorate join`;
+//!   a `-wal-dir` that is lost alone. Tests of the core and of real processes cover those.
 //! - A client memory budget that refuses requests. Some thresholds are constants that no run reaches:
 //!   those of forwarded renewals, merged roles, inline HTTP/2 streams, the chunks of snapshot files,
 //!   and the segments of the state that a repair adopts from a peer.

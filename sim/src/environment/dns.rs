@@ -19,6 +19,8 @@ pub enum DnsFault {
     Absent,
     /// Queries fail with a server error.
     Server,
+    /// Only the queries for SRV records with TLS do.
+    ServerForTls,
     /// Queries time out.
     Silent,
     /// All records come from another zone: wrong addresses, other targets.
@@ -107,7 +109,10 @@ impl Dns {
         let answer = match resolver.fault {
             None => correct.clone(),
             Some(DnsFault::Absent) => Err(DnsError::Absent),
-            Some(DnsFault::Server) => Err(DnsError::Failed("server failure".to_owned())),
+            Some(DnsFault::ServerForTls) if !is_tls_service(query) => correct.clone(),
+            Some(DnsFault::Server | DnsFault::ServerForTls) => {
+                Err(DnsError::Failed("server failure".to_owned()))
+            }
             Some(DnsFault::Silent) => Err(DnsError::Failed("timed out".to_owned())),
             Some(DnsFault::Flips) if resolver.queries.is_multiple_of(2) => correct.clone(),
             Some(DnsFault::Other | DnsFault::Flips) => correct.clone().map(in_other_zone),
@@ -125,6 +130,10 @@ impl Dns {
         let wrong = answer != correct;
         (answer, wrong)
     }
+}
+
+fn is_tls_service(query: &DnsQuery) -> bool {
+    matches!(query, DnsQuery::Services(name) if name.starts_with("_etcd-server-ssl"))
 }
 
 /// The same service with TLS, or without it.

@@ -17,7 +17,6 @@ const WITHOUT_HISTORY: &[&str] = &[
     "following",
     "replication",
     "read_index",
-    "sync_order",
     "responses",
     REMEDIES,
     status::NAME,

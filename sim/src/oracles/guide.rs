@@ -160,7 +160,7 @@ impl Guide {
                 Output::Route(_) => return Err(self.unexpected(host, "runs as a proxy")),
                 Output::Dns { query: DnsQuery::Services(_), .. } => observed.has_searched = true,
                 Output::Http { request, .. } => {
-                    observed.has_searched |= request.role == TlsRole::Public
+                    observed.has_searched |= request.role == TlsRole::Public;
                 }
                 Output::Note(Note::BootDecided { restart: true, .. }) => {
                     if observed.has_searched {

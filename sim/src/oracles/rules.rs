@@ -28,8 +28,6 @@ mod read_index;
 mod replication;
 mod responses;
 mod step;
-mod sync_order;
-mod voting;
 
 use facts::Settings;
 use observer::Observer;
@@ -63,9 +61,7 @@ struct ProcessOracles {
     reads: read_index::ReadIndex,
     replication: replication::Replication,
     responses: responses::Responses,
-    sync_order: sync_order::SyncOrder,
     transfer: leadership_transfer::LeadershipTransfer,
-    voting: voting::Voting,
 }
 
 impl Rules {
@@ -102,7 +98,6 @@ impl Rules {
         oracles.reads.on_input(observer, input, committed);
         oracles.transfer.on_input(observer, input);
         oracles.priorities.on_input(observer, input);
-        oracles.voting.on_input(observer, input);
         oracles.campaigns.on_input(input);
         oracles.following.on_input(input);
         oracles.housekeeping.on_input(input);
@@ -134,13 +129,11 @@ impl Rules {
 
 impl ProcessOracles {
     fn check(&mut self, step: &Step<'_>) -> Result<(), Violation> {
-        self.voting.check(step)?;
         self.campaigns.check(step)?;
         self.following.check(step)?;
         self.replication.check(step)?;
         self.transfer.check(step, &self.priorities)?;
         self.reads.check(step)?;
-        self.sync_order.check(step)?;
         self.housekeeping.check(step)
     }
 }

@@ -169,6 +169,8 @@ branches! {
     LoseCommittedEntries: "every message comes with its sender's record, which reveals the loss first",
     /// A start is refused: the SRV records stay incomplete, or keep differing.
     RefuseAfterSrvTimeout: BOOTSTRAP_ONLY,
+    /// `quorate join` is refused: no endpoint responds, or the cluster does not add the member.
+    RefuseEnrollment: "only the world `migration` uses that command",
     /// A member takes over a directory of etcd.
     TakeOver: "only the world `migration` has such directories",
     /// A start is refused: no snapshot that the log needs can be read.
@@ -179,7 +181,7 @@ branches! {
     RefuseIncompatible: "all members report supported versions",
     /// A start is refused: a file has a later format.
     RefuseLaterFormat: "all members write the same formats",
-    /// Any other refusal, such as those of flags, ports, `-wal-dir` and `quorate join`.
+    /// Any other refusal, such as those of flags, ports and `-wal-dir`.
     RefuseOther: "the flags are well-formed, and each host has its own ports and directory",
 }
 

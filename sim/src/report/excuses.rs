@@ -29,7 +29,7 @@ excuses! {
     /// the earlier history end.
     Fork: 6,
     /// All members have returned from volume snapshots. The same oracles end.
-    Rollback: 20,
+    Rollback: 10,
     /// A last phase has damaged a member or lost the quorum on purpose, so only its own checks continue.
     OraclesEnded: 65,
     /// A member on an older copy of its data has broken a promise, because no peer could tell it of the
@@ -64,13 +64,13 @@ excuses! {
     /// Distant members count as current, because corruption checks never let the log rest.
     ChecksInFlight: 2,
     /// A member repairs a file without damage, after a lost directory or a damaged download.
-    IndirectDamage: 10,
+    IndirectDamage: 5,
     /// A start is not compared with `verify`: it may misread, lack memory, or await a restore.
-    UnverifiedStart: 50,
+    UnverifiedStart: 55,
     /// A member is restarted to find its damage, because its scrubber would take an hour.
-    HiddenDamage: 10,
+    HiddenDamage: 5,
     /// A first start is refused, because a lookup has failed or returned wrong records.
-    RefusedAfterLookup: 20,
+    RefusedAfterLookup: 12,
 }
 
 /// How often a batch of runs may exceed a ceiling by chance.

@@ -169,7 +169,6 @@ pub(super) struct StepSummary {
     pub(super) unsent: (usize, usize),
     pub(super) changes_conf: bool,
     pub(super) hears_leader: bool,
-    pub(super) may_hear_leader: bool,
     pub(super) closes_leader: bool,
 }
 

@@ -55,10 +55,8 @@ pub(super) struct Observer {
     deferred: BTreeSet<MemberId>,
     /// The peers whose boot ID may have changed since the last view.
     rebooted: BTreeSet<MemberId>,
-    /// The last time at which the leader was surely heard, and at which it may have been. `None`
-    /// once its connection has closed.
+    /// The last time at which the leader was surely heard. `None` once its connection has closed.
     sure_contact: Option<Instant>,
-    possible_contact: Option<Instant>,
     /// The number of unsent messages: all, and those that are not acknowledgements.
     pub(super) unsent: (usize, usize),
     pub(super) is_opaque: bool,
@@ -88,7 +86,6 @@ impl Observer {
             deferred: BTreeSet::new(),
             rebooted: BTreeSet::new(),
             sure_contact: None,
-            possible_contact: None,
             unsent: (0, 0),
             is_opaque: false,
         }
@@ -192,10 +189,7 @@ impl Observer {
 
     pub(super) fn finish_step(&mut self, node: &Node, step: StepSummary) {
         if step.closes_leader {
-            (self.sure_contact, self.possible_contact) = (None, None);
-        }
-        if step.may_hear_leader {
-            self.possible_contact = Some(self.now);
+            self.sure_contact = None;
         }
         if step.hears_leader {
             self.sure_contact = Some(self.now);
@@ -231,17 +225,8 @@ impl Observer {
     /// Whether the member surely leads, or has heard its leader within the election timeout.
     #[inline]
     pub(super) fn has_lease(&self) -> bool {
-        self.is_in_lease(self.sure_contact)
-    }
-
-    /// Whether the member may lead, or have heard its leader within the election timeout.
-    pub(super) fn may_have_lease(&self) -> bool {
-        self.is_in_lease(self.possible_contact)
-    }
-
-    #[inline]
-    fn is_in_lease(&self, contact: Option<Instant>) -> bool {
-        let is_recent = contact.is_some_and(|at| self.now < at + self.settings.election_timeout);
+        let is_recent =
+            self.sure_contact.is_some_and(|at| self.now < at + self.settings.election_timeout);
         self.state.is_some_and(|it| it.role == Role::Leader || it.leader.is_some() && is_recent)
     }
 }

@@ -145,7 +145,6 @@ impl Step<'_> {
             unsent: self.unsent,
             changes_conf: self.changes_conf,
             hears_leader: self.hears_leader(),
-            may_hear_leader: self.may_hear_leader(),
             closes_leader: self.closes_leader(),
         }
     }

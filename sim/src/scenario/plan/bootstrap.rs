@@ -29,6 +29,9 @@ impl Plan {
             let fault = Fault::Triggered(process_fault(options, rng));
             plan.faults.push(TimedFault { at_us: 0, fault });
         }
+        if options.proxy == 1 || options.extra == 1 {
+            plan.faults.push(TimedFault { at_us: 0, fault: Fault::Triggered(lost_response(rng)) });
+        }
         for _ in 0..rng.below(4) {
             // Most lookups and registrations happen at the very beginning.
             let latest_us = [0, 100_000, options.safety_ms * 1000][rng.index(3)];
@@ -55,6 +58,19 @@ fn process_fault(options: &Options, rng: &mut SimRng) -> TriggeredFault {
     fault
 }
 
+/// A member is killed between a client's request and its response.
+fn lost_response(rng: &mut SimRng) -> TriggeredFault {
+    TriggeredFault {
+        on: EventKinds::Named("input Client".to_owned()),
+        skip: rng.below(4) as u32,
+        later: rng.below(12) as u32,
+        delay_us: 0,
+        hits_leader: false,
+        effect: Effect::Kill,
+        length_us: 20_000,
+    }
+}
+
 fn server_fault(options: &Options, rng: &mut SimRng) -> Fault {
     use DiscoveryFault::{
         Compacts, Duplicates, Forgets, LosesAnswers, Restarts, Slow, Unavailable,
@@ -72,8 +88,11 @@ fn server_fault(options: &Options, rng: &mut SimRng) -> Fault {
     let unresolved = Unresolved { target: rng.index(founders) };
     // A member that sees only its own record rightly forms a cluster alone.
     let partial = if founders > 2 { Partial } else { unresolved };
-    let trouble =
-        rng.pick(&[Absent, Server, Server, Silent, Other, Flips, Ports, unresolved, partial]);
+    let trouble = if options.srv > 0 && options.tls > 0 && rng.coin() {
+        DnsFault::ServerForTls
+    } else {
+        rng.pick(&[Absent, Server, Silent, Other, Flips, Ports, unresolved, partial])
+    };
     // The proxy's host follows those of the founders.
     Fault::Names { host: rng.index(founders + 1), trouble, length_us }
 }

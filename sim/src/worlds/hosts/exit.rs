@@ -109,6 +109,7 @@ impl RefusalCause {
                 matches!(self, WrongList | Dns | Join)
             }
             Branch::RefuseUnreachableCluster
+            | Branch::RefuseEnrollment
             | Branch::RefuseOtherMembers
             | Branch::RefuseIncompatible => matches!(self, Join),
             // A pod counts as wiped once it begins to set its files aside, which a crash can interrupt.

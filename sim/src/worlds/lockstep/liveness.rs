@@ -145,7 +145,17 @@ impl World {
             let overdue = |host: &usize| {
                 self.oracles.overdue_task(*host, self.hosts[*host].view()?, healthy.len())
             };
-            return unmet.or_else(|| healthy.iter().find_map(overdue));
+            // A removed member first finishes its calls. A last phase must not count on it.
+            let leaving = |host: &usize| {
+                let view = self.hosts[*host].view()?;
+                view.cluster
+                    .removed
+                    .contains(&view.member?)
+                    .then(|| format!("n{host} was removed, but still runs"))
+            };
+            return unmet
+                .or_else(|| healthy.iter().find_map(overdue))
+                .or_else(|| healthy.iter().find_map(leaving));
         }
         let quorum = liveness::statuses(self, healthy);
         Some(format!("no leader has committed an entry without requests of clients: {quorum:?}"))

@@ -59,7 +59,9 @@ impl Operator {
         while self.now() < end {
             let mut hosts = self.servers();
             hosts.retain(|host| self.world.lock().has_reached_outcome(*host));
-            if let Some(host) = hosts.get(self.rng.index(hosts.len())) {
+            // The last one may be a proxy, which must not repeat a write whose response is lost.
+            let any = hosts.get(self.rng.index(hosts.len()));
+            if let Some(host) = self.rng.pick(&[any, hosts.last(), hosts.last()]) {
                 self.try_write(*host, BRIEF_TIMEOUT).await;
             }
             self.sleep(REQUEST_INTERVAL).await;
@@ -75,7 +77,7 @@ impl Operator {
             match self.try_write(host, TIMEOUT).await {
                 Some((status, _)) if status == expected => return Ok(()),
                 other => {
-                    self.before_retry(host, deadline, mismatch("a write", other, expected)).await?
+                    self.before_retry(host, deadline, mismatch("a write", other, expected)).await?;
                 }
             }
         }
@@ -108,7 +110,7 @@ impl Operator {
             match self.send(host, line, body, TIMEOUT).await {
                 Some((status, body)) if accepted.contains(&status) => return Ok(body),
                 other => {
-                    self.before_retry(host, deadline, mismatch(line, other, statuses[0])).await?
+                    self.before_retry(host, deadline, mismatch(line, other, statuses[0])).await?;
                 }
             }
             accepted = statuses;
