@@ -32,13 +32,15 @@ fn seed_reproduces_its_run_with_and_without_a_recording() {
 #[test]
 fn failing_run_names_its_command_and_shrinks_to_one_member() {
     // No step completes within a millisecond.
-    let scenario = Scenario::with(2, Options { liveness_ms: 1, ..WORLD.options(2) });
+    let scenario = Scenario::with(2, Options { safety_ms: 0, liveness_ms: 1, ..WORLD.options(2) });
     let run = |scenario: &Scenario| WORLD.run(scenario, false);
     let text = FailedRun(WORLD, run(&scenario)).to_string();
     assert!(
-        text.ends_with("cargo run -p sim -- replay --world bootstrap 2 --set liveness_ms=1"),
+        text.ends_with(
+            "-p sim -- replay --world bootstrap 2 --set safety_ms=0 --set liveness_ms=1"
+        ),
         "{text}"
     );
     let shrunk = shrink(&scenario, &run, 200, &mut |_| {}).expect("it fails").scenario;
-    assert_eq!((shrunk.options.members, shrunk.plan.faults.len()), (1, 0));
+    assert_eq!((shrunk.options.members, shrunk.options.first_routine), (1, 0));
 }

@@ -4,7 +4,7 @@ use super::Options;
 use crate::rng::{RngStream, SimRng};
 
 impl Options {
-    /// Gives a fifth of the runs `-auto-join`. The options that exclude it must be drawn before.
+    /// Gives a quarter of the runs `-auto-join`. The options that exclude it must be drawn before.
     pub(super) fn draw_auto_join(&mut self, seed: u64) {
         let mut rng = SimRng::new(seed, RngStream::AutoJoin);
         self.successors = 1;
@@ -16,8 +16,8 @@ impl Options {
         self.lists_all_pods = rng.below(2);
         self.state_existing = u64::from(rng.below(4) == 0);
         self.pod_events = [6, 12, 12, 20][rng.index(4)];
-        // Five founders leave no room to grow.
-        if self.auto_joins() && rng.below(4) > 0 {
+        // Five founders leave no room to grow, but some themes need them.
+        if self.auto_joins() && rng.below(2) > 0 {
             self.members = 3;
         }
     }

@@ -82,7 +82,11 @@ impl Signature {
 impl Shrinker<'_> {
     /// Tries a candidate, and keeps it if it fails in the same way.
     fn try_candidate(&mut self, step: &str, candidate: &Scenario) -> bool {
-        if *candidate == self.best {
+        // A deployment needs all its hosts, and only the options that suit its source.
+        let options = &candidate.options;
+        if *candidate == self.best
+            || options.bootstrap > 0 && *options != options.clone().normalized()
+        {
             return false;
         }
         for offset in 0..SEEDS_PER_CANDIDATE {
