@@ -43,6 +43,7 @@ mod discovery {
 
 /// The documentation.
 mod manual {
+    mod decision_table;
     mod docs;
     mod left_out;
     mod metrics;
@@ -84,7 +85,7 @@ mod migration {
 /// The ports and their limits, the proxy and the gateway.
 mod network {
     mod abandoned_writes;
-    mod client_memory;
+    pub(crate) mod client_memory;
     mod client_port;
     mod fd_limits;
     mod gateway;
@@ -113,6 +114,7 @@ mod operations {
     mod planted;
     mod recording;
     mod routines;
+    mod shipped;
     pub(crate) mod status;
     mod status_page;
 }
@@ -143,10 +145,12 @@ mod security {
 
 /// Long runs under faults and load.
 mod soak {
+    mod bulk_load;
     mod discovery;
     mod kills;
     mod large_store;
     mod mixed;
+    mod ordinary_life;
     mod patroni;
     mod proxy;
     mod repair;

@@ -12,6 +12,7 @@ mod defragment;
 mod effects;
 mod exit;
 mod host;
+mod image;
 mod input;
 mod notice;
 mod output;
@@ -25,6 +26,7 @@ mod task;
 mod task_failure;
 mod timer;
 
+pub use crate::base::command_line::quote as shell_quote;
 pub use crate::base::http::call_error::{CallError, CallErrorKind};
 pub use crate::base::links::StreamDirection;
 pub use crate::base::phase::Phase;
@@ -40,11 +42,13 @@ pub use crate::state::v3::keyspace::damage::{
     DamagedValue, lost_pages, record_lost_page, set_copy_source, set_damage_handler,
 };
 pub use crate::state::v3::keyspace::remap::{first_damaged_value, remap_segment};
+pub use crate::storage::wal::unreadable::mark_unreadable_log_end;
 pub use audit_quota::{AuditClass, AuditQuota};
 pub use defragment::is_defragmented;
 pub(crate) use effects::Effects;
 pub use exit::{Exit, FailureKind, StopCause};
 pub use host::{DiskSpace, HostSyscalls, detect_provenance, locate_data, probe_host};
+pub use image::{IMAGE_VOLUME_VARIABLE, check_image_volume};
 pub use input::Input;
 pub use notice::Notice;
 pub use output::{Output, RestartCause};
@@ -52,7 +56,7 @@ pub use path_mapper::{DirSyscalls, PathMapper, RealPath};
 pub use peer_access::PeerAccess;
 pub use restart::{PanicRemedy, confirms_load};
 pub use rollout::{RolloutMember, unsafe_restart};
-pub use root_password::{load_root_password, set_root_hash};
+pub use root_password::{load_root_password, set_root_hash, trim_login, trim_password};
 pub(crate) use succession::successor_config;
 pub use succession::{AfterExit, Succession};
 pub use task::{NodeTask, NodeTaskResult};

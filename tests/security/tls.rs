@@ -10,13 +10,13 @@ use rcgen::DnValue;
 
 use crate::support::certificates::{IssuedCert, TestCa, ValidityPeriod, replace_file};
 use crate::support::client::Client;
-use crate::support::cluster::Cluster;
+use crate::support::cluster::{Cluster, clean_command};
 use crate::support::process::Signal;
 use crate::support::proxy::Proxy;
 use crate::support::refusal::{is_absent, run};
 use crate::support::require;
 use crate::support::wait::wait_until;
-use crate::support::{QUORATE, etcd};
+use crate::support::{QUORATE, binary, etcd};
 
 const SIZE: usize = 3;
 
@@ -83,6 +83,31 @@ impl TlsCluster {
             assert!(process.is_running(), "member {member} exited");
             process.log().contains(message)
         });
+    }
+}
+
+#[test]
+fn reported_expiry_is_the_earliest_of_the_chain() {
+    let [expired, current] = [ValidityPeriod::Expired, ValidityPeriod::Current]
+        .map(|it| TestCa::with_validity("root", it));
+    // Both have the same name, and only the one that has signed counts.
+    let trusted = format!("{}{}", expired.pem, current.pem);
+    for (root, is_expired) in [(&expired, true), (&current, false)] {
+        let mut cluster = Cluster::new(1).with_peer_https();
+        let intermediate = root.intermediate("intermediate");
+        let mut issued = intermediate.issue(&[cluster.host()]);
+        issued.certificate += &intermediate.pem;
+        issued.write(cluster.dir(), "own");
+        replace_file(&cluster.dir().join("ca.pem"), &trusted);
+        let mut command = cluster.command(0);
+        command.current_dir(cluster.dir()).arg("-peer-trusted-ca-file=ca.pem");
+        command.args(["-peer-cert-file=own.pem", "-peer-key-file=own.key"]);
+        cluster.start_with(0, command);
+        cluster.await_ready();
+        let variables = cluster.get(0, "/debug/vars").body;
+        for text in ["its CA CN=root", "2001-01-01T"] {
+            assert_eq!(variables.contains(text), is_expired, "{variables}");
+        }
     }
 }
 
@@ -532,4 +557,24 @@ fn follower_fetches_a_large_v2_store_with_its_certificate() {
     tls.await_log(follower, "fetching a snapshot from");
     tls.await_log(follower, "installed a snapshot");
     tls.cluster.await_converged("/large");
+}
+
+#[test]
+fn wildcard_before_a_single_label_matches_one_label() {
+    let ca = TestCa::new("headless service");
+    let mut cluster = Cluster::new(1).with_tls_by(&ca, "infra");
+    ca.issue(&["*.etcd", cluster.host()]).write(cluster.dir(), "member");
+    // The name of a socket is its host name for TLS, and needs no DNS.
+    let sockets = ["m0.etcd", "a.m0.etcd"]
+        .map(|name| format!("unixs://{}/{name}:0", cluster.dir().display()));
+    let urls = format!("{},{}", cluster.url(0, ""), sockets.join(","));
+    cluster.start_with_args(0, &["-listen-client-urls", &urls]);
+    cluster.await_ready();
+    for (socket, matches) in sockets.iter().zip([true, false]) {
+        let mut backup = clean_command(binary());
+        backup.current_dir(cluster.dir()).args(["backup", "-to-dir=saved", "--endpoints", socket]);
+        backup.args(["--cacert=ca.pem", "--cert=member.pem", "--key=member.key"]);
+        let output = backup.output().expect("it runs");
+        assert_eq!(output.status.success(), matches, "{output:?}");
+    }
 }

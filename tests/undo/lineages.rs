@@ -85,6 +85,21 @@ fn fork_with_the_same_index_term_and_revision_begins_a_new_lineage() {
 }
 
 #[test]
+fn lagging_survivor_is_backed_up_after_a_forced_start() {
+    let mut cluster = Cluster::started(3);
+    put(&cluster, "k", "common");
+    let _follower = follow(&cluster, "");
+    await_stored(&cluster);
+    cluster.kill(0);
+    cluster.put(1, "/key", "lost");
+    await_stored(&cluster);
+    cluster.kill_all();
+    cluster.start_with_args(0, &["-force-new-cluster"]);
+    cluster.await_ready();
+    await_base(&cluster, "lineage-2");
+}
+
+#[test]
 fn backup_directories_of_each_release_are_restored_and_continued() {
     for release in ["0.3.0", "0.4.0", "0.5.0", "0.6.0", "0.6.1", "0.6.2", "0.7.0"] {
         let mut cluster = Cluster::new(1);
@@ -225,4 +240,23 @@ fn history_continues_after_a_gap_only_if_the_cluster_has_not_forked() {
         assert_prints(&cluster, "history k --from archive", status, text);
         assert_prints(&cluster, "history k --from archive --rev 4", 0, "second");
     }
+}
+
+#[test]
+fn restore_picks_the_newest_state_in_the_layout_of_the_package() {
+    let cluster = Cluster::started(1);
+    put(&cluster, "k", "daily");
+    run(&cluster, "backup -to-dir backups", 0);
+    let mut follower = follow(&cluster, "");
+    await_stored(&cluster);
+    put(&cluster, "k", "continuous");
+    await_stored(&cluster);
+    follower.kill();
+    let backups = cluster.dir().join("backups");
+    fs::rename(archive(&cluster), backups.join("continuous")).expect("a directory is moved");
+    assert_prints(&cluster, "restore -check -from backups", 0, "revisions 2 to 3");
+
+    put(&cluster, "k", "next day");
+    run(&cluster, "backup -to-dir backups", 0);
+    assert_prints(&cluster, "restore -check -from backups", 0, &files(&backups, ".backup")[1]);
 }

@@ -6,6 +6,7 @@ use crate::operations::metrics::metric;
 use crate::support::binary;
 use crate::support::cluster::{Cluster, clean_command};
 use crate::support::connection::KeepAliveConnection;
+use crate::support::membership::{id_of, remove};
 use crate::support::process::Signal;
 use crate::support::v3_client::V3Client;
 use crate::support::wait::wait_until;
@@ -109,6 +110,17 @@ fn metrics_count_stalled_reads_and_late_heartbeats() {
 }
 
 #[test]
+fn removed_member_leaves_no_series() {
+    let cluster = Cluster::started(3);
+    let leader = cluster.leader();
+    let id = id_of(&cluster, leader, (leader + 1) % 3);
+    let has_series = || cluster.get(leader, "/metrics").body.contains(&id);
+    assert!(has_series());
+    remove(&cluster, leader, &id);
+    wait_until("its series are gone", || !has_series());
+}
+
+#[test]
 fn metrics_of_etcd_3_7_time_requests_and_watch_messages() {
     let cluster = Cluster::started(1);
     let watch = V3Client::new(cluster.client.clone(), "root").watch_all(&cluster.url(0, ""));
@@ -127,5 +139,33 @@ fn metrics_of_etcd_3_7_time_requests_and_watch_messages() {
         "etcd_debugging_server_watch_send_loop_watch_stream_duration_per_event_seconds_count",
     ] {
         await_metric(&cluster, 0, name, 1.0);
+    }
+}
+
+#[test]
+fn calls_of_the_json_gateway_count_as_grpc_calls() {
+    let cluster = Cluster::started(1);
+    let watch = V3Client::new(cluster.client.clone(), "root").watch_all(&cluster.url(0, ""));
+    let mut watch = watch.expect("the watch is accepted");
+    watch.next_event().expect("the watch is created");
+    for lease in [0, 7] {
+        cluster.post_v3(0, "kv/put", &json!({"key": "YQ==", "lease": lease}));
+    }
+    watch.next_event().expect("the put is reported");
+    let puts = r#"grpc_method="Put",grpc_service="etcdserverpb.KV",grpc_type="unary""#;
+    let watches =
+        r#"grpc_method="Watch",grpc_service="etcdserverpb.Watch",grpc_type="bidi_stream""#;
+    for (name, labels, expected) in [
+        ("started", puts, 2.0),
+        ("msg_received", puts, 2.0),
+        ("msg_sent", puts, 1.0),
+        ("handled", &format!(r#"grpc_code="OK",{puts}"#), 1.0),
+        ("handled", &format!(r#"grpc_code="NotFound",{puts}"#), 1.0),
+        ("started", watches, 1.0),
+        ("msg_received", watches, 1.0),
+        ("msg_sent", watches, 2.0),
+    ] {
+        let name = format!("grpc_server_{name}_total{{{labels}}}");
+        assert_eq!(metric(&cluster, 0, &name), expected, "{name}");
     }
 }

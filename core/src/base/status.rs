@@ -1,5 +1,6 @@
 //! The status of a member, which a view carries besides the replicated state.
 
+use alloc::string::String;
 use alloc::sync::Arc;
 use alloc::vec::Vec;
 
@@ -7,7 +8,7 @@ use super::activity::Activity;
 use super::applied::AppliedEntries;
 use super::corruption::CorruptionStatus;
 use super::fitness::Fitness;
-use super::id::{LogId, LogOwner};
+use super::id::{LogId, LogOwner, MemberId};
 use super::links::LinkStatus;
 use super::log_summary::LogSummary;
 use super::migration::MigrationStatus;
@@ -26,6 +27,10 @@ pub(crate) struct MemberStatus {
     pub(crate) log: Option<LogSummary>,
     /// `None` until the member runs.
     pub(crate) links: Option<Arc<LinkStatus>>,
+    /// Why the member currently refuses peers; `None` until it runs.
+    pub(crate) refusals: Option<Vec<String>>,
+    /// The peers that have another data directory on record for this member.
+    pub(crate) rejected_by: Vec<MemberId>,
     /// Whether this member has led so briefly that a running follower may not have responded yet.
     pub(crate) is_new_leader: bool,
     /// Whether the member has no leader, but its election is not overdue.
@@ -60,6 +65,8 @@ pub(crate) struct MemberStatus {
     pub(crate) forcing: Option<LogOwner>,
     /// Whether the member is a founder that still listens for the members of an earlier cluster.
     pub(crate) is_listening: bool,
+    /// What a member without a cluster waits for, and the remedy.
+    pub(crate) boot_wait: Option<String>,
     /// Only `compat` writes and reads this.
     pub(crate) released_orders: Vec<EtcdSnapshotOrder>,
 }

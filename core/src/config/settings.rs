@@ -62,6 +62,12 @@ pub struct Settings {
     /// The hash of the password in `-root-password-file`. A recording redacts it like any other.
     #[serde(default)]
     pub(crate) root_hash: Option<String>,
+    /// Why that file is unreadable. The member then serves only if auth is already enabled.
+    #[serde(default)]
+    pub(crate) root_password_error: Option<String>,
+    /// Whether the environment has the root password of Bitnami's image, which has no effect.
+    #[serde(skip)]
+    pub(super) has_password_variable: bool,
     #[serde(skip)]
     parsed: ParsedCache,
 }
@@ -130,6 +136,8 @@ impl Settings {
             rejoin_cause: None,
             thresholds: Thresholds::DEFAULT,
             root_hash: None,
+            root_password_error: None,
+            has_password_variable: false,
             parsed: ParsedCache(OnceBox::new()),
         }
     }

@@ -12,7 +12,7 @@ use crate::state::v2::auth::password::hash_with_cost;
 /// a file, and `entropy` is random bytes.
 ///
 /// # Errors
-/// The file is unreadable, or is not one line of text.
+/// The file is not one line of text.
 pub fn load_root_password(
     config: &mut Config,
     settings: &Settings,
@@ -24,7 +24,14 @@ pub fn load_root_password(
         Refusal::new(format!("cannot use -root-password-file {path}: {cause}"))
             .hint("name a readable file that has root's password as its only line, in UTF-8")
     };
-    let content = read(path).map_err(|cause| refuse(&cause))?;
+    let content = match read(path) {
+        Ok(content) => content,
+        // An operator may delete the file after the setup. Only the node can know if that is over.
+        Err(cause) => {
+            config.first_start.root_password_error = Some(refuse(&cause).message);
+            return Ok(());
+        }
+    };
     let (password, salt) =
         (parse(&content).map_err(refuse)?, core::array::from_fn(|at| entropy[at]));
     set_root_hash(config, hash_with_cost(config.v3.password_cost, password, salt));
@@ -36,10 +43,23 @@ pub fn set_root_hash(config: &mut Config, hash: String) {
     config.first_start.root_hash = Some(hash);
 }
 
-/// Drops what editors add. Spaces and quotation marks stay, because a password may have them.
+/// Drops what editors add to a file with a password. Spaces and quotation marks stay, because a
+/// password may have them.
+pub fn trim_password(text: &str) -> &str {
+    text.trim_start_matches('\u{feff}').trim_matches(['\r', '\n'])
+}
+
+/// Like [`trim_password`], for `NAME:PASSWORD`.
+pub fn trim_login(login: &str) -> String {
+    match login.split_once(':') {
+        Some((name, password)) => format!("{name}:{}", trim_password(password)),
+        None => login.into(),
+    }
+}
+
 fn parse(content: &[u8]) -> Result<&str, &'static str> {
     let text = str::from_utf8(content).ok().filter(|text| !text.contains('\0'));
-    match text.ok_or("it is not UTF-8")?.trim_start_matches('\u{feff}').trim_matches(['\r', '\n']) {
+    match trim_password(text.ok_or("it is not UTF-8")?) {
         blank if blank.trim().is_empty() => Err("it is empty"),
         lines if lines.contains(['\r', '\n']) => Err("it has more than one line"),
         password => Ok(password),

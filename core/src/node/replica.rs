@@ -28,7 +28,7 @@ mod durable_file;
 // The groups.
 pub(crate) mod disk;
 mod membership;
-mod participation;
+pub(crate) mod participation;
 mod serving;
 mod ttl;
 
@@ -385,7 +385,8 @@ impl Replica {
 
     /// Proposes the writes and the membership change that clients are waiting for.
     fn propose_requests(&mut self, now: Now, fx: &mut Effects<'_>) {
-        for message in self.clients.forwarded.release(&self.cx) {
+        let backpressure = self.snapshots.backpressure(&self.cx);
+        for message in self.clients.forwarded.release(&self.cx, backpressure) {
             self.step_raft(message, fx);
         }
         let Self { cx, log, peers, clients, expiry, data_loss, .. } = self;
@@ -393,7 +394,7 @@ impl Replica {
         // Nothing repeats a proposal that is lost with its connection. And without a stream, each would
         // need a request of its own, for which only a few can queue.
         if !data_loss.will_reconnect() && !cx.awaits_leader_stream() {
-            clients.proposals.propose(cx, log, stamp_ttl, fx);
+            clients.proposals.propose(cx, log, backpressure, stamp_ttl, fx);
         }
         clients.promotions.send(cx, now, &mut clients.conf_changes, fx);
         clients.conf_changes.propose(cx, log, peers, fx);
@@ -519,6 +520,7 @@ impl Replica {
         self.cx.update_status(self.snapshots.is_rewriting(), has_migrated);
         let has_lost_data = self.data_loss.has_lost_data();
         self.log_comparison.refresh_summary(&mut self.cx, has_lost_data);
+        self.cx.view_dirty |= self.peers.current_refusals.update(self.cx.now);
         if !self.may_publish_view() || !core::mem::take(&mut self.cx.view_dirty) {
             return;
         }
@@ -533,6 +535,8 @@ impl Replica {
             // The log of a detached member exists only in its memory, and it cannot lead.
             log: (!self.directory.is_lost()).then(|| log_comparison::summarize(cx, has_lost_data)),
             links: (!self.directory.is_lost()).then(|| cx.links.status.clone()),
+            refusals: Some(self.peers.current_refusals.causes()),
+            rejected_by: self.peers.rejected_by(cx),
             is_new_leader: cx.is_new_leader(),
             is_electing: cx.leadership.is_electing,
             client_urls: if ready { Vec::new() } else { cx.config.advertise_client_urls.clone() },

@@ -16,6 +16,7 @@ use quorate_core::base::error::Refusal;
 use quorate_core::base::http::{Call, CallResponse};
 use quorate_core::base::units::format_bytes;
 use quorate_core::internal::DiskSpace;
+use quorate_core::internal::trim_login;
 use quorate_core::tools::backup::continuous::BackupFollower;
 use quorate_core::tools::backup::continuous::internal::check_reserve;
 use quorate_core::tools::backup::fetch::BackupSources;
@@ -31,6 +32,8 @@ use crate::platform::{TokioPlatform, parent_dir, sync_dir};
 use crate::restore::verify;
 use crate::threads::runtime;
 use directory::BackupDir;
+
+use crate::syscall;
 
 /// The default client URL of a member on this machine.
 const DEFAULT_ENDPOINTS: &str = "http://127.0.0.1:2379";
@@ -83,7 +86,7 @@ pub(crate) fn run(cli: &CommandLine) -> Result<Vec<String>, Refusal> {
         sources = sources.with_user("--user", user)?;
     }
     if let Some(user) = read_variable(USER_VARIABLE) {
-        sources = sources.with_user(USER_VARIABLE, &user)?;
+        sources = sources.with_user(USER_VARIABLE, &trim_login(&user))?;
     }
     let config = Config::validate(cli.settings.clone(), TokioPlatform::random())?;
     match target {
@@ -243,7 +246,7 @@ impl<'a> BackupFile<'a> {
 fn sync_and_verify(mut file: &File) -> io::Result<()> {
     file.sync_all()?;
     // Otherwise the read would only verify the page cache. Not every file system supports this.
-    let _ = fadvise(file, 0, None, Advice::DontNeed);
+    syscall::check("fadvise64", fadvise(file, 0, None, Advice::DontNeed));
     file.rewind()?;
     let damaged = |damage| Error::other(format!("the file is damaged when read back: {damage}"));
     verify(file)?.map_err(damaged)

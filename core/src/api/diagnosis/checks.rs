@@ -13,7 +13,7 @@ use alloc::format;
 use alloc::string::{String, ToString as _};
 use alloc::vec::Vec;
 
-use super::remedy::QuorumRemedy;
+use super::remedy::{QuorumRemedy, tls_remedy};
 use super::report::{ClusterReport, Finding, MemberReport, Severity, UnavailableUrl};
 use super::responses::{EndpointResult, Responses};
 use crate::api::capacity::Capacity;
@@ -74,9 +74,13 @@ pub(super) fn findings(
     health::check_leaders(report, results, &mut found);
     histories::check_clusters(members, results, strangers, &mut found);
     let has_quorum = histories::check_logs(report, members, &mut found)
-        && quorum::check(report, members, results, &mut found);
+        && quorum::check(report, members, results, now, &mut found);
     histories::check_unlisted(report, leader, results, &mut found);
-    links::check(members, &mut found);
+    links::check_rejections(members, has_quorum, &mut found);
+    links::check(members, now, &mut found);
+    if has_quorum {
+        health::check_waiting(report, results, &mut found);
+    }
     health::check(report, members, has_quorum, &mut found);
     if let Some((capacity, source)) = store {
         capacity::check(capacity, source, &mut found);
@@ -90,6 +94,9 @@ pub(super) fn findings(
         member::check(member, own.map(|(_, own)| &own.vars.health), &mut found);
         if let Some(condition) = &member.condition {
             member::check_condition(member.label(), condition, now, &mut found);
+        }
+        if let Some((_, own)) = own {
+            member::check_refusals(member, &own.vars.health, now_s, &mut found);
         }
         let own = members.iter().filter(|(other, _)| other.id == member.id);
         for access in own.flat_map(|(_, responses)| &responses.vars.open_access) {
@@ -130,6 +137,10 @@ fn check_no_members(report: &ClusterReport, results: &[EndpointResult], found: &
         [] => "no endpoint is a member of a cluster".to_string(),
         causes => format!("no member is reachable. {}", causes.join("; ")),
     };
+    if let Some(remedy) = results.iter().find_map(|it| tls_remedy(it.outcome.as_ref().err()?.kind))
+    {
+        return found.add(Severity::Error, problem, remedy);
+    }
     found.add_quorum_loss(problem, QuorumRemedy::StartAll);
     // The endpoints may only be wrong, or out of this client's reach.
     found.cannot_commit = false;

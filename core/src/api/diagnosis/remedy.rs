@@ -6,6 +6,7 @@ use alloc::vec::Vec;
 use core::fmt;
 
 use super::report::MemberReport;
+use crate::base::http::call_error::CallErrorKind;
 
 /// A member that a remedy names.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -58,7 +59,8 @@ impl fmt::Display for Survivor {
             return write!(
                 f,
                 "{force} {label} with -force-new-cluster: no member that responds reports newer \
-                 data. Then add the others with quorate join, and empty data directories"
+                 data. Then move the data directory of each other member aside, and add that \
+                 member with quorate join"
             );
         }
         write!(
@@ -105,10 +107,7 @@ impl fmt::Display for QuorumRemedy {
                 "start the members, or list their client URLs with --endpoints. If all have lost \
                  their data, restore a backup instead: they would form an empty cluster",
             ),
-            Self::StartAwaited => f.write_str(
-                "if the wait lasts, remove its cause: start a missing member or service, correct a flag, \
-                 or open a peer port. If a member with data dials, follow the advice above",
-            ),
+            Self::StartAwaited => f.write_str("if the wait lasts, remove that cause"),
             Self::StartFounders(missing) => {
                 write!(
                     f,
@@ -143,14 +142,29 @@ impl fmt::Display for QuorumRemedy {
             Self::ChooseLog([one, other]) => write!(
                 f,
                 "stop all members, and copy their data directories. Then start either {} or {} with \
-                 -force-new-cluster, which discards the writes that only the other has. Add the other \
-                 members again, with empty directories",
+                 -force-new-cluster, which discards the writes that only the other has. Then move \
+                 the data directory of each other member aside, and add that member with quorate join",
                 one.label, other.label
             ),
             Self::RepairDisks => {
                 f.write_str("follow the remedy for each disk or data directory below")
             }
         }
+    }
+}
+
+/// The remedy for an endpoint whose server runs, but has not agreed with this client on TLS.
+pub(super) const fn tls_remedy(kind: CallErrorKind) -> Option<&'static str> {
+    match kind {
+        CallErrorKind::Certificate => Some(
+            "the server is running, but TLS fails. Renew any expired certificate. Name the \
+             cluster's CA with --cacert, and a client certificate with --cert and --key",
+        ),
+        CallErrorKind::WrongScheme => Some(
+            "the server is running, but the URL has the wrong scheme. Use https:// and --cacert \
+             for a port with TLS, and http:// for one without",
+        ),
+        CallErrorKind::Refused | CallErrorKind::Other => None,
     }
 }
 

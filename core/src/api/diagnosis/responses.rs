@@ -15,9 +15,10 @@ use crate::api::progress;
 use crate::api::status::LogReport;
 use crate::api::usage::{self, Usage};
 use crate::base::http::CallResponse;
-use crate::base::http::call_error::CallError;
+use crate::base::http::call_error::{CallError, CallErrorKind};
 use crate::base::id::{ClusterId, MemberId};
 use crate::base::log_summary::LogSummary;
+use crate::base::time::WallTime;
 use crate::base::transfer::TransferStatus;
 use crate::interface::condition::{LeaderLoss, MemberCondition, OpenAccess};
 use crate::proto::cluster::MembersResponse;
@@ -181,6 +182,8 @@ impl Responses {
     pub(super) fn parse(replies: Vec<Result<CallResponse, CallError>>) -> Result<Self, CallError> {
         let mut responses: Option<Self> = None;
         let mut first_error = None;
+        // The requests are well-formed, so this is how a TLS port rejects plain HTTP.
+        let is_tls_port = replies.iter().flatten().all(|response| response.status == 400);
         for (path, reply) in STATUS_PATHS.iter().zip(replies) {
             if let ("/health", Err(error), Some(responses)) = (*path, &reply, &mut responses) {
                 responses.health_failure = Some(error.message.clone());
@@ -193,6 +196,10 @@ impl Responses {
         }
         match (responses, first_error) {
             (Some(responses), _) if responses.is_from_member() => Ok(responses),
+            (Some(_), _) if is_tls_port => Err(CallError::new(
+                CallErrorKind::WrongScheme,
+                "it responds with status 400, as a TLS port does to plain HTTP",
+            )),
             (_, Some(error)) => Err(error),
             (Some(_), None) => Err("something other than a member responds there".into()),
             (None, None) => Err("no response".into()),
@@ -272,6 +279,12 @@ impl Responses {
         }
     }
 
+    /// What the process waits for, if it has not become a member yet.
+    pub(super) fn boot_wait(&self) -> Option<String> {
+        let waits_for = &self.vars.quorate.as_ref()?.waits_for;
+        (self.vars.raft.term == 0 && !waits_for.is_empty()).then(|| waits_for.join("; "))
+    }
+
     /// Whether the member reports that it takes no part in elections and commits.
     pub(super) fn cannot_vote(&self) -> bool {
         let verdict = self.verdict();
@@ -279,6 +292,17 @@ impl Responses {
             && (!self.has_log()
                 || verdict.has(HealthProblem::DataLost)
                 || verdict.has(HealthProblem::DirectoryLost))
+    }
+
+    /// Whether the peer `id` refuses this member, because it knows it with another data directory.
+    pub(super) fn is_rejected_by(&self, id: &str) -> bool {
+        self.vars.health.rejected_by.iter().any(|peer| peer == id)
+    }
+
+    pub(super) fn has_expired_peer_certificate(&self, now: WallTime) -> bool {
+        let mut certificates = self.vars.quorate.iter().flat_map(|it| &it.certificates);
+        certificates
+            .any(|it| it.flag.starts_with("peer-") && matches!(it.days_left(now), Some(..0)))
     }
 
     pub(super) fn passes_health_check(&self) -> bool {

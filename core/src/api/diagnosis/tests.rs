@@ -194,7 +194,7 @@ fn founders_that_all_run_are_referred_to_the_cause_of_their_wait() {
     let first = &report.findings[0];
     assert!(first.what.starts_with("the cluster has not formed yet: 3 of 3"), "{first:?}");
     assert!(first.what.contains("infra1 waits for 7: it dials this address"), "{first:?}");
-    assert!(first.remedy.starts_with("if the wait lasts, remove its cause"), "{first:?}");
+    assert!(first.remedy.starts_with("if the wait lasts, remove that cause"), "{first:?}");
 }
 
 #[test]
@@ -204,6 +204,21 @@ fn endpoints_are_named_if_no_member_responds() {
     assert!(report.findings[0].what.contains("http://10.0.0.1:2379: connection refused"));
     let other = survey(|_| Ok(vec![response(404, "<html>")]));
     assert_eq!(severities(&other), [Severity::Error]);
+}
+
+#[test]
+fn tls_mistake_gets_no_advice_to_start_or_restore() {
+    for (outcome, advice) in [
+        (Ok(vec![CallResponse { headers: Vec::new(), ..response(400, "") }]), "https://"),
+        (Err("the certificate is from an unknown CA".to_string()), "--cacert"),
+        (Err("the certificate has expired".to_string()), "Renew"),
+    ] {
+        let report = survey(|_| outcome.clone());
+        assert_eq!(severities(&report), [Severity::Error]);
+        let remedy = &report.findings[0].remedy;
+        assert!(remedy.contains(advice), "{remedy}");
+        assert!(!remedy.contains("start") && !remedy.contains("restore"), "{remedy}");
+    }
 }
 
 #[test]
@@ -239,6 +254,25 @@ fn each_member_condition_gets_its_severity() {
             ),
         }
     }
+}
+
+/// Adds the variable `quorate.health` to the responses of a member.
+fn with_health_report(mut all: Vec<CallResponse>, health: Value) -> Vec<CallResponse> {
+    let mut vars: Value = serde_json::from_slice(&all[1].body).unwrap();
+    vars["quorate.health"] = health;
+    all[1] = response(200, &vars.to_string());
+    all
+}
+
+#[test]
+fn only_current_refusals_are_reported() {
+    let logged = json!({"refusedPeers": [{"at": NOW, "cause": "past"}]});
+    let report = survey(|member| {
+        let current = Vec::from_iter((member == 2).then_some("current"));
+        Ok(with_health_report(responses(member, 1, &logged), json!({"refusals": current})))
+    });
+    let found = Vec::from_iter(report.findings.iter().map(|it| it.what.as_str()));
+    assert_eq!(found, ["infra2 refuses a peer: current"]);
 }
 
 #[test]

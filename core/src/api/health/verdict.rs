@@ -223,6 +223,12 @@ pub struct HealthReport {
     /// The streams to and from each peer, by its ID, unless they have just changed.
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     pub(crate) links: BTreeMap<String, LinkState>,
+    /// Why the member currently refuses peers; `None` until it runs, and in earlier releases.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) refusals: Option<Vec<String>>,
+    /// The IDs of the peers that have another data directory on record for this member.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub(crate) rejected_by: Vec<String>,
     /// `-election-timeout`; 0 if it is unknown.
     pub(crate) election_timeout_ms: u64,
     /// Whether the member was added as a learner and serves clients, so that it is meant to stay one.
@@ -245,6 +251,7 @@ impl HealthReport {
         let clock_offsets_ms = clocks.map(|(peer, offset)| (peer.to_string(), *offset)).collect();
         let links = view.links().into_iter().flat_map(|links| &links.settled);
         let links = links.map(|(peer, state)| (peer.to_string(), *state)).collect();
+        let rejected_by = view.status().into_iter().flat_map(|status| &status.rejected_by);
         Self {
             problems,
             clock_offsets_ms,
@@ -252,6 +259,8 @@ impl HealthReport {
             leader_priority: view.status().and_then(|status| status.leader_priority),
             round_trips_us: BTreeMap::new(),
             links,
+            rejected_by: rejected_by.map(MemberId::to_string).collect(),
+            refusals: view.status().and_then(|status| status.refusals.clone()),
             election_timeout_ms: view.status().map_or(0, |status| status.election_timeout_ms),
             is_serving_learner: view.status().is_some_and(|status| status.learner_serves)
                 && view.member.is_some_and(|id| needs_manual_promotion(&view.store, id)),

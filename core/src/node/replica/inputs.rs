@@ -4,7 +4,8 @@ use alloc::string::String;
 use alloc::vec::Vec;
 
 use super::Replica;
-use super::disk::snapshots;
+use super::disk::durable_log::is_growing_entry;
+use super::disk::snapshots::{self, Backpressure};
 use super::membership::migration;
 use super::membership::peers::Admission;
 use super::membership::promote;
@@ -62,6 +63,7 @@ impl Replica {
             Input::Stream { peer, direction, is_open } => {
                 cx.links.record(cx.now, peer, direction, is_open);
                 if is_open {
+                    self.peers.current_refusals.forget(peer);
                     self.log_comparison.handle_connection(cx, peer);
                 } else {
                     self.peers.connections.handle_closed_stream(cx, peer);
@@ -75,7 +77,7 @@ impl Replica {
             Input::Abandoned { id } => self.clients.abandon(cx, id),
             Input::Disk(done) => self.handle_disk(owner, &done, fx),
             Input::Http { call, result } if owner == Some(Owner::LogComparison) => {
-                self.log_comparison.handle_response(cx, call, result);
+                self.log_comparison.handle_response(cx, call, &result);
             }
             Input::Http { call, result } => {
                 self.handle_response(owner, call, result.map_err(|error| error.message), fx);
@@ -121,7 +123,15 @@ impl Replica {
             return self.peers.refuse(&self.cx, from, cause.into(), fx);
         }
         self.peers.record_peer_ack(&mut self.cx, &message);
-        if let Some(message) = self.clients.forwarded.hold(&self.cx, message) {
+        let backpressure = self.snapshots.backpressure(&self.cx);
+        if backpressure == Backpressure::Replication
+            && let Body::Append { entries, .. } = &message.body
+            && entries.iter().any(is_growing_entry)
+        {
+            // The leader sends these entries again, as after any loss.
+            return;
+        }
+        if let Some(message) = self.clients.forwarded.hold(&self.cx, message, backpressure) {
             self.step_raft(message, fx);
         }
     }

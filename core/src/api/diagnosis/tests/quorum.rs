@@ -22,6 +22,7 @@ fn forced_start_is_suggested_for_the_newest_log_if_a_majority_has_lost_data() {
     let first = &report.findings[0];
     assert!(first.what.ends_with("reachable, but infra2 and infra3 cannot vote"), "{first:?}");
     assert!(first.remedy.contains("start infra2 with -force-new-cluster"), "{first:?}");
+    assert!(first.remedy.contains("directory of each other member aside"), "{first:?}");
 }
 
 #[test]
@@ -95,5 +96,45 @@ fn forced_start_is_not_suggested_while_a_member_has_a_leader() {
         });
         assert_eq!(severities(&report).contains(&Severity::Error), !works, "{report:?}");
         assert!(report.findings.iter().all(|it| !it.remedy.contains("-force")), "{report:?}");
+    }
+}
+
+/// The links of a member without any stream.
+fn no_links(member: usize) -> Value {
+    let peers = (1..=3).filter(|peer| *peer != member);
+    peers.map(|peer| (peer.to_string(), json!({"outgoing": false, "incoming": false}))).collect()
+}
+
+#[test]
+fn forced_start_is_suggested_if_members_refuse_each_other() {
+    let report = survey(|member| {
+        if member == 3 {
+            return Err("connection refused".to_string());
+        }
+        let health = json!({"rejectedBy": [(3 - member).to_string()], "links": no_links(member)});
+        Ok(with_health_report(leaderless(member, (6, 100), &[]), health))
+    });
+    let remedy = &report.findings[0].remedy;
+    assert!(remedy.starts_with("start infra3") && remedy.contains("-force-new"), "{remedy}");
+    let cause = "infra1 refuses a peer: infra2 had another data directory before";
+    assert!(report.findings.iter().any(|it| it.what == cause), "{report:?}");
+    assert!(report.findings.iter().all(|it| !it.remedy.contains("firewall")), "{report:?}");
+}
+
+#[test]
+fn firewalls_are_not_blamed_beside_a_certificate_error() {
+    let certificate =
+        json!({"flag": "peer-cert-file", "subject": "CN=a", "ends": "2026-01-30T00:00:00Z"});
+    let expired = survey(|member| {
+        let all = responses(member, 0, &json!({"certificates": [certificate]}));
+        Ok(with_health_report(all, json!({"links": no_links(member)})))
+    });
+    let untrusted = survey(|member| match member {
+        2 => Err("invalid peer certificate".to_string()),
+        _ => Ok(responses(member, 1, &healthy_condition())),
+    });
+    for report in [expired, untrusted] {
+        assert!(report.findings[0].remedy.contains("certificate"), "{report:?}");
+        assert!(report.findings.iter().all(|it| !it.remedy.contains("firewall")), "{report:?}");
     }
 }
