@@ -392,7 +392,13 @@ impl KnownPeers {
         } else if from == cx.owner.member {
             Admission::Refused("it uses the ID of this member".into())
         } else if self.connections.is_leaving(from) {
-            Admission::Accepted
+            // A removed member gets no new record. But an existing one must follow its restarts, or
+            // its next acknowledgements would look like lost data of an earlier process.
+            if self.known.contains_key(&from) {
+                self.admit(cx, from, intro)
+            } else {
+                Admission::Accepted
+            }
         } else if cx.state.cluster.removed.contains(&from) {
             Admission::Refused("it was removed from the cluster".into())
         } else if is_from_earlier_cluster(cx, intro) {
