@@ -433,11 +433,8 @@ impl Snapshots {
     fn handle_file_read(&mut self, cx: &mut Context, done: &OpResult, fx: &mut Effects<'_>) {
         let Some(checkpoint) = &mut self.uploads.checkpoint else { return };
         let Some(segment) = checkpoint.reading.remove(&done.ticket) else { return };
-        let local = cx.state.cluster.members.get(&cx.owner.member);
-        let urls =
-            local.into_iter().flat_map(|local| &local.peer_urls).map(|url| url.as_str().into());
         let is_usable = match &done.result {
-            Ok(OpOutput::Bytes(file)) => checkpoint.add(segment, file, urls),
+            Ok(OpOutput::Bytes(file)) => checkpoint.add(segment, file),
             Err(error) if error.kind.is_resource_exhausted() => {
                 self.uploads.checkpoint = None;
                 return self.fail_offers(cx, &error.message, fx);
@@ -465,6 +462,11 @@ impl Snapshots {
             if follower.stage != UploadStage::NeedsOffer || !targets.contains(id) {
                 continue;
             }
+            // This member's URLs may have changed since it read the checkpoint.
+            let mut offer = offer.clone();
+            let urls =
+                cx.state.cluster.members.get(&cx.owner.member).map_or(&[][..], |it| &it.peer_urls);
+            offer.urls = urls.iter().map(|url| url.as_str().into()).collect();
             let snapshot = Snapshot { last: *last, conf: conf.clone(), data: offer.to_data() };
             cx.raft.send_snapshot_to(*id, snapshot);
             follower.stage = UploadStage::Fetching(last.index);
@@ -480,12 +482,7 @@ impl Snapshots {
 
 impl OfferedCheckpoint {
     /// Adds the content of a segment, or of the snapshot file. Returns false if it is truncated.
-    fn add(
-        &mut self,
-        segment: Option<SegmentId>,
-        file: &Bytes,
-        urls: impl Iterator<Item = String>,
-    ) -> bool {
+    fn add(&mut self, segment: Option<SegmentId>, file: &Bytes) -> bool {
         let mut segments = self.saved.catalog.as_deref().into_iter().flat_map(Catalog::files);
         let files = Arc::make_mut(&mut self.files);
         if let Some(id) = segment {
@@ -493,7 +490,7 @@ impl OfferedCheckpoint {
             return segments.any(|listed| listed == (id, file.len() as u64));
         }
         let Some((info, data)) = snap::data_of(file, &self.saved.conf) else { return false };
-        let offer = CheckpointOffer::new(urls.collect(), info, segments);
+        let offer = CheckpointOffer::new(Vec::new(), info, segments);
         files.insert(offer.data_name(self.saved.last.index), data);
         self.snapshot_file = file.clone();
         self.offer = Some(offer);
