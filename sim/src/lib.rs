@@ -6,6 +6,8 @@
 //! faults of a run come from a random [`plan`](scenario::plan), or from a
 //! [`script`](worlds::script).
 //!
+//! `docs/internals/mechanisms.md` describes the mechanisms under test.
+//!
 //! Each folder imports only from those above it:
 //!
 //! | folder | contents |

@@ -93,6 +93,7 @@ fn founders_that_are_not_dialled_form_a_second_cluster() {
             operations: 80,
             srv: 0,
             lists_all_pods: 0,
+            default_token: 0,
             state_existing: 0,
             ..Options::draw(seed)
         };

@@ -40,6 +40,7 @@ pub const WORLD_PATHS: &[Threshold] = &[
 /// those, so the swarms demand no share of them. Only the contention runs exceed the limit of a write.
 pub const RARE_PATHS: &[Threshold] = &[
     Threshold::FetchedValueBytes,
+    Threshold::UnsavedBytes,
     Threshold::UnsavedSegments,
     Threshold::RepairedSegments,
     Threshold::WriteReadKeys,

@@ -40,7 +40,8 @@ impl Operator<'_> {
         for host in (0..self.world.hosts.len()).filter(|host| !pods.contains(host)) {
             self.world.kill_process(host, Crash::Power);
         }
-        if self.world.host_states.is_listed(survivor) {
+        // With the default token, founders trust only a survivor that has listed them while they waited.
+        if self.world.host_states.is_listed(survivor) || self.world.options.default_token > 0 {
             self.empty_volumes(&victims);
             self.await_remedy(&victims)?;
             self.force(survivor);
