@@ -81,12 +81,17 @@ fn wiped_founder_stops_when_the_earlier_cluster_returns() {
     cluster.start(0);
     cluster.await_member(0);
     cluster.put(0, "/kept", "second");
+    // One forgotten machine is no majority.
     cluster.start(1);
+    cluster.await_log(0, "two clusters have the ID");
+    cluster.put(0, "/still", "serving");
+    cluster.start(2);
     let refusal = await_refusal(&mut cluster);
     for text in [SECOND_CLUSTER, &cluster.peer_list(&[1]), "member/origin"] {
         assert!(refusal.contains(text), "{text}: {refusal}");
     }
     cluster.kill(1);
+    cluster.kill(2);
     cluster.start(0);
     assert_eq!(await_refusal(&mut cluster), refusal, "a restart serves nothing");
 
@@ -107,6 +112,8 @@ fn restarted_founder_names_both_clusters_and_keeps_its_data() {
     cluster.start(0);
     cluster.await_member(0);
     cluster.start(1);
+    cluster.start(2);
+    cluster.await_member(1);
     let line = cluster.await_log(0, "two clusters have the ID");
     assert!(line.contains(&cluster.peer_list(&[1])), "{line}");
     assert_eq!(cluster.get_quorum(0, "/kept").at("/node/value"), "maybe the real data");
@@ -133,26 +140,25 @@ fn founder_is_not_stopped_by_a_stranger_that_claims_its_cluster_id() {
 #[ignore = "needs etcd 3.4"]
 fn wiped_founder_stops_when_etcd_members_return() {
     let etcd = etcd::server();
-    let mut cluster = Cluster::new(2).with_initial(&[0]).with_etcd(&etcd, &[0, 1]);
+    let mut cluster = Cluster::new(3).with_initial(&[0]).with_etcd(&etcd, &[0, 1, 2]);
     cluster.start(0);
     cluster.await_member(0);
-    add(&cluster, 0, 1);
-    let mut command = cluster.command_for(&etcd, 1);
-    command.args(etcd::v2_flags(&etcd));
-    command.args([
-        "-initial-cluster",
-        &cluster.peer_list(&[0, 1]),
-        "-initial-cluster-state",
-        "existing",
-    ]);
-    cluster.start_with(1, command);
-    cluster.await_member(1);
+    for member in [1, 2] {
+        add(&cluster, 0, member);
+        let mut command = cluster.command_for(&etcd, member);
+        command.args(etcd::v2_flags(&etcd));
+        command.args(["-initial-cluster", &cluster.peer_list(&[0, 1, 2][..=member])]);
+        command.args(["-initial-cluster-state", "existing"]);
+        cluster.start_with(member, command);
+        cluster.await_member(member);
+    }
     cluster.put(1, "/kept", "yes");
     cluster.kill_all();
     wipe_founder(&cluster);
     cluster.start_with_args(0, &["-initial-cluster", &cluster.initial_cluster()]);
     cluster.await_member(0);
     cluster.start(1);
+    cluster.start(2);
     assert!(await_refusal(&mut cluster).contains(SECOND_CLUSTER));
 }
 
@@ -204,7 +210,9 @@ fn forced_start_removes_members_only_with_a_new_flag_and_without_a_quorum() {
 #[ignore = "slow"]
 fn waiting_founder_names_the_majority_flag_and_its_risk() {
     let mut cluster = Cluster::new(3);
+    // A member alone would gain nothing from the flag.
     cluster.start(0);
+    cluster.start(1);
     let has_remedy = |text: &str| {
         text.contains("-initial-cluster-form majority") && text.contains("a second cluster")
     };

@@ -226,11 +226,8 @@ fn lagging_member_alone_cannot_admit_a_joining_member() {
         || cluster.client.get(&url).is_ok_and(|response| response.body.contains("isLearner"));
     wait_until("the lagging member lists the learner", listed);
     join(&mut cluster, 3, &[0, 1, 2, 3]);
-    let waiting = "waiting to join the cluster: ";
-    cluster.await_log(3, waiting);
-    let log = cluster.process(3).log();
-    let line = log.lines().find(|line| line.contains(waiting)).expect("the line is logged");
-    assert!(line.contains("infra2 (no quorum has confirmed the response"), "{line}");
+    let line = cluster.await_log(3, "infra2 (no quorum has confirmed the response");
+    assert!(line.contains("waiting to join the cluster: "), "{line}");
     assert!(line.contains("infra0 (") && line.contains("infra1 ("), "{line}");
     assert!(!cluster.member_file(3, "").exists(), "no data is written while waiting");
     cluster.start(0);
