@@ -64,7 +64,7 @@ pub(crate) fn image_root(dir: &Path) -> PathBuf {
 }
 
 fn image_command(dir: &Path) -> Command {
-    let file = read(&format!("{PACKAGING_DIR}/Containerfile")).replace("\\\n", " ");
+    let file = read(format!("{PACKAGING_DIR}/Containerfile")).replace("\\\n", " ");
     let (_, stage) = file.rsplit_once("\nFROM ").expect("it has a last stage");
     let words = |instruction: &str| -> Vec<&str> {
         let lines = stage.lines().filter_map(|line| line.strip_prefix(instruction));

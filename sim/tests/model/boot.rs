@@ -434,7 +434,7 @@ impl Model for Bootstrap {
         let mut next = state.clone();
         match action {
             Action::Ask(at, peer) => {
-                next.hosts[at].reports()[peer] = state.hosts[peer].respond_to(at)
+                next.hosts[at].reports()[peer] = state.hosts[peer].respond_to(at);
             }
             Action::AskInVain(at, peer) => next.hosts[at].reports()[peer] = Report::Silent,
             Action::Decide(at) => self.carry_out(&mut next, at, self.decision(state, at)?),
@@ -445,7 +445,7 @@ impl Model for Bootstrap {
             Action::Commit(one, other) => commit(&mut next, [one, other], false)?,
             Action::AddCaller(one, other) => commit(&mut next, [one, other], true)?,
             Action::Crash(at) => {
-                next.hosts[at] = state.hosts[at].data().map_or(EMPTY, Host::Running)
+                next.hosts[at] = state.hosts[at].data().map_or(EMPTY, Host::Running);
             }
             Action::LoseDisk(at) => lose_disk(&mut next, at),
             Action::Force(at) => {

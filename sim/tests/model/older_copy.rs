@@ -50,6 +50,10 @@ struct Node {
 }
 
 #[derive(Clone, Debug, Hash)]
+#[allow(
+    clippy::derived_hash_with_manual_eq,
+    reason = "Raft has only a hash, which defines equality"
+)]
 struct State {
     nodes: Vec<Arc<Node>>,
     campaigns_left: u8,

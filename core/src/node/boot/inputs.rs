@@ -425,7 +425,7 @@ impl Boot {
                 match enroll.handle_response(now, call, result, fx)? {
                     None => self.stage = BootStage::RequestingMemberAdd(enroll),
                     Some(list) => {
-                        self.stage = self.survey_as_joiner(now, list, &self.config.name.clone())?
+                        self.stage = self.survey_as_joiner(now, list, &self.config.name.clone())?;
                     }
                 }
             }

@@ -214,7 +214,7 @@ impl Survey {
         match (&mut self.role, query) {
             (Role::Joiner(joiner), _) => joiner.remember(url, &report),
             (Role::Forcer(forcer), Query::Members | Query::Confirmed) => {
-                forcer.remember(url, &report)
+                forcer.remember(url, &report);
             }
             // The peers get their whole time after this.
             (Role::Forcer(_), Query::Identity) => {

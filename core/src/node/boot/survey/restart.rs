@@ -153,7 +153,7 @@ impl Forcer {
             self.rival = Some(member);
         }
         let Some(info) = report.running_in(self.cluster) else { return };
-        let id = info.responder.unwrap_or(self.peers[url]);
+        let id = info.responder.unwrap_or_else(|| self.peers[url]);
         // Each peer is asked in two ways, and only one of them can be confirmed.
         if self.survivors.get(&id).is_none_or(|last| last.confirmed_by != ConfirmedBy::Quorum) {
             self.survivors.insert(id, info.clone());

@@ -147,7 +147,7 @@ impl Preflight {
         match (query, result) {
             (Query::Members, Ok(response)) => match PeerReport::parse(&response) {
                 PeerReport::Running(info) => {
-                    (peer.cluster, peer.is_quorate) = (Ok(info.cluster), info.runs_quorate)
+                    (peer.cluster, peer.is_quorate) = (Ok(info.cluster), info.runs_quorate);
                 }
                 PeerReport::Empty(EmptyPeer { cluster, .. }) | PeerReport::NoMembers(cluster) => {
                     (peer.cluster, peer.is_quorate) = (Ok(cluster), true);
