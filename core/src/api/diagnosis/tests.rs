@@ -164,7 +164,7 @@ fn quorum_loss_is_reported_first_with_missing_members() {
         first.what.contains("1 of 3 voters are reachable. infra1 waits for infra2 (2)"),
         "{first:?}"
     );
-    assert!(first.remedy.starts_with("start infra2 and infra3 if down"), "{first:?}");
+    assert!(first.remedy.starts_with("start infra2 and infra3. "), "{first:?}");
     let report = survey(|member| Ok(responses(member, 0, &healthy_condition())));
     assert!(report.findings[0].remedy.contains("cannot reach each other"), "{report:?}");
 }
