@@ -43,7 +43,7 @@ impl Operator<'_> {
         // With the default token, founders trust only a survivor that has listed them while they waited.
         if self.world.host_states.is_listed(survivor) || self.world.options.default_token > 0 {
             self.empty_volumes(&victims);
-            self.await_remedy(&victims)?;
+            self.await_remedy(&victims, survivor)?;
             self.force(survivor);
         } else {
             // The founders return only after the survivor has removed them.
@@ -84,12 +84,16 @@ impl Operator<'_> {
         }
     }
 
-    fn await_remedy(&mut self, victims: &[usize]) -> Result<(), Failure> {
+    fn await_remedy(&mut self, victims: &[usize], survivor: usize) -> Result<(), Failure> {
+        // If neither is a founder, a pod does not ask the survivor, and waits for the founders instead.
+        let is_listed = |host| self.world.host_states.is_listed(host);
+        let mut informed = victims.to_vec();
+        informed.retain(|pod| is_listed(*pod) || is_listed(survivor));
         let is_member =
             |world: &World, pod: usize| world.hosts[pod].view().is_some_and(|it| it.formed);
         self.wait_until("the empty pods to name the remedy", |world| {
             victims.iter().any(|pod| is_member(world, *pod))
-                || victims.iter().all(|pod| world.host_states[*pod].waits_for_force())
+                || informed.iter().all(|pod| world.host_states[*pod].waits_for_force())
         })?;
         let member = victims.iter().find(|pod| is_member(self.world, **pod));
         expect("the empty pod that runs", &member, &None)
