@@ -4,8 +4,10 @@
 use std::any::TypeId;
 use std::cell::Cell;
 use std::ops::Range;
+use std::sync::Arc;
 
 use quorate_core::base::time::Now;
+use quorate_core::interface::View;
 use quorate_core::internal::{Input, Output};
 use quorate_core::node::{MemberCopy, Node};
 use quorate_core::storage::dump::StateSnapshot;
@@ -22,11 +24,29 @@ const RELEASE: &str = "this one";
 #[derive(Default)]
 struct CopyingWrapper {
     iterations: u32,
+    view: Option<Arc<View>>,
+    /// The applied index before which no copy is made.
+    paused_until: u64,
 }
 
 impl CopyingWrapper {
     /// A copy is made after this many loop iterations.
     const ITERATIONS: u32 = 100;
+    /// For how many entries the `admission` oracle keeps a stream open.
+    const STREAM_ENTRIES: u64 = 100;
+
+    /// In a copy, as in any snapshot, a new password looks like a new user, which ends older streams.
+    /// They belong to the driver, so a replay has none. Here, the next copy waits until they are closed.
+    fn on_view(&mut self, view: &Arc<View>) {
+        let Some(old) = self.view.replace(Arc::clone(view)) else { return };
+        let has_new_password = |name: &String| {
+            view.users.check_password_unchanged(name, old.users.revision()).is_err()
+        };
+        let has_changed = old.users.revision() != view.users.revision();
+        if has_changed && old.users.users().users.iter().any(has_new_password) {
+            self.paused_until = view.applied + Self::STREAM_ENTRIES;
+        }
+    }
 }
 
 fn round_trip(node: &Node) -> Option<Node> {
@@ -40,9 +60,16 @@ fn round_trip(node: &Node) -> Option<Node> {
 impl NodeWrapper for CopyingWrapper {
     fn handle(&mut self, node: &mut Node, now: Now, input: Input, out: &mut Vec<Output>) {
         let woken = matches!(input, Input::Wake);
+        let before = out.len();
         node.step(now, input, out);
+        for output in &out[before..] {
+            if let Output::Publish(view) = output {
+                self.on_view(view);
+            }
+        }
         self.iterations += u32::from(woken);
         if woken
+            && self.view.as_ref().is_none_or(|view| view.applied >= self.paused_until)
             && self.iterations >= Self::ITERATIONS
             && let Some(copy) = round_trip(node)
         {
