@@ -4,6 +4,7 @@ use quorate_core::interface::View;
 use quorate_core::state::v2::store::Verb;
 
 use super::{Failure, Operator, expect};
+use crate::environment::members::initial_id;
 use crate::scenario::plan::Crash;
 use crate::worlds::hosts::{Hosts as _, orchestrator, splits};
 use crate::worlds::lockstep::World;
@@ -87,8 +88,13 @@ impl Operator<'_> {
     fn await_remedy(&mut self, victims: &[usize], survivor: usize) -> Result<(), Failure> {
         // If neither is a founder, a pod does not ask the survivor, and waits for the founders instead.
         let is_listed = |host| self.world.host_states.is_listed(host);
+        // This engine turns a message into a dial only if it has the receiver's ID. A founder that was
+        // replaced before has its first ID again, so it gets none.
+        let view = self.view(survivor)?;
+        let is_dialled =
+            |pod| view.cluster.members.contains_key(&initial_id(&self.world.options, pod));
         let mut informed = victims.to_vec();
-        informed.retain(|pod| is_listed(*pod) || is_listed(survivor));
+        informed.retain(|pod| is_listed(survivor) || is_listed(*pod) && is_dialled(*pod));
         let is_member =
             |world: &World, pod: usize| world.hosts[pod].view().is_some_and(|it| it.formed);
         self.wait_until("the empty pods to name the remedy", |world| {
