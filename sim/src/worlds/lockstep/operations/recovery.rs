@@ -66,7 +66,9 @@ impl Operator<'_> {
         let refusals = |world: &World| world.stats.branches.get(Branch::RefuseSecondCluster);
         if peer_voters <= voters / 2 {
             self.sleep(QUIET_TIME)?;
-            expect("the exits for a minority", &refusals(self.world), &0)?;
+            // A peer that lags may be a voter already. A leader among the peers shows that.
+            let has_majority = (1..self.world.hosts.len()).any(|host| self.world.is_leader(host));
+            expect("an exit for a minority", &(refusals(self.world) > 0 && !has_majority), &false)?;
             return Ok(false);
         }
         self.wait_until("the second cluster to stop", |world| refusals(world) == 1)?;
