@@ -19,8 +19,11 @@ use crate::config::{Config, Settings};
 use crate::internal::{Effects, NodeTask, Output};
 use crate::state::cluster::identity::Identity;
 use crate::storage::checkpoint::Completion;
-use crate::storage::disk_state::IDENTITY;
+use crate::storage::disk_state::{IDENTITY, WAL};
 use crate::storage::roster::{self, Roster};
+
+/// The largest log that a dry run reads from its first file on.
+const MAX_WHOLE_LOG_BYTES: u64 = 1 << 30;
 
 /// The contents of a member's files, by their paths.
 #[derive(Clone, Default)]
@@ -47,10 +50,19 @@ impl DirImage {
     ///
     /// # Errors
     /// The reason for which the start would need its peers, or be refused.
-    pub(crate) fn load(mut self) -> Result<(), Failure> {
+    pub(crate) fn load(self) -> Result<(), Failure> {
+        // The member may run with `-max-wals`, and have more log than the memory can hold. Without that
+        // flag, a start reads the older files too, which can stand in for damaged snapshots.
+        let log_bytes: u64 = self.list(WAL).iter().map(|file| file.len).sum();
+        match self.clone().load_with(1) {
+            Err(_) if log_bytes <= MAX_WHOLE_LOG_BYTES && self.load_with(0).is_ok() => Ok(()),
+            result => result,
+        }
+    }
+
+    fn load_with(mut self, max_wals: u8) -> Result<(), Failure> {
         let mut config = Config::validate(Settings::new(), [1; 32])?;
-        // The member may run with `-max-wals`, and have more log than the memory can hold.
-        config.storage.segments = 1;
+        config.storage.segments = max_wals.into();
         let identity = self.files.get(IDENTITY).map_or(&[][..], |file| file);
         let identity = Identity::try_next(Some(identity), &config.entropy)?;
         let mut stored = StoredMember::new(identity);
