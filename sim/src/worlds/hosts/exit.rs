@@ -238,12 +238,14 @@ impl ExitReasons {
         // A process that refuses damaged data leaves it unchanged. A first start may have written some.
         let untouched = self.dir_state.is_some_and(|dir_state| files.digest() == dir_state.digest);
         let may_resolve = may_be_empty || host_state.nodes.is_waiting();
+        // A log that has lost its first write looks like that of an unfinished first start.
+        let may_read_list = may_be_empty || files.was_damaged();
         let faults = [
             (RefusalCause::Swapped, is_swapped),
             (RefusalCause::Wiped, is_wiped),
             (RefusalCause::Impostor, is_impostor),
             (RefusalCause::Join, host_state.join.is_some() && may_be_empty),
-            (RefusalCause::WrongList, self.has_wrong_list() && may_be_empty),
+            (RefusalCause::WrongList, self.has_wrong_list() && may_read_list),
             (RefusalCause::Dns, self.lookups != Lookups::Correct && may_resolve),
             (RefusalCause::Corruption, damaged && untouched),
             (
