@@ -53,8 +53,8 @@ const MAX_CALLS: usize = 16;
 pub(crate) struct OriginCheck {
     /// The recent calls: the sender, and for a finished call, when that sender may be asked again.
     calls: BTreeMap<CallId, (MemberId, Retry)>,
-    /// The members of another cluster that have responded recently, and when.
-    rivals: BTreeMap<MemberId, Instant>,
+    /// The members of another cluster that have responded recently: when, and with which voters.
+    rivals: BTreeMap<MemberId, (Instant, Vec<MemberId>)>,
     file: DurableFile,
     /// Whether this process has created the log.
     is_first_process: bool,
@@ -159,10 +159,14 @@ impl OriginCheck {
         id: MemberId,
         remote: &ClusterInfo,
     ) -> bool {
-        self.rivals.retain(|_, at| now.since(*at) < RIVAL_TIMEOUT + slack * 2);
-        self.rivals.insert(id, now);
-        remote.confirmed_by == ConfirmedBy::Quorum
-            || remote.has_majority(|voter| self.rivals.contains_key(&voter))
+        self.rivals.retain(|_, (at, _)| now.since(*at) < RIVAL_TIMEOUT + slack * 2);
+        let voters = remote.members.iter().filter(|it| !it.learner).map(|it| it.id);
+        self.rivals.insert(id, (now, voters.collect()));
+        // A removed member may still list itself, so all lists must agree.
+        let has_majority = self.rivals.values().all(|(_, voters)| {
+            voters.iter().filter(|id| self.rivals.contains_key(id)).count() * 2 > voters.len()
+        });
+        has_majority || remote.confirmed_by == ConfirmedBy::Quorum
     }
 
     pub(crate) fn deadline(&self) -> Option<Instant> {
