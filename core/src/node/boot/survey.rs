@@ -1,7 +1,7 @@
 //! The one poller of a starting process. It fills the [table of observations](observations), and
 //! condenses that to the facts for the [decision](super::decision).
 //!
-//! Each [`Role`] has a module that says whom it asks, and what the responses mean for it. None of them
+//! Each [`Role`] has a module that chooses its peers, and interprets their responses. None of them
 //! decides anything.
 
 pub(super) mod applicant;
