@@ -6,6 +6,7 @@ use std::{fs, thread};
 
 use crate::support::QUORATE;
 use crate::support::cluster::{Cluster, clean_command, copy_dir, name};
+use crate::support::membership::await_second_start;
 use crate::support::wait::wait_until;
 
 /// The output of `quorate status` at one member.
@@ -29,9 +30,7 @@ fn roll_back_a_majority() -> Cluster {
     (0..3).for_each(|member| cluster.await_member(member));
     cluster.put(0, "/key", "newest");
     // A member writes its records of the peers lazily.
-    let records = || fs::read(cluster.member_file(0, "peers")).expect("the file exists");
-    let before = records();
-    wait_until("member 0 has recorded the restarts", || records() != before);
+    (1..3).for_each(|member| await_second_start(&cluster, 0, member));
     cluster.put(0, "/last", "write");
     cluster.kill_all();
     for member in [1, 2] {
@@ -111,10 +110,12 @@ fn joiner_with_a_wrong_peer_url_stays_a_learner_until_that_is_corrected() {
     ];
     cluster.start_with_args(1, &flags);
     wait_until("the status names the URL", || {
-        status(&cluster, 0).contains(&wrong) && status(&cluster, 0).contains("cannot reach")
+        let status = status(&cluster, 0);
+        [&wrong, "cannot reach", "is still a learner"].iter().all(|text| status.contains(text))
     });
-    assert!(status(&cluster, 0).contains("is still a learner"));
-    assert_eq!(cluster.get(1, "/readyz/peer_links").status, 503);
+    wait_until("the joiner reports its links", || {
+        cluster.get(1, "/readyz/peer_links").status == 503
+    });
 
     let path = format!("/v2/members/{}", id.as_str().expect("the ID is a string"));
     let updated = cluster.client.put_json(&cluster.url(0, &path), &body(&cluster.peer_url(1)));

@@ -8,8 +8,8 @@ use crate::support::client::Client;
 use crate::support::cluster::copy_dir;
 use crate::support::cluster::{Cluster, dir_contents};
 use crate::support::corruption::{last_segment, overwrite, written_len};
-use crate::support::membership::{add, id_of, join, remove};
-use crate::support::wait::{wait_for, wait_until};
+use crate::support::membership::{add, await_second_start, id_of, join, remove};
+use crate::support::wait::wait_for;
 
 const DATA_LOST: &str = "this member has lost data";
 const RECOVERED: &str = "the leader has restored this member's data";
@@ -31,21 +31,6 @@ fn fill(cluster: &Cluster, member: usize, keys: usize) {
     for key in 0..keys {
         cluster.put(member, &format!("/key{key}"), "x");
     }
-}
-
-/// Waits until `observer` has recorded the second start of `member`. A record in the peers file has
-/// the member's ID, its incarnation (the random ID of its data directory), and the number of its
-/// last start.
-fn await_second_start(cluster: &Cluster, observer: usize, member: usize) {
-    let response = cluster.get(member, "/v2/stats/self").ok();
-    let id = response.at("/id").as_str().expect("the ID is text").to_owned();
-    let id = u64::from_str_radix(&id, 16).expect("the ID is a number");
-    let file = cluster.member_file(observer, "peers");
-    wait_until("the second start is recorded", || {
-        let file = fs::read(&file).expect("the file of the peers can be read");
-        let record = file.windows(8 + 16 + 8).find(|part| part.starts_with(&id.to_le_bytes()));
-        record.is_some_and(|record| record.ends_with(&2_u64.to_le_bytes()))
-    });
 }
 
 /// A cluster whose third member has restarted since its directory was copied.

@@ -6,7 +6,7 @@ use serde_json::{Value, json};
 
 use super::client::TestResponse;
 use super::cluster::Cluster;
-use super::wait::wait_for;
+use super::wait::{wait_for, wait_until};
 
 /// Returns the member list as member `via` reports it.
 pub(crate) fn list_members(cluster: &Cluster, via: usize) -> Vec<Value> {
@@ -63,4 +63,19 @@ pub(crate) fn join_command(cluster: &Cluster, member: usize, list: &str) -> Comm
 pub(crate) fn join(cluster: &mut Cluster, member: usize, members: &[usize]) {
     let command = join_command(cluster, member, &cluster.peer_list(members));
     cluster.start_with(member, command);
+}
+
+/// Waits until `observer` has recorded the second start of `member`. A record in the peers file has
+/// the member's ID, its incarnation (the random ID of its data directory), and the number of its
+/// last start.
+pub(crate) fn await_second_start(cluster: &Cluster, observer: usize, member: usize) {
+    let response = cluster.get(member, "/v2/stats/self").ok();
+    let id = response.at("/id").as_str().expect("the ID is text").to_owned();
+    let id = u64::from_str_radix(&id, 16).expect("the ID is a number");
+    let file = cluster.member_file(observer, "peers");
+    wait_until("the second start is recorded", || {
+        let file = std::fs::read(&file).expect("the file of the peers can be read");
+        let record = file.windows(8 + 16 + 8).find(|part| part.starts_with(&id.to_le_bytes()));
+        record.is_some_and(|record| record.ends_with(&2_u64.to_le_bytes()))
+    });
 }
