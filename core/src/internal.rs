@@ -41,7 +41,9 @@ pub use crate::peer::report::PEER_REPORT_PATH;
 pub use crate::state::v3::keyspace::damage::{
     DamagedValue, lost_pages, record_lost_page, set_copy_source, set_damage_handler,
 };
-pub use crate::state::v3::keyspace::remap::{first_damaged_value, remap_segment};
+pub use crate::state::v3::keyspace::remap::{
+    first_damaged_value, remap_segment, unsaved_value_bytes,
+};
 pub use crate::storage::wal::unreadable::mark_unreadable_log_end;
 pub use audit_quota::{AuditClass, AuditQuota};
 pub use defragment::is_defragmented;

@@ -14,6 +14,7 @@ const FLOOD: Load = Load {
     connections: 1,
     reader: Reader::Reads,
     users: Users::None,
+    has_slow_disk: false,
 };
 
 fn check_seeds(seeds: impl IntoIterator<Item = u64>) {
@@ -104,6 +105,12 @@ fn stalled_sockets_delay_no_other_client() {
 #[test]
 fn concurrent_large_puts_all_succeed() {
     let load = Load { shape: Shape::LargePut, value_bytes: 100_000, ..FLOOD };
+    assert_eq!(run(0, load), Ok(()));
+}
+
+#[test]
+fn unsaved_values_stay_bounded_with_a_slow_disk() {
+    let load = Load { shape: Shape::LargePut, value_bytes: 60_000, has_slow_disk: true, ..FLOOD };
     assert_eq!(run(0, load), Ok(()));
 }
 

@@ -7,6 +7,7 @@ mod careless;
 mod client;
 mod load;
 mod modest;
+mod unsaved;
 
 use std::panic::resume_unwind;
 use std::thread;
@@ -20,6 +21,7 @@ use quorate_core::{Config, Node};
 use quorate_shell::internal::NodeDriver;
 
 use self::client::{Client, Verdict, require};
+use self::unsaved::{MeteredNode, UnsavedPeak};
 use super::platform::SimPlatform;
 use super::sleep::Sleep;
 use super::work_clock::WorkClock;
@@ -31,6 +33,15 @@ use crate::scenario::Scenario;
 
 /// The smallest budget that a member accepts.
 const BUDGET_BYTES: usize = 16 << 20;
+
+/// With a slow disk, a checkpoint is due after this many bytes. Writes wait at twice as many.
+const CHECKPOINT_BYTES: u64 = 1 << 20;
+
+/// With a slow disk, each task of a checkpoint takes up to this long, which gives about 5 MB/s.
+const SLOW_TASK_MS: u64 = 20;
+
+/// The limit at which writes wait, plus the writes that the driver's window has admitted by then.
+const MAX_UNSAVED_BYTES: u64 = 2 * CHECKPOINT_BYTES + (3 << 20);
 
 /// The most keys that a task may visit without yielding.
 const MAX_POLL_KEYS: u64 = 10_000;
@@ -50,17 +61,18 @@ pub fn run(seed: u64, load: Load) -> Result<(), String> {
         delay_min_us: 100,
         delay_mean_us: 100,
         disk_sync_us: 1000,
+        compute_ms: if load.has_slow_disk { SLOW_TASK_MS } else { 0 },
         ..Options::default()
     };
     // The plan of faults is never scheduled.
     let scenario = Scenario { options, ..Scenario::draw(seed) };
     let simulation = async move {
         let world = World::new(scenario, Recorder::new(false));
-        let (budget, clock) = start_member(&world);
+        let (budget, clock, unsaved) = start_member(&world, load);
         let verdict = tokio::select! {
             biased;
             () = world.run_events() => Err("the run does not end".to_owned()),
-            verdict = check_continuously(&world, &budget, &clock) => verdict,
+            verdict = check_continuously(&world, &budget, &clock, &unsaved) => verdict,
             verdict = contend(&world, load, &budget, &clock) => verdict,
         };
         world.shut_down().await;
@@ -72,17 +84,20 @@ pub fn run(seed: u64, load: Load) -> Result<(), String> {
 }
 
 /// The limits on work, scaled down as the time of a visit is scaled up.
-const fn scaled(threshold: Threshold) -> usize {
+const fn scaled(threshold: Threshold, load: Load) -> usize {
     match threshold {
         Threshold::ApplyKeys | Threshold::SweepRecords => 16,
         Threshold::SliceKeys => 512,
         Threshold::KeyCostBytes => 512,
         Threshold::WriteReadKeys => 20_000,
+        Threshold::UnsavedBytes if load.has_slow_disk => 0,
+        // The default window would admit the whole load at once. This one admits about 2 MiB at most.
+        Threshold::WindowBytesPerInput if load.outruns_checkpoints() => 64,
         _ => threshold.default_value(),
     }
 }
 
-fn start_member(world: &World) -> (Budget, WorkClock) {
+fn start_member(world: &World, load: Load) -> (Budget, WorkClock, UnsavedPeak) {
     let state = &mut *world.lock();
     let url = |port| format!("http://{}:{port}", members::host_name(0));
     let settings = Settings::default()
@@ -95,26 +110,40 @@ fn start_member(world: &World) -> (Budget, WorkClock) {
         .flag("bcrypt-cost", "4")
         .flag("max-client-memory-bytes", BUDGET_BYTES.to_string());
     let mut config = Config::validate(settings, state.rngs.hosts.seed()).expect("valid flags");
-    Thresholds::new(scaled).apply_to(&mut config);
+    if load.has_slow_disk {
+        config.bounds.log_bytes = CHECKPOINT_BYTES;
+    }
+    Thresholds::new(|threshold| scaled(threshold, load)).apply_to(&mut config);
     let node = Node::new(config.clone(), state.rngs.hosts.seed(), state.hosts[0].clock.now(0));
     let clock = WorkClock::new(Thresholds::of_node(&node).clone());
     state.tcp.power_up(0);
     let spawner = state.runtime.get_node(state.hosts[0].id).expect("the host exists");
     let platform = SimPlatform::new(world.clone(), Process { host: 0, boot: 0 }, spawner.clone());
     let platform = SimPlatform { work_clock: Some(clock.clone()), ..platform };
+    let unsaved = UnsavedPeak::default();
+    // A flood of overwrites has no long values, and too many records to count.
+    let is_counted = load.has_slow_disk && load.shape != Shape::Overwrite;
+    let node = MeteredNode::new(node, is_counted.then(|| unsaved.clone()));
     let mut driver = NodeDriver::from_config(platform, node, &config, |options| options);
     let budget = driver.budget();
     let running = async move { panic!("the member has halted: {:?}", driver.run().await) };
     drop(spawner.spawn(clock.clone().observe(running)));
-    (budget, clock)
+    (budget, clock, unsaved)
 }
 
 /// Resolves only with a violation.
-async fn check_continuously(world: &World, budget: &Budget, clock: &WorkClock) -> Verdict {
+async fn check_continuously(
+    world: &World,
+    budget: &Budget,
+    clock: &WorkClock,
+    unsaved: &UnsavedPeak,
+) -> Verdict {
     loop {
         let (used, keys) = (budget.used(), clock.longest_poll());
         require(used <= BUDGET_BYTES, || format!("clients hold {used} bytes"))?;
         require(keys <= MAX_POLL_KEYS, || format!("a task visits {keys} keys without yielding"))?;
+        let bytes = unsaved.bytes();
+        require(bytes <= MAX_UNSAVED_BYTES, || format!("{bytes} bytes of values are unsaved"))?;
         Sleep::new(world.clone(), 2 * MS).await;
     }
 }

@@ -1,4 +1,5 @@
 //! Lets a simulator, whose files are not mapped, damage the values that a member reads from them.
+//! It can also count the values that are in no file yet.
 
 use alloc::sync::Arc;
 use alloc::vec::Vec;
@@ -33,4 +34,12 @@ pub fn first_damaged_value(keys: &KeyspaceImage) -> Option<DamagedValue> {
         let value = row.record.long_value()?;
         value.try_get().is_none().then(|| value.as_damaged())
     })
+}
+
+/// Returns the bytes of the long values that no checkpoint has moved into a segment yet.
+pub fn unsaved_value_bytes(keys: &KeyspaceImage) -> u64 {
+    keys.rows_after(0)
+        .filter(|row| row.record.long_value().is_some_and(|value| value.segment().is_none()))
+        .map(|row| row.record.disk_bytes())
+        .sum()
 }

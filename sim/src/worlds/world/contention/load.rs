@@ -109,6 +109,8 @@ pub struct Load {
     pub reader: Reader,
     /// Who it is.
     pub users: Users,
+    /// Whether the member's checkpoints are far slower than its log.
+    pub has_slow_disk: bool,
 }
 
 impl Shape {
@@ -158,6 +160,7 @@ impl Load {
             connections: [1, 2, 8][rng.index(3)],
             reader: [Reads, Stalls, StallsSocket, HangsUp][rng.index(4)],
             users: [Users::None, Users::Same, Users::Different][rng.index(3)],
+            has_slow_disk: rng.coin(),
         };
         // Small requests that exceed the budget by themselves are refused, which is not the subject.
         load.calls = load.calls.min(2000 / load.repeats);
@@ -165,7 +168,16 @@ impl Load {
         if load.reader == Reads {
             load.value_bytes = load.value_bytes.min(10_000_000 / (load.calls * load.repeats));
         }
+        // If each call has a connection, the modest client's put may wait until all are saved.
+        if load.outruns_checkpoints() {
+            load.value_bytes = load.value_bytes.min(8_000_000 / load.calls);
+        }
         load
+    }
+
+    /// Whether the careless client writes values faster than the member can save them.
+    pub(super) const fn outruns_checkpoints(self) -> bool {
+        self.has_slow_disk && matches!(self.shape, Shape::LargePut)
     }
 
     /// The requests that fill the store, and enable auth.
