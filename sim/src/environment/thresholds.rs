@@ -88,8 +88,8 @@ const fn low_values(threshold: Threshold, options: &Options) -> &'static [usize]
         Threshold::RecordPageBytes => &[1, 600, 2000],
         Threshold::FetchedValueBytes => &[1, 600],
         Threshold::UnsavedSegments | Threshold::RepairedSegments => &[1],
-        // The rule oracles do not expect the appends that backpressure drops.
-        Threshold::UnsavedBytes => &[],
+        // The limit is never below the log of two checkpoints, so only a small log reaches it.
+        Threshold::UnsavedBytes => &[0],
         // An oracle depends on each of these, so they are the same for the whole run.
         Threshold::WindowBytesPerInput | Threshold::FragmentBytes | Threshold::WriteReadKeys => &[],
     }

@@ -38,7 +38,7 @@ pub const WORLD_PATHS: &[Threshold] = &[
 
 /// The paths of repairs that need several damaged values or segments at one member. Few runs have
 /// those, so the swarms demand no share of them. Only the contention runs exceed the limit of a write.
-/// No run lowers the limit of unsaved values.
+/// Backpressure needs a small log, and a checkpoint that the writes outrun.
 pub const RARE_PATHS: &[Threshold] = &[
     Threshold::FetchedValueBytes,
     Threshold::UnsavedBytes,
