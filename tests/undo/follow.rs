@@ -210,6 +210,12 @@ fn gap_is_reported_and_old_files_expire() {
     assert_prints(&cluster, "history k --from archive", 0, "3 - PUT");
     assert_prints(&cluster, "restore -from archive -rev 3", 1, "cannot be restored to revision 3");
     follower.kill();
+    assert_prints(&cluster, "revert k --from archive --rev 2 --dry-run", 0, "gap after revision 2");
+    // The later base has revision 3 in its own history.
+    for point in ["--rev 3", ""] {
+        let plan = run(&cluster, &format!("revert k --from archive --dry-run {point}"), 0);
+        assert!(!plan.contains("has a gap"), "{plan}");
+    }
 
     let last = put(&cluster, "k", "after");
     let _follower = follow(&cluster, "-keep-for 1s");

@@ -72,6 +72,15 @@ pub fn point_with_keys(archive: &Archive, point: RestorePoint) -> RestorePoint {
     }
 }
 
+/// The last revision before the first gap after `point`, if there is such a gap.
+///
+/// The backup cannot compare the histories on both sides of a gap. So the cluster may have abandoned
+/// the state at `point`, although the lineage is the same.
+pub fn gap_after(archive: &Archive, point: RestorePoint) -> Option<i64> {
+    let span = archive.span_for(point)?;
+    (span.index < archive.last_index()).then_some(span.revision)
+}
+
 /// Tries the file with the next entry. Returns false if the replay cannot continue.
 pub(super) fn apply_next_file(
     dir: &impl ArchiveFiles,
