@@ -57,9 +57,18 @@ impl DiscoveryTls {
         settings.given("discovery-endpoints").map(|_| Self {
             identity: text("discovery-cert").zip(text("discovery-key")),
             authorities: text("discovery-cacert").or_else(|| text("discovery-ca-file")),
-            server_name: text("discovery-server-name"),
+            server_name: text("discovery-server-name").map(|name| without_port(&name).into()),
             verifies_server: !settings.is_on("discovery-insecure-skip-tls-verify"),
         })
+    }
+}
+
+/// Drops the port of a server name, as etcd does. The last group of a bare IPv6 address is no port.
+fn without_port(name: &str) -> &str {
+    match name.rsplit_once(':') {
+        Some((host, _)) if !host.contains(':') => host,
+        Some((host, _)) if host.ends_with(']') => host.trim_matches(['[', ']']),
+        _ => name,
     }
 }
 

@@ -163,3 +163,10 @@ fn syntax_error_in_file_quotes_no_password() {
         assert!(!format!("{refusal:?}").contains("hunter2"), "{refusal:?}");
     }
 }
+
+#[test]
+fn server_name_loses_its_port() {
+    for (name, host) in [("n", "n"), ("n:2379", "n"), ("[::1]:2379", "::1"), ("::1", "::1")] {
+        assert_eq!(super::without_port(name), host);
+    }
+}
