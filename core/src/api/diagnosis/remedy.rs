@@ -104,8 +104,9 @@ impl fmt::Display for QuorumRemedy {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::StartAll => f.write_str(
-                "start the members, or list their client URLs with --endpoints. If all have lost \
-                 their data, restore a backup instead: they would form an empty cluster",
+                "start the members, or list their client URLs with --endpoints. If they run, check \
+                 the network and DNS. If all have lost their data, restore a backup instead: they \
+                 would form an empty cluster",
             ),
             Self::StartAwaited => f.write_str("if the wait lasts, remove that cause"),
             Self::StartFounders(missing) => {
