@@ -266,7 +266,14 @@ impl Enrollment {
             (Failure::Rejected(_, cause), _) => {
                 self.try_next_endpoint(&format!("unexpected response: {cause}"), fx)
             }
-            (Failure::Unclear(cause), _) => self.try_next_endpoint(&cause, fx),
+            (Failure::StaleToken(_), _) if self.attempts < MAX_ATTEMPTS => {
+                self.attempts += 1;
+                self.list_members(fx);
+                Ok(())
+            }
+            (Failure::Unclear(cause) | Failure::StaleToken(cause), _) => {
+                self.try_next_endpoint(&cause, fx)
+            }
         }
     }
 
@@ -282,7 +289,9 @@ impl Enrollment {
             (Failure::Rejected(kind, cause), _) => {
                 return Err(self.request_refusal(action, kind, &cause));
             }
-            (Failure::Unclear(cause), _) if self.attempts >= MAX_ATTEMPTS => {
+            (Failure::Unclear(cause) | Failure::StaleToken(cause), _)
+                if self.attempts >= MAX_ATTEMPTS =>
+            {
                 self.try_next_endpoint(&cause, fx)?;
             }
             (_, MembersApi::V2) => self.list_members(fx),

@@ -40,6 +40,7 @@ const UNAUTHENTICATED: u32 = 16;
 /// apart. These texts are part of etcd's protocol, and its own client matches them too.
 const AUTH_NOT_ENABLED: &str = "authentication is not enabled";
 const URL_TAKEN: &str = "Peer URLs already exists";
+const STALE_TOKEN_ERRORS: [&str; 2] = ["invalid auth token", "revision of auth store is old"];
 const LOGIN_ERRORS: [&str; 4] =
     [AUTH_NOT_ENABLED, "authentication failed", "user name is empty", "user name not found"];
 
@@ -59,6 +60,8 @@ pub(super) enum Failure {
     Rejected(Rejection, String),
     /// A change may still take effect.
     Unclear(String),
+    /// The token has expired, or auth has changed since the login. Another login may succeed.
+    StaleToken(String),
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -217,6 +220,9 @@ impl MembersApi {
 
 impl From<GrpcFailure> for Failure {
     fn from(GrpcFailure { code, message }: GrpcFailure) -> Self {
+        if STALE_TOKEN_ERRORS.iter().any(|error| message.contains(error)) {
+            return Self::StaleToken(message);
+        }
         let is_about_login = LOGIN_ERRORS.iter().any(|error| message.contains(error));
         let rejection = match code {
             PERMISSION_DENIED | UNAUTHENTICATED => Rejection::Unauthorized,

@@ -327,3 +327,22 @@ fn v3_api_is_used_with_etcd_3_6_and_a_migrating_member_but_not_with_3_7() {
     let refusal = start("3.8.1").err().unwrap();
     assert!(refusal.message.contains("runs etcd 3.8.1"), "{refusal:?}");
 }
+
+#[test]
+fn stale_token_causes_a_bounded_number_of_logins() {
+    let log_in = |mut harness: Harness| {
+        harness.last_rpc(call::AUTHENTICATE);
+        let token = AuthenticateResponse { token: "t.1".into(), ..AuthenticateResponse::default() };
+        expect_pending(harness.respond_rpc(Ok(token.encode_to_vec())))
+    };
+    let stale = (16, "etcdserver: invalid auth token");
+    let start = Harness::asking_version("http://root:p@h0:2379", false, "3.5.30");
+    let listing = log_in(expect_pending(start.report_version()));
+    let mut harness = expect_pending(listing.respond_rpc(Ok(v3_members())));
+    harness.last_rpc(call::MEMBER_ADD);
+    for _ in 0..MAX_ATTEMPTS {
+        harness = log_in(expect_pending(harness.respond_rpc(Err(stale))));
+    }
+    let refusal = harness.respond_rpc(Err(stale)).err().unwrap();
+    assert!(refusal.hints[0].ends_with("invalid auth token"), "{refusal:?}");
+}
