@@ -30,6 +30,7 @@ use crate::base::http::Call;
 use crate::base::id::{CallId, LogOwner};
 use crate::base::note::Note;
 use crate::base::time::{Duration, Instant, Now};
+use crate::base::url::Url;
 use crate::config::Config;
 use crate::interface::{ListenError, View};
 use crate::internal::{Exit, Input, Output, StopCause, Timer};
@@ -290,7 +291,7 @@ impl Explainer {
         Some(Input::Disk(OpResult { ticket, result: Ok(OpOutput::Nothing) }))
     }
 
-    /// Records the directory listings and DNS results that the driver returns.
+    /// Records the directory listings, DNS results and unavailable ports that the driver returns.
     fn observe(&mut self, input: &Input) {
         match input {
             Input::Disk(OpResult { ticket, result }) => {
@@ -305,6 +306,12 @@ impl Explainer {
                 if found.contains_key("") && found.contains_key(disk_state::WAL) {
                     self.findings.set_disk_state(&disk_state::classify_listings(found).0);
                 }
+            }
+            Input::Listening { result: Err(ListenError::Address(_)) }
+                if !self.findings.observed.is_beside_etcd =>
+            {
+                self.findings.status_url =
+                    self.config.advertise_client_urls.first().map(Url::without_userinfo);
             }
             Input::Dns { call, answer } => {
                 if let Some(query) = self.lookups.remove(call) {

@@ -70,6 +70,9 @@ pub struct Findings {
     pub peers: Vec<PeerReport>,
     #[serde(skip)]
     pub(super) observed: ObservedStart,
+    /// The member's client URL, if a port is unavailable. The member may then be running already.
+    #[serde(skip)]
+    pub(super) status_url: Option<String>,
 }
 
 /// The state of the node when the dry run ends.
@@ -158,6 +161,7 @@ impl Findings {
             registered: Vec::new(),
             peers: Vec::new(),
             observed: ObservedStart::default(),
+            status_url: None,
         }
     }
 

@@ -115,3 +115,13 @@ fn etcd_data_directory_is_refused() {
     assert!(!findings.would_start() && !findings.hints.is_empty());
     assert_eq!(findings.data, format!("data of etcd: {}", "member"));
 }
+
+#[test]
+fn busy_port_refers_to_the_status_of_the_running_member() {
+    let config = Config::validate(Settings::new(), [1; 32]).unwrap();
+    let now = Now { mono: Instant::from_nanos(1), wall: WallTime::from_unix_nanos(1) };
+    let mut explainer = Explainer::new(config, [2; 32], now);
+    explainer.observe(&Input::Listening { result: Err(ListenError::Address("in use".into())) });
+    let text = explainer.findings().lines().join("\n");
+    assert!(text.contains("quorate status --endpoints http://"), "{text}");
+}

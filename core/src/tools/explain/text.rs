@@ -5,6 +5,7 @@ use alloc::string::String;
 use alloc::vec::Vec;
 
 use super::{DnsLookup, Findings, PeerReport, StartDecision};
+use crate::base::command_line::quote;
 
 impl Findings {
     /// The findings as lines of text. The first line states the decision.
@@ -12,6 +13,12 @@ impl Findings {
         let mut lines = Vec::from([self.headline()]);
         lines.extend((!self.reason.is_empty()).then(|| format!("  because {}", self.reason)));
         lines.extend(self.hints.iter().map(|hint| format!("  hint: {hint}")));
+        if let Some(url) = &self.status_url {
+            let command = format!("quorate status --endpoints {}", quote(url));
+            lines.push(format!(
+                "if this member already runs, see what it waits for with: {command}"
+            ));
+        }
         if !self.member.is_empty() {
             lines.push(format!("member {} of cluster {}", self.member, self.cluster));
         }
