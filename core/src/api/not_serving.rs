@@ -6,6 +6,7 @@ use alloc::string::String;
 use alloc::vec::Vec;
 
 use crate::base::http::Reply;
+use crate::base::status::WaitReport;
 use crate::interface::View;
 
 /// The start of each refusal. The cause follows.
@@ -27,7 +28,7 @@ pub fn not_serving_cause(view: &View) -> String {
                 status for what is missing"
             .into();
     }
-    let cause = boot_wait(view).map(|wait| format!(": it waits for {wait}"));
+    let cause = boot_wait(view).map(|wait| format!(": it waits for {}", wait.text));
     if view.member.is_none() {
         return format!(
             "this member is still starting{}",
@@ -41,6 +42,9 @@ pub fn not_serving_cause(view: &View) -> String {
         names => format!(" with {names}"),
     };
     let wait = match (view.formed, view.leader) {
+        (false, _) if boot_wait(view).is_some_and(|wait| wait.is_joining) => {
+            "is still waiting to join a cluster"
+        }
         (false, _) => "is still waiting to form a cluster",
         (true, None) => "has not yet reached a quorum",
         (true, Some(_)) => "is catching up",
@@ -50,8 +54,8 @@ pub fn not_serving_cause(view: &View) -> String {
 }
 
 /// What a member without a cluster waits for, and the remedy, as in its log.
-pub(crate) fn boot_wait(view: &View) -> Option<&str> {
-    view.status()?.boot_wait.as_deref()
+pub(crate) fn boot_wait(view: &View) -> Option<&WaitReport> {
+    view.status()?.boot_wait.as_ref()
 }
 
 /// Adds the headers of such a refusal to its HTTP reply. Closing the connection lets a load balancer

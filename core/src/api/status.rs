@@ -9,6 +9,7 @@ use super::capacity::Capacity;
 use super::corruption::{self, CorruptionReport};
 use super::health::HealthReport;
 use super::migration::{self, MigrationReport};
+use super::not_serving::boot_wait;
 use super::versions::ClientVersions;
 use crate::base::http::{Reply, reply};
 use crate::base::id::LogId;
@@ -156,6 +157,9 @@ pub fn member_variables(
         }
         if !openings.is_empty() {
             lines.value("quorate.openings", |w| w.serialize(&openings));
+        }
+        if let Some(wait) = boot_wait(view) {
+            lines.value("quorate.wait", |w| w.serialize(wait));
         }
         lines.value("raft.status", |w| write_raft_status(w, view));
     });

@@ -4,6 +4,8 @@ use alloc::string::String;
 use alloc::sync::Arc;
 use alloc::vec::Vec;
 
+use serde::{Deserialize, Serialize};
+
 use super::activity::Activity;
 use super::applied::AppliedEntries;
 use super::corruption::CorruptionStatus;
@@ -66,7 +68,20 @@ pub(crate) struct MemberStatus {
     /// Whether the member is a founder that still listens for the members of an earlier cluster.
     pub(crate) is_listening: bool,
     /// What a member without a cluster waits for, and the remedy.
-    pub(crate) boot_wait: Option<String>,
+    pub(crate) boot_wait: Option<WaitReport>,
     /// Only `compat` writes and reads this.
     pub(crate) released_orders: Vec<EtcdSnapshotOrder>,
+}
+
+/// The wait of a member without a cluster. `/debug/vars` has it as `quorate.wait`.
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+#[serde(default, rename_all = "camelCase")]
+pub(crate) struct WaitReport {
+    /// The causes and the remedy, for client errors. The status reads the causes from `waitsFor`.
+    #[serde(skip)]
+    pub(crate) text: String,
+    /// `None` if the causes have no remedy in common.
+    pub(crate) remedy: Option<String>,
+    /// Whether the member waits to join a cluster, and not to form one.
+    pub(crate) is_joining: bool,
 }

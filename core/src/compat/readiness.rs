@@ -21,5 +21,5 @@ pub const fn is_ready(method: RpcMethod, view: &View) -> bool {
 pub fn not_ready(view: &View) -> Status {
     let Some(wait) = boot_wait(view) else { return RpcError::TimedOut.into() };
     let timeout = failure_message(&RequestFailure::TimedOut);
-    Status::new(GrpcCode::Unavailable, format!("{timeout}: the cluster has not formed; this member waits for {wait}"))
+    Status::new(GrpcCode::Unavailable, format!("{timeout}: this member waits for {}", wait.text))
 }

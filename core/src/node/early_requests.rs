@@ -4,7 +4,6 @@
 
 use alloc::boxed::Box;
 use alloc::collections::{BTreeSet, VecDeque};
-use alloc::string::ToString as _;
 use alloc::sync::Arc;
 
 use super::boot_progress::BootProgress;
@@ -161,7 +160,7 @@ fn view_before_start(boot: &Boot, fitness: Fitness) -> View {
         offered_entries: boot.offered_entries(),
         forcing: boot.forcing(),
         is_listening: boot.is_listening(),
-        boot_wait: boot.wait().map(BootWait::to_string),
+        boot_wait: boot.wait().map(BootWait::report),
         client_urls: boot.config().advertise_client_urls.clone(),
         fitness,
         ..MemberStatus::default()

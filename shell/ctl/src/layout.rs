@@ -49,6 +49,9 @@ pub(crate) fn lines(lines: &[String]) -> String {
 
 pub(crate) fn finding(finding: &Finding) -> String {
     let problem = format!("{}: {}.", finding.severity.as_str(), finding.what);
+    if finding.remedy.is_empty() {
+        return lines(&[problem]);
+    }
     lines(&[problem, format!("    {}.", finding.remedy)])
 }
 

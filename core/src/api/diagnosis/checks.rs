@@ -13,7 +13,7 @@ use alloc::format;
 use alloc::string::{String, ToString as _};
 use alloc::vec::Vec;
 
-use super::remedy::{QuorumRemedy, tls_remedy};
+use super::remedy::{QuorumRemedy, START_EARLIER_MEMBERS, tls_remedy};
 use super::report::{ClusterReport, Finding, MemberReport, Severity, UnavailableUrl};
 use super::responses::{EndpointResult, Responses};
 use crate::api::capacity::Capacity;
@@ -44,6 +44,25 @@ impl FindingList {
         self.add(Severity::Error, problem, remedy.to_string());
         self.quorum_remedy = Some(remedy);
         self.cannot_commit = true;
+    }
+
+    /// Reports founders that wait, with their own remedy if they have one.
+    fn add_forming(&mut self, problem: String, remedy: QuorumRemedy, results: &[EndpointResult]) {
+        let mut responses = results.iter().flat_map(|result| &result.outcome);
+        let own = responses.find_map(|it| it.vars.wait.remedy.as_ref());
+        let text =
+            own.map_or_else(|| remedy.to_string(), |own| format!("{own}. {START_EARLIER_MEMBERS}"));
+        self.add(Severity::Error, problem, text);
+        self.quorum_remedy = Some(remedy);
+        self.cannot_commit = true;
+    }
+
+    /// Reports a process that waits to join. It relays no reports from members with another cluster ID
+    /// than its own, so their cluster may well work.
+    fn add_joining(&mut self, problem: String) {
+        let remedy = "for the state of the cluster, add the client URL of a member to --endpoints";
+        self.add(Severity::Error, problem, remedy);
+        self.quorum_remedy = Some(QuorumRemedy::StartAwaited);
     }
 
     fn warn(&mut self, problem: impl Into<String>, remedy: impl Into<String>) {
@@ -112,6 +131,10 @@ pub(super) fn findings(
     found
 }
 
+fn has_joiner(results: &[EndpointResult]) -> bool {
+    results.iter().flat_map(|result| &result.outcome).any(|it| it.vars.wait.is_joining)
+}
+
 fn check_no_members(report: &ClusterReport, results: &[EndpointResult], found: &mut FindingList) {
     for EndpointResult { url, outcome, .. } in results {
         let Ok(Responses { list_error, version, .. }) = outcome else { continue };
@@ -126,7 +149,11 @@ fn check_no_members(report: &ClusterReport, results: &[EndpointResult], found: &
     }
     for waiting in &report.waiting {
         let problem = format!("{} waits for {}", waiting.url, waiting.cause);
-        found.add_quorum_loss(problem, QuorumRemedy::StartAwaited);
+        if has_joiner(results) {
+            found.add_joining(problem);
+        } else {
+            found.add_forming(problem, QuorumRemedy::StartAwaited, results);
+        }
     }
     if !found.findings.is_empty() {
         return;

@@ -8,6 +8,10 @@ use core::fmt;
 use super::report::MemberReport;
 use crate::base::http::call_error::CallErrorKind;
 
+/// Empty founders would form a second cluster while a later member with the data is down.
+pub(super) const START_EARLIER_MEMBERS: &str =
+    "If the cluster has run before, start all its members";
+
 /// A member that a remedy names.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct NamedMember {
@@ -78,7 +82,7 @@ impl fmt::Display for Survivor {
 pub enum QuorumRemedy {
     /// No member responds: start them all.
     StartAll,
-    /// The processes that respond have no cluster yet: remove the cause of their wait.
+    /// The processes that respond have no cluster yet. Each names its own cause and remedy.
     StartAwaited,
     /// No process that responds has a cluster: start these founders, and any later members.
     StartFounders(Vec<NamedMember>),
@@ -108,14 +112,9 @@ impl fmt::Display for QuorumRemedy {
                  the network and DNS. If all have lost their data, restore a backup instead: they \
                  would form an empty cluster",
             ),
-            Self::StartAwaited => f.write_str("if the wait lasts, remove that cause"),
+            Self::StartAwaited => Ok(()),
             Self::StartFounders(missing) => {
-                write!(
-                    f,
-                    "start {} if down, or else remove that cause. If the cluster has run before, start \
-                     all its members",
-                    labels(missing)
-                )
+                write!(f, "start {} if down. {START_EARLIER_MEMBERS}", labels(missing))
             }
             Self::RestoreVoters { missing, unable, survivor } => {
                 match (missing.is_empty(), unable.is_empty()) {

@@ -68,7 +68,7 @@ pub struct Finding {
     pub severity: Severity,
     /// The problem and its cause.
     pub what: String,
-    /// The suggested fix.
+    /// The suggested fix. It may be empty for a waiting member, whose cause then says what to do.
     pub remedy: String,
 }
 

@@ -18,6 +18,7 @@ use crate::base::http::CallResponse;
 use crate::base::http::call_error::{CallError, CallErrorKind};
 use crate::base::id::{ClusterId, MemberId};
 use crate::base::log_summary::LogSummary;
+use crate::base::status::WaitReport;
 use crate::base::time::WallTime;
 use crate::base::transfer::TransferStatus;
 use crate::interface::condition::{LeaderLoss, MemberCondition, OpenAccess};
@@ -107,6 +108,8 @@ pub(super) struct DebugVars {
     pub(super) corruption: CorruptionReport,
     #[serde(rename = "quorate.migration")]
     pub(super) migration: Option<MigrationReport>,
+    #[serde(rename = "quorate.wait")]
+    pub(super) wait: WaitReport,
 }
 
 #[derive(Clone, Debug, Default, Deserialize)]

@@ -296,7 +296,7 @@ fn headline(
     let has_error = report.findings.iter().any(|finding| finding.severity == Severity::Error);
     if cannot_commit {
         "The cluster does not work"
-    } else if report.members.is_empty() {
+    } else if report.members.is_empty() || !report.formed {
         "The state of the cluster is unknown"
     } else if capacity.is_some_and(|capacity| capacity.full) {
         "The cluster refuses writes"

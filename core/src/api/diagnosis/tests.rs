@@ -194,7 +194,38 @@ fn founders_that_all_run_are_referred_to_the_cause_of_their_wait() {
     let first = &report.findings[0];
     assert!(first.what.starts_with("the cluster has not formed yet: 3 of 3"), "{first:?}");
     assert!(first.what.contains("infra1 waits for 7: it dials this address"), "{first:?}");
-    assert!(first.remedy.starts_with("if the wait lasts, remove that cause"), "{first:?}");
+    assert!(first.remedy.is_empty(), "{first:?}");
+}
+
+/// The status if only member 1 responds, which has no cluster and reports this wait.
+fn status_while_waiting(wait: &Value) -> ClusterStatus {
+    let up = |member: usize| {
+        if member != 1 {
+            return Err("no response".to_string());
+        }
+        let waits = json!({"waitsFor": ["infra2: a cause"]});
+        let mut replies = responses(1, 0, &waits);
+        let vars = json!({"raft.status": {"id": "1"}, "quorate": waits, "quorate.wait": wait});
+        replies[1] = response(200, &vars.to_string());
+        Ok(replies)
+    };
+    crawl(Survey::new(&[url(1)]), up).status(now())
+}
+
+#[test]
+fn status_prints_the_remedy_of_a_waiting_founder() {
+    let status = status_while_waiting(&json!({"remedy": "use the same token"}));
+    assert!(status.report.findings[0].remedy.starts_with("use the same token. "), "{status:?}");
+}
+
+#[test]
+fn cluster_state_is_unknown_if_only_a_joiner_responds() {
+    let status = status_while_waiting(&json!({"isJoining": true}));
+    assert_eq!(status.headline, "The state of the cluster is unknown");
+    assert_eq!(
+        status.report.findings[0].what,
+        "there is no report from infra2 and infra3. infra1 waits for infra2: a cause"
+    );
 }
 
 #[test]
@@ -345,8 +376,7 @@ fn forming_cluster_is_not_advised_to_force_a_new_one() {
     assert!(first.what.starts_with("the cluster has not formed yet: 1 of 3"), "{first:?}");
     assert_eq!(
         first.remedy,
-        "start infra2 and infra3 if down, or else remove that cause. If the cluster has run \
-         before, start all its members"
+        "start infra2 and infra3 if down. If the cluster has run before, start all its members"
     );
 }
 

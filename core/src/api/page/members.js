@@ -40,7 +40,7 @@ function map(report) {
   });
   const nodes = positions.map(({ member, x, y }, at) => {
     const above = at === 0;
-    const silent = member.heard ? "unreachable from here" : "unreachable";
+    const silent = member.heard ? "unreachable from here" : report.formed || member.url ? "unreachable" : "unknown";
     const known = report.formed && report.logs?.[member.id] !== null ? member.role : "waiting";
     const role = member.role === "silent" ? silent : known;
     return shape(

@@ -8,6 +8,7 @@ function summarize({ report }) {
   const present = report.members.filter((member) => responds(member) || member.heard).length;
   const all = report.members.length;
   const reached = all ? `${present} of ${plural(all, "member")} reachable. ` : "";
+  if (all && report.headline.endsWith("unknown")) return ["warning", report.headline, ""];
   if (!report.formed) return ["warning", "The cluster has not formed yet", reached];
   const needed = Math.floor(report.members.filter((member) => member.votes).length / 2) + 1;
   const hasError = report.findings.some(({ severity }) => severity === "error");
@@ -35,7 +36,7 @@ function draw(data) {
       "li",
       { class: severity },
       element("b", {}, sentence(report, what)),
-      element("div", {}, ...withFlags(sentence(report, remedy))),
+      element("div", {}, ...(remedy ? withFlags(sentence(report, remedy)) : [])),
     );
   // Advice goes below the members, so that it does not push the capacity out of sight.
   const isAdvice = ({ severity }) => severity === "advice";

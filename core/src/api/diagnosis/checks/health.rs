@@ -2,11 +2,9 @@
 
 use alloc::collections::BTreeMap;
 use alloc::format;
-use alloc::string::ToString as _;
 use alloc::vec::Vec;
 
 use super::{FindingList, Severity};
-use crate::api::diagnosis::remedy::QuorumRemedy;
 use crate::api::diagnosis::report::{ClusterReport, MemberReport};
 use crate::api::diagnosis::responses::{EndpointResult, Responses};
 use crate::api::health::HealthProblem;
@@ -94,12 +92,13 @@ pub(super) fn check_waiting(
     found: &mut FindingList,
 ) {
     for EndpointResult { url, outcome, .. } in results {
-        let Some(cause) = outcome.as_ref().ok().and_then(Responses::boot_wait) else { continue };
+        let Ok(own) = outcome else { continue };
+        let Some(cause) = own.boot_wait() else { continue };
         let listed = report.members.iter().find(|member| member.url == *url);
         let name = listed.map_or(url.as_str(), MemberReport::label);
         found.warn(
             format!("{name} has not joined the cluster, and waits for {cause}"),
-            QuorumRemedy::StartAwaited.to_string(),
+            own.vars.wait.remedy.as_deref().unwrap_or_default(),
         );
     }
 }

@@ -4,7 +4,7 @@ use alloc::format;
 use alloc::string::{String, ToString as _};
 use alloc::vec::Vec;
 
-use super::{FindingList, Severity};
+use super::{FindingList, Severity, has_joiner};
 use crate::api::diagnosis::remedy::{NamedMember, QuorumRemedy, Survivor, labels, tls_remedy};
 use crate::api::diagnosis::report::{ClusterReport, MemberReport, MemberRole};
 use crate::api::diagnosis::responses::{EndpointResult, Responses};
@@ -46,8 +46,12 @@ pub(super) fn check(
         true => ("there is no leader, so writes fail", true),
         false => ("there is no quorum, so writes fail", has_too_few && !is_confirmed),
     };
-    if writes_fail {
-        let problem = format!("{problem}: {present} of {} voters are reachable", voters.len());
+    if !report.formed && !missing.is_empty() && has_joiner(results) {
+        let problem = format!("there is no report from {}", labels(&missing));
+        found.add_joining(with_causes(problem, report, &unable));
+    } else if writes_fail {
+        let state = if report.formed { "are reachable" } else { "have reported" };
+        let problem = format!("{problem}: {present} of {} voters {state}", voters.len());
         let problem = with_causes(problem, report, &unable);
         let may_force = !may_have_leader(report, members) && !found.has_two_clusters;
         let survivor = if may_force { survivor(members) } else { None };
@@ -86,6 +90,8 @@ pub(super) fn check(
             let remedy = format!("renew the expired peer certificate of {}", labels(&expired));
             found.add(Severity::Error, problem, remedy);
             found.cannot_commit = true;
+        } else if matches!(remedy, QuorumRemedy::StartFounders(_) | QuorumRemedy::StartAwaited) {
+            found.add_forming(problem, remedy, results);
         } else {
             found.add_quorum_loss(problem, remedy);
         }

@@ -16,6 +16,7 @@ use super::{Role, Survey};
 use crate::base::command_line::quote;
 use crate::base::member::Member;
 use crate::base::note::Note;
+use crate::base::status::WaitReport;
 use crate::base::url::Url;
 use crate::internal::{Notice, Output};
 use crate::node::boot::decision::facts::{Offer, OfferSource, PeerState, Search};
@@ -61,6 +62,14 @@ pub(crate) struct BootWait {
 }
 
 impl BootWait {
+    pub(crate) fn report(&self) -> WaitReport {
+        let is_joining = matches!(
+            self.log_event(),
+            Output::Note(Note::WaitingToJoin { .. } | Note::WaitingToComeLate { .. })
+        );
+        WaitReport { text: self.to_string(), remedy: self.remedy.clone(), is_joining }
+    }
+
     pub(crate) fn log_event(&self) -> Output {
         let missing = self.missing.clone();
         match (self.cause, self.remedy.clone()) {
@@ -156,7 +165,7 @@ impl Survey {
             return "start all listed members with the same list and token".into();
         }
         let names = Vec::from_iter(missing.iter().map(|(name, _)| name.as_str())).join(" and ");
-        let start = format!("start {names}, or remove that cause");
+        let start = format!("start {names} if down");
         // `-auto-join` refuses the flag, and the state `auto` ignores it.
         let may_form_by_majority = self.applicant().is_none()
             && !founder.may_join

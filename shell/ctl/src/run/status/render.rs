@@ -25,6 +25,9 @@ pub(super) fn status(status: &ClusterStatus, now: WallTime) -> String {
     let count = report.members.len();
     let mut summary = vec![match count {
         0 => format!("{headline}: no endpoint has listed its members."),
+        _ if !report.formed => {
+            format!("{headline}: {responding} of {count} members have reported.")
+        }
         _ => format!("{headline}: {responding} of {count} members reachable."),
     }];
     summary.extend(capacity.iter().filter(|_| report.formed).flat_map(capacity_lines));
@@ -169,8 +172,10 @@ fn member_row(status: &ClusterStatus, member: &MemberReport, now: WallTime) -> [
         (None, _) => placeholder(),
     };
     let role = match member.role {
+        // A waiting process knows no client URLs, and its peers may run under other IDs.
+        MemberRole::Silent if !status.report.formed && member.url.is_empty() => "unknown",
         MemberRole::Silent => "unreachable",
-        _ if log == Some(&None) => "waiting",
+        _ if log == Some(&None) || !status.report.formed && member.has_responded() => "waiting",
         role => role.as_str(),
     };
     [

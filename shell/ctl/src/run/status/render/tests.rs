@@ -125,3 +125,12 @@ fn restart_of_a_follower_is_not_reported_as_an_election() {
     let text = render(&status);
     assert!(text.contains("b has led for at least 2 seconds, in term 3."), "{text}");
 }
+
+#[test]
+fn peer_of_a_waiting_process_is_not_called_unreachable() {
+    let mut status = ClusterStatus::default();
+    status.report.members =
+        vec![member("a", MemberRole::Follower), member("b", MemberRole::Silent)];
+    let text = render(&status);
+    assert!(text.contains("waiting") && !text.contains("reachable"), "{text}");
+}
