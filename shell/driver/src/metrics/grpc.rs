@@ -16,6 +16,9 @@ use super::{MetricFactory, NodeMetrics};
 const METHOD_LABELS: [&str; 3] = ["grpc_type", "grpc_service", "grpc_method"];
 
 pub(crate) struct GrpcMetrics {
+    started: IntCounterVec,
+    received: IntCounterVec,
+    sent: IntCounterVec,
     handled: IntCounterVec,
     seconds: HistogramVec,
     request_seconds: HistogramVec,
@@ -24,8 +27,8 @@ pub(crate) struct GrpcMetrics {
     requests: IntCounterVec,
     /// The counters of unary calls and of streams, each created by the first call of a version.
     requests_by_version: [[OnceLock<IntCounter>; ClientApiVersion::COUNT]; 2],
-    /// In the order of [`RpcMethod::ALL`].
-    methods: Vec<MethodMetrics>,
+    /// In the order of [`RpcMethod::ALL`]. Each is created by its first call, or by the first scrape.
+    methods: Vec<OnceLock<MethodMetrics>>,
 }
 
 /// The metrics of one method, cached because a lookup by labels costs more than an increment.
@@ -79,20 +82,11 @@ impl GrpcMetrics {
             "RPCs completed, by status code.",
             &[kind, service, name, "grpc_code"],
         );
-        let new_method_metrics = |method: &RpcMethod| {
-            let labels = labels(*method);
-            let [kind, service, name] = labels;
-            MethodMetrics {
-                started: started.with_label_values(&labels),
-                succeeded: handled.with_label_values(&[kind, service, name, "OK"]),
-                received: received.with_label_values(&labels),
-                sent: sent.with_label_values(&labels),
-                seconds: OnceLock::new(),
-                request_seconds: Default::default(),
-            }
-        };
-        let metrics = Self {
-            methods: RpcMethod::ALL.iter().map(new_method_metrics).collect(),
+        Self {
+            methods: RpcMethod::ALL.iter().map(|_| OnceLock::new()).collect(),
+            started,
+            received,
+            sent,
             handled,
             seconds: factory.histograms(
                 "grpc_server_handling_seconds",
@@ -120,11 +114,16 @@ impl GrpcMetrics {
                 "etcd_network_client_grpc_sent_bytes_total",
                 "Bytes of messages sent to clients over gRPC.",
             ),
-        };
-        // Export the histograms' names even before the first call.
-        metrics.latency(RpcMethod::Range);
-        metrics.request_latency(RpcMethod::Range, true);
-        metrics
+        }
+    }
+
+    /// Creates the series that a scrape must show even before the first call.
+    pub(super) fn create_series(&self) {
+        RpcMethod::ALL.iter().for_each(|method| {
+            self.method_metrics(*method);
+        });
+        self.latency(RpcMethod::Range);
+        self.request_latency(RpcMethod::Range, true);
     }
 
     fn latency(&self, method: RpcMethod) -> &Histogram {
@@ -142,7 +141,18 @@ impl GrpcMetrics {
     }
 
     fn method_metrics(&self, method: RpcMethod) -> &MethodMetrics {
-        &self.methods[method as usize]
+        self.methods[method as usize].get_or_init(|| {
+            let labels = labels(method);
+            let [kind, service, name] = labels;
+            MethodMetrics {
+                started: self.started.with_label_values(&labels),
+                succeeded: self.handled.with_label_values(&[kind, service, name, "OK"]),
+                received: self.received.with_label_values(&labels),
+                sent: self.sent.with_label_values(&labels),
+                seconds: OnceLock::new(),
+                request_seconds: Default::default(),
+            }
+        })
     }
 
     fn record_client(&self, method: RpcMethod, version: ClientApiVersion) {

@@ -62,7 +62,7 @@ pub(crate) struct MetricsRegistry {
     refused_peers: IntCounter,
     refused_peer_requests: IntCounter,
     /// The metrics that are sampled at scrape time. The lock serializes scrapes.
-    scraped: Mutex<ScrapedMetrics>,
+    scraped: Mutex<Option<ScrapedMetrics>>,
 }
 
 struct ScrapedMetrics {
@@ -190,7 +190,7 @@ impl MetricsRegistry {
                 "quorate_peer_requests_refused_total",
                 "Requests from peers that were refused because of their headers.",
             ),
-            scraped: Mutex::new(ScrapedMetrics::new(&factory)),
+            scraped: Mutex::new(None),
             registry,
         }
     }
@@ -295,7 +295,12 @@ impl MetricsRegistry {
     }
 
     pub(super) fn encode(&self, input: &ScrapeInput<'_>, leader_changes: u64) -> String {
-        let scraped = lock(&self.scraped);
+        let mut guard = lock(&self.scraped);
+        // Creating hundreds of series would slow every start, and only a scrape reads them.
+        let scraped = guard.get_or_insert_with(|| {
+            self.grpc.create_series();
+            ScrapedMetrics::new(&self.factory())
+        });
         scraped.update(input, leader_changes);
         scraped.keys.update(input.view, input.quota, &self.keys);
         scraped.corruption.update(input.view);
@@ -303,7 +308,7 @@ impl MetricsRegistry {
         scraped.migration.update(input.view);
         input.view.cluster.removed.iter().for_each(|peer| self.remove_peer(*peer));
         let gathered = self.registry.gather();
-        drop(scraped);
+        drop(guard);
         // Encoding names and numbers cannot fail.
         TextEncoder::new().encode_to_string(&gathered).unwrap_or_default()
     }
