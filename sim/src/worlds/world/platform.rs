@@ -91,6 +91,8 @@ impl Platform for SimPlatform {
     }
 
     fn spawn(&self, task: impl Future<Output = ()> + Send + 'static) {
+        // Each wrapper, here and in madsim, would otherwise hold and move a copy of a large future.
+        let task = Box::pin(task);
         let (world, process) = (self.world.clone(), self.process);
         if let Some(clock) = self.work_clock.clone() {
             return drop(self.spawner.spawn(clock.observe(task)));
