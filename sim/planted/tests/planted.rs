@@ -28,12 +28,15 @@ const PREEMPTED: &[(&str, Bug)] = &[
     ("counter", Bug::ApplyTwice),
     ("election_safety", Bug::LeadInLaterTerm),
     ("event_history", Bug::LoseCreatedIndex),
+    ("keyspace_model", Bug::LimitBeforeSort),
     ("leader_completeness", Bug::CompareTermsOnly),
     ("lost_directories", Bug::IgnoreLostDirectory),
     ("monotonic_reads", Bug::ReadTooEarly),
     ("no_panic", Bug::CommitOutOfRange),
     ("old_copies", Bug::CountBehind),
+    ("plain_reads", Bug::DeleteKeepsKey),
     ("quorum_check", Bug::LeadWithoutQuorum),
+    ("revisions", Bug::DeleteWithoutRevision),
 ];
 
 /// Unit tests prove that these fire. `repetition` needs more seeds than fit here, and `fairness` and
