@@ -169,10 +169,6 @@ impl FileSystem {
         !damaged.any(|path| FileKind::Snapshot.matches(path) || FileKind::Segment.matches(path))
     }
 
-    pub(crate) fn has_damage_only_in_log(&self) -> bool {
-        self.corrupt_files().chain(self.missing_files()).all(|path| FileKind::Log.matches(path))
-    }
-
     /// Whether a fault has deleted or truncated the last file of the log.
     pub(crate) fn lacks_last_log(&self) -> bool {
         self.log_end().is_none() || self.end_marker() > self.log_end()
@@ -205,20 +201,5 @@ impl FileSystem {
     /// Whether no start could tell that the newest log file was deleted or truncated.
     pub(crate) fn lacks_end_marker(&self) -> bool {
         self.end_marker() < self.log_end()
-    }
-
-    /// The index of the newest snapshot file, if the log marks it as its newest.
-    pub(crate) fn newest_snapshot_index(&self) -> Option<u64> {
-        let newest = self.names.keys().rfind(|path| FileKind::Snapshot.matches(path))?;
-        if self.marked_snapshots().first() == Some(newest) {
-            Some(numbers_in(newest)?.1)
-        } else {
-            None
-        }
-    }
-
-    /// The index of the first entry that the oldest log file may have.
-    pub(crate) fn first_log_index(&self) -> Option<u64> {
-        Some(numbers_in(self.names.keys().find(|path| FileKind::Log.matches(path))?)?.1)
     }
 }

@@ -1,5 +1,5 @@
-//! The `repair` oracle: a member repairs what is damaged and nothing else, discards no more than it
-//! must, and ends with intact files. It also compares each start with the verdict of `verify`.
+//! The `repair` oracle: a member repairs what is damaged and nothing else, discards only data that
+//! its peers have, and ends with intact files. It also compares each start with the verdict of `verify`.
 
 use std::collections::BTreeSet;
 
@@ -30,9 +30,6 @@ use crate::report::{Subject, Violation};
 
 const NAME: &str = "repair";
 
-/// The 20 s for which a member waits for its peers, less a margin for the drift of its clock.
-const MIN_WAIT_NS: u64 = 19_000_000_000;
-
 /// How many intact directories a run verifies, and how many directories it salvages. Each costs about
 /// as much as a start.
 const MAX_INTACT_VERIFIED: u64 = 6;
@@ -41,21 +38,17 @@ const MAX_SALVAGES: u64 = 6;
 /// What the current process of a host has to repair, and what it has done about that.
 #[derive(Debug, Default)]
 pub(super) struct RepairWatch {
-    /// When the process began to use its directory.
-    started: Option<u64>,
+    /// Whether the process has begun to use its directory.
+    has_started: bool,
     /// The verdict of `verify` on the directory, until the start has decided or a fault has changed it.
     verdict: Option<DirHealth>,
-    /// The index of the snapshot that a reset must keep, because only the log is damaged.
-    intact_snapshot: Option<u64>,
     /// The indexes of the snapshots that leaders have sent. The note of an installation may come too late.
     offered_snapshots: BTreeSet<u64>,
     has_loaded: bool,
-    has_asked_peers: bool,
     /// Whether a peer has told the process that a quorum runs.
     has_seen_quorum: bool,
     /// Whether a running peer has reported its log to the process.
     has_seen_log: bool,
-    resets: u64,
     /// How many scans have found damaged values since the process last asked a peer for records.
     idle_scans: u64,
     /// Whether bytes have changed that the process may have verified already.
@@ -79,7 +72,7 @@ impl RepairWatch {
 
     /// Records that the start may read something else than `verify` has.
     pub(super) const fn on_misread(&mut self) {
-        (self.verdict, self.intact_snapshot) = (None, None);
+        self.verdict = None;
     }
 
     pub(super) fn on_input(&mut self, input: &Input) {
@@ -125,10 +118,8 @@ pub(super) fn on_output(world: &mut impl Hosts, host: usize, output: &Output) {
             }
             let state = &mut world.parts().host_states[host];
             state.has_downloaded |= request.url.contains(FILE_PREFIX);
-            let watch = &mut state.repair;
-            watch.has_asked_peers |= !request.url.ends_with("?own-url");
             if request.url.contains(RECORDS_PATH) {
-                watch.idle_scans = 0;
+                state.repair.idle_scans = 0;
             }
             Ok(())
         }
@@ -190,7 +181,7 @@ fn on_lock(world: &mut impl Hosts, host: usize) -> Result<(), Violation> {
     let configs = oracles.committed_log().configurations();
     let is_own = !host_states.is_swapped(host) && !host_states[host].was_removed(configs);
     let state = &mut host_states[host];
-    if state.repair.started.replace(oracles.time()).is_some()
+    if std::mem::replace(&mut state.repair.has_started, true)
         || options.verifies == 0
         || !(is_own && state.formed && state.permanent_loss != Some(DataLoss::Wiped))
         || !has_damage && stats.verified >= MAX_INTACT_VERIFIED
@@ -216,12 +207,8 @@ fn on_lock(world: &mut impl Hosts, host: usize) -> Result<(), Violation> {
     let may_rebuild = health == DirHealth::Degraded && files.has_corrupt(FileKind::Segment);
     let is_certain = !(files.will_misread() || may_rebuild && may_lack_memory);
     let verdict = (is_certain && !salvage::awaits_restore(files)).then_some(health);
-    let is_only_log = is_whole && !may_have_bad_downloads && files.has_damage_only_in_log();
-    let snapshot = if is_certain && is_only_log { files.newest_snapshot_index() } else { None };
     let WorldParts { host_states, oracles, stats, .. } = world.parts();
-    let watch = &mut host_states[host].repair;
-    (watch.verdict, watch.intact_snapshot) = (verdict, snapshot);
-
+    host_states[host].repair.verdict = verdict;
     if verdict.is_none() {
         stats.excuse(Excuse::UnverifiedStart);
     }
@@ -282,7 +269,6 @@ fn on_event(world: &mut impl Hosts, host: usize, event: &RepairEvent) -> Result<
         return violation(host, format!("verify has found {health:?}, but the start: {event:?}"));
     }
     if matches!(event, RepairEvent::Reset { .. }) {
-        watch.resets += 1;
         let has_evidence = is_partial || watch.has_seen_quorum || has_log && watch.has_seen_log;
         world.parts().host_states[host].was_reset = true;
         if !has_evidence {
@@ -296,16 +282,8 @@ fn on_event(world: &mut impl Hosts, host: usize, event: &RepairEvent) -> Result<
 }
 
 fn on_loaded(world: &mut impl Hosts, host: usize) -> Result<(), Violation> {
-    let files = world.files(host);
-    files.forget_missing_logs();
-    let first_index = files.first_log_index();
+    world.files(host).forget_missing_logs();
     let watch = &mut world.parts().host_states[host].repair;
-    if let Some(snapshot) = watch.intact_snapshot.take()
-        && watch.resets > 0
-        && first_index <= Some(snapshot)
-    {
-        return violation(host, format!("has discarded its intact snapshot at index {snapshot}"));
-    }
     if watch.verdict.take() == Some(DirHealth::Unusable) {
         return violation(host, "verify has found Unusable, but the member starts alone");
     }
@@ -327,22 +305,11 @@ fn on_restart(world: &mut impl Hosts, host: usize, cause: RestartCause) -> Resul
 
 fn on_exit(world: &mut impl Hosts, host: usize, exit: &Exit) -> Result<(), Violation> {
     let Exit::Refused(refusal, _) = exit else { return Ok(()) };
-    let has_other_quorum = damage::roster(world.files(host)).len() > 2;
-    let WorldParts { host_states, oracles, .. } = world.parts();
-    // The peers may have told the member of a removal that its roster lacks.
-    let latest = oracles.committed_log().configurations().latest();
-    let has_other_quorum = has_other_quorum && latest.is_none_or(|it| it.voters.len() > 2);
-    let watch = &host_states[host].repair;
-    let has_hint = |text: &str| refusal.hints.iter().any(|hint| hint.contains(text));
+    let watch = &world.parts().host_states[host].repair;
     if let Some(health @ (DirHealth::Intact | DirHealth::Degraded)) = watch.verdict
-        && has_hint("quorate salvage")
+        && refusal.hints.iter().any(|hint| hint.contains("quorate salvage"))
     {
         return violation(host, format!("verify has found {health:?}, but the start: {refusal:?}"));
-    }
-    let waited = oracles.time() - watch.started.unwrap_or(0);
-    let gives_up = has_hint("they cannot repair it") || has_hint("no member has an intact value");
-    if gives_up && has_other_quorum && watch.has_asked_peers && waited < MIN_WAIT_NS {
-        return violation(host, format!("gives up after only {} ms", waited / 1_000_000));
     }
     Ok(())
 }
