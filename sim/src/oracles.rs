@@ -185,6 +185,10 @@ impl Oracles {
             (Excuse::EarlyTtl, self.ttl.excused),
             (Excuse::LateLease, self.v3.late_leases()),
             (Excuse::MissingName, self.replicated.excused),
+            (Excuse::DirectoryLost, self.lost_directories.excused),
+            (Excuse::BrokenPromise, u64::from(self.undetected_loss.is_some())),
+            (Excuse::RepeatedTransferFailure, self.transfers.excused),
+            (Excuse::ResentEntries, u64::from(self.repetition.is_excused.get())),
         ];
         for (excuse, _) in counts.into_iter().filter(|(_, count)| *count > 0) {
             stats.excuse(excuse);
@@ -557,10 +561,7 @@ impl Oracles {
         if !self.releases.has_old_member() {
             v3_enabled::on_loop_iteration(node, machine, configs)?;
         }
-        // Such a member runs no timers. `lost_directories` checks what it reports.
-        if !self.lost_directories.has_noticed(node) {
-            self.health[node].check(node, self.time, self.election_timeout)?;
-        }
+        self.health[node].check(node, self.time, self.election_timeout)?;
         self.releases.on_loop_iteration(node, machine, self.time)?;
         self.v3.compaction.on_loop_iteration(node, machine, self.time)?;
         self.quorum_check.on_loop_iteration(

@@ -3,6 +3,7 @@
 //! This is checked only after the faults have ended: before, the leader has reasons that an
 //! observer cannot see. Only delivered entries count, so lost messages do not matter.
 
+use std::cell::Cell;
 use std::collections::BTreeSet;
 
 use quorate_core::raft::{Body, Message};
@@ -24,6 +25,8 @@ const RESEND_ALLOWANCE: usize = 300;
 pub struct Repetition {
     in_liveness: bool,
     followers: Vec<Arrivals>,
+    /// Whether a member has needed the fixed allowance.
+    pub(super) is_excused: Cell<bool>,
 }
 
 /// The entries delivered to one member from the leader of one term.
@@ -37,7 +40,11 @@ struct Arrivals {
 
 impl Repetition {
     pub(super) fn new(members: usize) -> Self {
-        Self { in_liveness: false, followers: vec![Arrivals::default(); members] }
+        Self {
+            in_liveness: false,
+            followers: vec![Arrivals::default(); members],
+            is_excused: Cell::new(false),
+        }
     }
 
     pub(super) const fn end_faults(&mut self) {
@@ -76,6 +83,9 @@ impl Repetition {
         let Arrivals { indexes, resent, .. } = &self.followers[node];
         let first = indexes.len();
         if *resent <= first * MAX_RESENDS_PER_ENTRY + RESEND_ALLOWANCE {
+            if *resent > first * MAX_RESENDS_PER_ENTRY {
+                self.is_excused.set(true);
+            }
             return Ok(());
         }
         let detail = format!("{resent} entries arrived again, and {first} for the first time");

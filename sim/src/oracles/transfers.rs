@@ -21,6 +21,8 @@ pub(super) struct Transfers {
     offered_in: BTreeMap<usize, u64>,
     /// The last failure of each member for a corrupt file, and how often it occurred.
     failures: BTreeMap<usize, (TransferFailure, u32)>,
+    /// How many failures have repeated the previous one.
+    pub(super) excused: u64,
 }
 
 #[derive(Debug, PartialEq, Eq)]
@@ -66,6 +68,7 @@ impl Transfers {
                 Violation::safety(NAME, node, detail).about(Subject::file_in(&failure.cause))
             );
         }
+        self.excused += u64::from(times > 1);
         self.failures.insert(node, (failure, times));
         Ok(())
     }

@@ -283,7 +283,11 @@ impl HostStates {
         let is_force_refused = matches!(exit, Exit::Refused(refusal, _) if refusal.message.starts_with("-force-new-cluster"))
             && std::mem::take(&mut host_state.has_force_flag);
         let explained = match exit {
-            _ if removed || is_force_refused => true,
+            _ if removed => true,
+            _ if is_force_refused => {
+                stats.excuse(Excuse::ForceRefused);
+                true
+            }
             Exit::Stopped(StopCause::NotReadmitted) => host_state.nodes.is_waiting(),
             Exit::Stopped(_) => stop_requested,
             Exit::Refused(refusal, _) | Exit::Fault(refusal) if reasons.explains(refusal) => {
@@ -291,7 +295,10 @@ impl HostStates {
                 stats.files_refused += u64::from(lacks_fds);
                 true
             }
-            Exit::Refused(refusal, _) if files.can_undo_loss() => !refusal.hints.is_empty(),
+            Exit::Refused(refusal, _) if files.can_undo_loss() => {
+                stats.excuse(Excuse::RefusedAfterFileLoss);
+                !refusal.hints.is_empty()
+            }
             // An interrupted reset leaves no log. Only a quorum can continue it, and no forced start.
             Exit::Refused(refusal, _)
                 if host_state.data_lost
