@@ -113,12 +113,34 @@ impl Remedy {
     }
 }
 
+/// How a process and its cluster disagree about the membership.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum MembershipConflict {
+    /// The member has run before, but its directory is empty.
+    AlreadyBootstrapped,
+    /// The peers know the member with another data directory.
+    ReplacedDirectory,
+    /// The data directory belongs to another member.
+    SwappedDirectory,
+    /// The cluster no longer lists the member.
+    NoLongerMember,
+    /// The members of the cluster differ from the list in the flags.
+    OtherMembers,
+    /// Another cluster runs at a listed URL.
+    OtherCluster,
+    /// The member has formed a second cluster with the ID of an earlier one.
+    SecondCluster,
+    /// No member of the cluster to be joined responds.
+    NoCluster,
+}
+
 /// Why a node cannot start or continue.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Failure {
     pub(crate) message: Text,
     /// `None` if no decision depends on the cause. The hints then include the remedy.
     defect: Option<Defect>,
+    pub(crate) conflict: Option<MembershipConflict>,
     /// The hints that precede the remedy of the defect.
     hints: Vec<Text>,
     /// The hints that follow it, the safest first.
@@ -130,7 +152,19 @@ impl Failure {
     /// Creates a failure that says nothing about the stored data.
     pub(crate) fn new(message: impl Into<Text>) -> Self {
         let (hints, alternatives) = Default::default();
-        Self { message: message.into(), defect: None, hints, alternatives, is_syntax_error: false }
+        Self {
+            message: message.into(),
+            defect: None,
+            conflict: None,
+            hints,
+            alternatives,
+            is_syntax_error: false,
+        }
+    }
+
+    /// Adds the kind to a refusal, whose released type has no field for it.
+    pub(crate) fn conflicting(refusal: Refusal, conflict: MembershipConflict) -> Self {
+        Self { conflict: Some(conflict), ..Self::from(refusal) }
     }
 
     /// Creates a failure because of [damaged](Defect::Damaged) data.

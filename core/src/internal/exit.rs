@@ -1,7 +1,7 @@
 //! Why a node halts.
 
 use crate::base::error::Refusal;
-use crate::base::failure::{Failure, Remedy};
+use crate::base::failure::{Failure, MembershipConflict, Remedy};
 use crate::storage::layout::DirLayout;
 
 /// The reason why a node has halted.
@@ -32,6 +32,8 @@ pub enum StopCause {
 pub enum FailureKind {
     /// A file of the data directory is damaged, missing or unreadable, so the member must be replaced.
     DamagedData,
+    /// The process does not fit the membership of its cluster.
+    Conflict(MembershipConflict),
     /// Any other cause.
     Other,
 }
@@ -45,11 +47,17 @@ impl Exit {
         Self::Refused(refusal, FailureKind::Other)
     }
 
+    pub(crate) const fn conflicting(refusal: Refusal, conflict: MembershipConflict) -> Self {
+        Self::Refused(refusal, FailureKind::Conflict(conflict))
+    }
+
     /// The exit for a failure, with the real paths of the files that it names.
     pub(crate) fn failed(failure: Failure, layout: DirLayout) -> Self {
         let kind = match failure.remedy() {
             Some(Remedy::ReplaceMember) => FailureKind::DamagedData,
-            Some(Remedy::UpgradeForEtcd) | None => FailureKind::Other,
+            Some(Remedy::UpgradeForEtcd) | None => {
+                failure.conflict.map_or(FailureKind::Other, FailureKind::Conflict)
+            }
         };
         Self::Refused(failure.render(&|path| layout.path(path)), kind)
     }

@@ -18,7 +18,7 @@ use super::survey::restart::{Forcer, Restarter};
 use super::survey::{Role, Survey, SurveySettings};
 use super::{Boot, BootResult, changed_peer_urls, refusals};
 use crate::base::error::Refusal;
-use crate::base::failure::Failure;
+use crate::base::failure::{Failure, MembershipConflict};
 use crate::base::time::Instant;
 use crate::config::FormPolicy;
 use crate::internal::{Effects, Notice, Output};
@@ -150,7 +150,7 @@ impl Boot {
             Decision::Refuse(cause) => {
                 // A removed member reports its removal in place of any other failure.
                 self.rejoin.take_if(|_| cause == RefusalCause::StillMember);
-                Err(survey.describe_refusal(cause).into())
+                Err(failure_of(survey, cause))
             }
             decision => {
                 let survey = self.survey.take().expect("the survey has just decided");
@@ -291,4 +291,22 @@ impl Boot {
         initial_wal.campaign &= has_asked;
         BootStage::CreatingLog(Box::new(initial_wal))
     }
+}
+
+fn failure_of(survey: &Survey, cause: RefusalCause) -> Failure {
+    let refusal = survey.describe_refusal(cause);
+    let has_list =
+        matches!(&survey.role, Role::Joiner(it) if matches!(it.locator, Locator::Listed(_)));
+    let conflict = match cause {
+        RefusalCause::DataLost(_) => MembershipConflict::AlreadyBootstrapped,
+        RefusalCause::OtherCluster(_) => MembershipConflict::OtherCluster,
+        RefusalCause::NotListed(_) if has_list => MembershipConflict::OtherMembers,
+        RefusalCause::NotListed(_) => MembershipConflict::NoLongerMember,
+        RefusalCause::NoCluster => MembershipConflict::NoCluster,
+        RefusalCause::AlreadyRunning
+        | RefusalCause::PeersHaveQuorum(_)
+        | RefusalCause::PeerForced
+        | RefusalCause::StillMember => return refusal.into(),
+    };
+    Failure::conflicting(refusal, conflict)
 }

@@ -17,7 +17,7 @@ use super::{Boot, BootResult, optional_file, refusals, table};
 use crate::base::disk::{DiskError, Op, OpOutput, OpResult, Ticket};
 use crate::base::dns;
 use crate::base::error::Refusal;
-use crate::base::failure::Failure;
+use crate::base::failure::{Failure, MembershipConflict};
 use crate::base::http::CallResponse;
 use crate::base::http::call_error::CallError;
 use crate::base::id::CallId;
@@ -465,7 +465,8 @@ fn check_origin(
     };
     match &origin.kind {
         OriginKind::Duplicate(clusters) if !config.force_new_cluster => {
-            Err(refusals::duplicate_cluster(clusters, config).into())
+            let refusal = refusals::duplicate_cluster(clusters, config);
+            Err(Failure::conflicting(refusal, MembershipConflict::SecondCluster))
         }
         _ => Ok(Some(origin)),
     }

@@ -21,7 +21,7 @@ use super::survey::applicant::Applicant;
 use super::table::{self, BootPlan};
 use super::{Boot, BootResult, optional_file, read_file, refusals};
 use crate::base::disk::{DiskOps, Op, OpResult};
-use crate::base::failure::Failure;
+use crate::base::failure::{Failure, MembershipConflict};
 use crate::base::id::LogOwner;
 use crate::base::member::Member;
 use crate::base::note::Note;
@@ -246,7 +246,11 @@ impl Boot {
                 plant!(AcceptWiped, has_run = false);
                 if has_run {
                     let Config { name, data_dir, .. } = &*self.config;
-                    return Err(refusals::already_bootstrapped(joined.owner, name, data_dir).into());
+                    let refusal = refusals::already_bootstrapped(joined.owner, name, data_dir);
+                    return Err(Failure::conflicting(
+                        refusal,
+                        MembershipConflict::AlreadyBootstrapped,
+                    ));
                 }
                 self.log_first_start(joined.owner, &joined.members, fx);
                 let file = join_members::write(&joined.members, self.join_version, fx.ops);

@@ -3,7 +3,9 @@
 use quorate_core::base::disk::{Op, Ticket};
 use quorate_core::base::error::Refusal;
 use quorate_core::base::note::Note;
-use quorate_core::internal::{Exit, Input, Notice, Output, StopCause};
+use quorate_core::internal::{
+    Exit, FailureKind, Input, MembershipConflict, Notice, Output, StopCause,
+};
 use quorate_core::peer::join::JOIN_PATH;
 use quorate_core::peer::members::{STATE_FORMED, STATE_HEADER};
 use quorate_core::storage::disk_state::{IDENTITY, REGISTRATION, WAL};
@@ -12,13 +14,13 @@ use super::{Branch, BranchCounts};
 use crate::environment::disk::{IO_ERROR, NO_FILES, NO_SPACE};
 use crate::environment::machine::Machine;
 
-/// Words in the message of a refusal, and its branch. The first match counts.
+/// Words in the message of a refusal that is no membership conflict, and its branch. The first
+/// match counts.
 const REFUSALS: &[(&str, Branch)] = &[
     (NO_SPACE, Branch::RefuseFullDisk),
     (NO_FILES, Branch::RefuseWithoutFiles),
     (IO_ERROR, Branch::RefuseFailedDisk),
     ("-force-new-cluster", Branch::RefuseForce),
-    ("formed a second cluster", Branch::RefuseSecondCluster),
     ("cannot join the cluster", Branch::RefuseEnrollment),
     (" refused to ", Branch::RefuseEnrollment),
     (" is taken", Branch::RefuseEnrollment),
@@ -26,11 +28,8 @@ const REFUSALS: &[(&str, Branch)] = &[
     ("not listed in the initial cluster", Branch::RefuseInvalidList),
     ("has duplicate url", Branch::RefuseInvalidList),
     ("advertise", Branch::RefuseInvalidList),
-    ("conflicting cluster ID", Branch::RefuseOtherCluster),
+    // `quorate join` reports this without a kind.
     ("has already been bootstrapped", Branch::RefuseWiped),
-    ("is no longer in cluster", Branch::RefuseRemoved),
-    ("cannot fetch cluster info", Branch::RefuseUnreachableCluster),
-    ("error validating peerURLs", Branch::RefuseOtherMembers),
     ("identity in the data directory is damaged", Branch::RefuseDamagedIdentity),
     ("the header of the segment is damaged", Branch::RefuseDamagedLogHeader),
     ("is not a segment of the log", Branch::RefuseDamagedLogHeader),
@@ -38,8 +37,6 @@ const REFUSALS: &[(&str, Branch)] = &[
     ("no snapshot up to that entry", Branch::RefuseWithoutSnapshot),
     ("is missing", Branch::RefuseLostFiles),
     ("holds no member", Branch::RefuseLostFiles),
-    ("but -name", Branch::RefuseSwapped),
-    ("had another data directory", Branch::RefuseReplaced),
     ("discovery", Branch::RefuseDiscovery),
     ("DNS under", Branch::RefuseAfterSrvTimeout),
     ("incompatible with", Branch::RefuseIncompatible),
@@ -60,9 +57,21 @@ fn find(table: &[(&str, Branch)], text: &str) -> Option<Branch> {
 }
 
 impl Branch {
-    /// The kind of a refusal.
-    pub(crate) fn of_refusal(refusal: &Refusal) -> Self {
-        find(REFUSALS, &refusal.message).unwrap_or(Self::RefuseOther)
+    /// The branch of a refusal.
+    pub(crate) fn of_refusal(refusal: &Refusal, kind: FailureKind) -> Self {
+        let FailureKind::Conflict(conflict) = kind else {
+            return find(REFUSALS, &refusal.message).unwrap_or(Self::RefuseOther);
+        };
+        match conflict {
+            MembershipConflict::AlreadyBootstrapped => Self::RefuseWiped,
+            MembershipConflict::ReplacedDirectory => Self::RefuseReplaced,
+            MembershipConflict::SwappedDirectory => Self::RefuseSwapped,
+            MembershipConflict::NoLongerMember => Self::RefuseRemoved,
+            MembershipConflict::OtherMembers => Self::RefuseOtherMembers,
+            MembershipConflict::OtherCluster => Self::RefuseOtherCluster,
+            MembershipConflict::SecondCluster => Self::RefuseSecondCluster,
+            MembershipConflict::NoCluster => Self::RefuseUnreachableCluster,
+        }
     }
 }
 
@@ -128,8 +137,8 @@ impl BootObserver {
                 Output::Notice(Notice::ForceDeclined { .. }) => {
                     counts.count(Branch::IgnoreForceFlag);
                 }
-                Output::Halt(Exit::Refused(refusal, _)) => {
-                    counts.count(Branch::of_refusal(refusal));
+                Output::Halt(Exit::Refused(refusal, kind)) => {
+                    counts.count(Branch::of_refusal(refusal, *kind));
                 }
                 _ if was_booting => self.on_boot_output(output, counts),
                 _ => {}

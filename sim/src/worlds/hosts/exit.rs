@@ -5,7 +5,7 @@ use quorate_core::base::disk::{DiskErrorKind, OpResult};
 use quorate_core::base::dns::{DnsError, DnsResult};
 use quorate_core::base::error::Refusal;
 use quorate_core::base::note::Note;
-use quorate_core::internal::{Exit, Input, PanicCause, StopCause};
+use quorate_core::internal::{Exit, FailureKind, Input, MembershipConflict, PanicCause, StopCause};
 
 use super::{DataLoss, HostState, HostStates};
 use crate::environment::disk::{FileSystem, IO_ERROR, NO_FILES, NO_SPACE, NOT_A_DIRECTORY};
@@ -225,6 +225,7 @@ impl ExitReasons {
     fn cause(
         &self,
         refusal: &Refusal,
+        kind: FailureKind,
         host_state: &HostState,
         is_swapped: bool,
         files: &FileSystem,
@@ -253,7 +254,7 @@ impl ExitReasons {
                 may_be_empty && (files.was_damaged() || files.misreads() > 0),
             ),
         ];
-        let kind = Branch::of_refusal(refusal);
+        let kind = Branch::of_refusal(refusal, kind);
         faults
             .into_iter()
             .find_map(|(cause, applies)| (applies && cause.explains(kind)).then_some(cause))
@@ -300,14 +301,14 @@ impl HostStates {
                 !refusal.hints.is_empty()
             }
             // An interrupted reset leaves no log. Only a quorum can continue it, and no forced start.
-            Exit::Refused(refusal, _)
+            Exit::Refused(refusal, kind)
                 if host_state.data_lost
                     && (files.may_refuse_start() || files.lacks_last_log())
                     && refusal.message.starts_with("the log of this member is missing") =>
             {
                 std::mem::take(&mut host_state.has_force_flag)
                     || refusal.hints.iter().any(|hint| hint.contains("have no quorum"))
-                    || reasons.cause(refusal, host_state, is_swapped, files).is_some()
+                    || reasons.cause(refusal, *kind, host_state, is_swapped, files).is_some()
             }
             // All members run the same release, so a version mismatch explains nothing.
             Exit::Refused(refusal, _)
@@ -315,13 +316,13 @@ impl HostStates {
             {
                 false
             }
-            Exit::Refused(refusal, _)
-                if host_state.may_be_misnamed && refusal.message.contains("but -name") =>
+            Exit::Refused(refusal, FailureKind::Conflict(MembershipConflict::SwappedDirectory))
+                if host_state.may_be_misnamed =>
             {
                 refusal.hints.iter().any(|hint| hint.contains("start it with -name"))
             }
-            Exit::Refused(refusal, _) => {
-                let cause = reasons.cause(refusal, host_state, is_swapped, files);
+            Exit::Refused(refusal, kind) => {
+                let cause = reasons.cause(refusal, *kind, host_state, is_swapped, files);
                 count_refusal(cause, stats);
                 // No peer repairs a forced start, so the operator removes the flag.
                 host_state.has_force_flag &= !matches!(cause, Some(RefusalCause::Corruption));

@@ -19,7 +19,7 @@ use crate::state::cluster::list::{InitialCluster, ResolvedHosts};
 #[derive(Debug)]
 pub(crate) struct Joiner {
     pub(super) name: String,
-    pub(super) locator: Locator,
+    pub(crate) locator: Locator,
     /// The addresses of the hosts in the last response at each URL.
     pub(super) resolved: BTreeMap<Url, ResolvedHosts>,
     /// This member's IDs, once a response has listed it.

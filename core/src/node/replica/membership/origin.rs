@@ -28,7 +28,7 @@ use crate::base::retry::Retry;
 use crate::base::time::{Duration, Instant};
 use crate::base::tls::TlsRole;
 use crate::base::url::Url;
-use crate::internal::{Effects, Exit};
+use crate::internal::{Effects, Exit, MembershipConflict};
 use crate::node::boot::refusals;
 use crate::node::replica::context::{Context, Start};
 use crate::node::replica::durable_file::{DurableFile, DurableFileKind, WriteEvent};
@@ -190,7 +190,8 @@ impl OriginCheck {
         if self.file.handle_disk(cx, done, ops) != WriteEvent::Progress
             && let OriginKind::Duplicate(clusters) = &cx.origin.kind
         {
-            cx.exit = Some(Exit::refused(refusals::duplicate_cluster(clusters, &cx.config)));
+            let refusal = refusals::duplicate_cluster(clusters, &cx.config);
+            cx.exit = Some(Exit::conflicting(refusal, MembershipConflict::SecondCluster));
         }
     }
 }
