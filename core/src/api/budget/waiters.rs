@@ -24,6 +24,9 @@ const BLOCKING_DIVISOR: usize = 8;
 const WINDOWS_DIVISOR: usize = 8;
 const MIN_WINDOW_BYTES: usize = 1 << 10;
 
+/// Windows may exceed their usual size while all large requests hold at most this fraction of the budget.
+const LARGE_WINDOWS_DIVISOR: usize = 16;
+
 /// Accounts with the same kind, `is_anonymous` and `is_login` compete for the same memory.
 type Class = (UsageKind, bool, bool);
 type LaneKey = (ClientKey, Class);
@@ -87,6 +90,22 @@ impl Account {
         let window =
             if affordable < current { affordable / 8 } else { current.max(affordable / 2) };
         usual.min(1 << window.max(MIN_WINDOW_BYTES).ilog2())
+    }
+
+    /// Returns a window that fits the large requests of this connection which have their memory.
+    /// Returns `None` if it has no such request, or if memory may become scarce.
+    ///
+    /// The connection's other streams get the same window, and taking it back needs a round trip.
+    /// So it is withdrawn long before requests have to wait, and few connections have it at once.
+    #[doc(hidden)]
+    pub fn large_request_window(&self) -> Option<usize> {
+        let pools = self.pools();
+        let reserved = self.connection.held[UsageKind::Bodies as usize].load(Relaxed);
+        let is_granted = reserved > 0
+            && pools.waiters.len.load(Relaxed) == 0
+            && pools.bodies.used.load(Relaxed) <= pools.all.limit / LARGE_WINDOWS_DIVISOR
+            && self.connection.budget.used() <= pools.all.limit / 2;
+        is_granted.then(|| reserved.next_power_of_two())
     }
 
     fn lane_key(&self) -> LaneKey {
@@ -226,6 +245,21 @@ mod tests {
         fn wake(self: Arc<Self>) {
             self.0.store(true, Relaxed);
         }
+    }
+
+    #[test]
+    fn large_window_is_withdrawn_before_memory_is_scarce() {
+        let budget = Budget::new(128 << 20);
+        let [own, other] = [(); 2].map(|()| budget.connect(0).unwrap().account().requests());
+        let _body = own.bodies().charge(1_000_000);
+        assert_eq!(other.large_request_window(), None);
+        for (account, bytes) in [(other.bodies(), 8 << 20), (other.responses(), 64 << 20)] {
+            assert_eq!(own.large_request_window(), Some(1 << 20));
+            let _held = account.charge(bytes);
+            assert_eq!(own.large_request_window(), None);
+        }
+        let _waiter = Place::new(&other, budget.limit());
+        assert_eq!(own.large_request_window(), None);
     }
 
     #[test]

@@ -60,6 +60,10 @@ const MAX_STREAM_WINDOW: usize = 1 << 20;
 /// A request that waits for memory holds one window. The budget has room for this many.
 const WINDOWS_PER_BUDGET: usize = 2048;
 
+/// h2 can only enlarge all windows of a connection together. So a large request keeps the usual
+/// window if more streams than this are open.
+const MAX_LARGE_WINDOWS: usize = 16;
+
 /// The flow-control window of a connection, in bytes. The budget runs out before it fills.
 const CONNECTION_WINDOW: u32 = i32::MAX as u32;
 
@@ -144,7 +148,7 @@ pub(super) async fn serve_http2<P: Platform, S: Service>(
     }
 }
 
-/// The window of a stream, unless many requests wait for memory.
+/// The window of a stream, unless a large request has its memory, or many requests wait for theirs.
 fn usual_window(limits: &PortLimits) -> usize {
     let window = limits.resources.map_or(usize::MAX, |it| it.memory_bytes / WINDOWS_PER_BUDGET);
     1 << window.clamp(MIN_STREAM_WINDOW, MAX_STREAM_WINDOW).ilog2()
@@ -235,12 +239,22 @@ impl<P: Platform, S: Service> Http2Connection<P, S> {
 
     fn adjust_window(&mut self, cx: &Context<'_>) {
         let usual = usual_window(&self.client.0.admission.limits);
-        let window = self.account.stream_window(self.window, usual);
+        let window = match self.account.large_request_window() {
+            Some(large) if self.open_streams() <= MAX_LARGE_WINDOWS => {
+                large.max(self.window).clamp(usual, MAX_STREAM_WINDOW)
+            }
+            _ => self.account.stream_window(self.window.min(usual), usual),
+        };
         // h2 refuses a change until the client has acknowledged the last, which wakes this task.
         if window != self.window && self.connection.set_initial_window_size(window as u32).is_ok() {
             self.window = window;
             cx.waker().wake_by_ref();
         }
+    }
+
+    /// Each stream holds one reference to `client`. This struct and [`serve_http2`] hold the other two.
+    fn open_streams(&self) -> usize {
+        Arc::strong_count(&self.client).saturating_sub(2)
     }
 
     /// Reserves the memory that h2 holds outside of any stream's task.

@@ -150,6 +150,52 @@ async fn stalled_streams_leave_the_connection_usable() {
     called.expect("the stalled streams do not block the call").unwrap();
 }
 
+/// Puts 1 MB beside `idle_streams`, twice. Returns how many windows each put has needed.
+async fn windows_for_large_puts(idle_streams: usize) -> [usize; 2] {
+    let mut resources = Resources::default();
+    resources.memory_bytes = 128 << 20;
+    let running = start(&Network::default(), Script { resources, ..Script::default() });
+    running.inputs.wait("listening Ok", 1).await;
+    let socket = running.platform.dial(client_port(0)).await;
+    let mut builder = h2::client::Builder::new();
+    builder.max_send_buffer_size(2 << 20);
+    let (client, connection) = builder.handshake::<_, Bytes>(socket).await.unwrap();
+    tokio::spawn(connection);
+    let open = || {
+        let request = hyper::Request::post(format!("http://member{}", RpcMethod::Put.path()));
+        let request = request.header("content-type", "application/grpc").body(()).unwrap();
+        client.clone().send_request(request, false).unwrap()
+    };
+    let _idle: Vec<_> = (0..idle_streams).map(|_| open()).collect();
+    let mut counts = [0; 2];
+    for count in &mut counts {
+        let (response, mut stream) = open();
+        let mut data = framed(&put("a", vec![0; 1_000_000]));
+        while !data.is_empty() {
+            stream.reserve_capacity(data.len());
+            // The paused clock advances only after both sides have handled all frames.
+            sleep(Duration::from_millis(1)).await;
+            let chunk = data.split_to(stream.capacity().min(data.len()));
+            stream.send_data(chunk, data.is_empty()).unwrap();
+            *count += 1;
+        }
+        let mut body = response.await.unwrap().into_body();
+        body.data().await.expect("the put succeeds").unwrap();
+    }
+    counts
+}
+
+#[tokio::test(start_paused = true)]
+async fn large_request_gets_a_window_of_its_size_until_it_completes() {
+    assert_eq!(windows_for_large_puts(15).await, [2, 2]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn large_request_keeps_the_usual_window_among_many_streams() {
+    let counts = windows_for_large_puts(16).await;
+    assert!(counts.iter().all(|count| *count >= 16), "{counts:?}");
+}
+
 #[tokio::test(start_paused = true)]
 async fn unread_responses_are_dropped_with_their_memory() {
     let running = start_listening().await;
