@@ -60,7 +60,7 @@ impl FindingList {
     /// Reports a process that waits to join. It relays no reports from members with another cluster ID
     /// than its own, so their cluster may well work.
     fn add_joining(&mut self, problem: String) {
-        let remedy = "for the state of the cluster, add the client URL of a member to --endpoints";
+        let remedy = "start the members if they are down, or add their client URLs to --endpoints";
         self.add(Severity::Error, problem, remedy);
         self.quorum_remedy = Some(QuorumRemedy::StartAwaited);
     }

@@ -237,11 +237,20 @@ pub(crate) fn on_status(world: &mut impl Liveness, reading: StatusReading) -> bo
         return false;
     }
     // The operator reads from the top, and cannot act on any other first finding.
-    let first = status.report.findings.first().map(|finding| &finding.remedy);
-    if let Some(remedy) = quorum_remedy(&status).filter(|it| Some(&it.to_string()) == first) {
+    if let Some((remedy, first)) = quorum_remedy(&status).zip(status.report.findings.first())
+        && is_printed(remedy, &first.remedy)
+    {
         apply(world, remedy);
     }
     false
+}
+
+/// Whether `text` tells the operator to apply `remedy`. A waiting process words its own remedy.
+fn is_printed(remedy: &QuorumRemedy, text: &str) -> bool {
+    let is_wait = matches!(remedy, QuorumRemedy::StartAwaited | QuorumRemedy::StartFounders(_));
+    let starts_all =
+        text.starts_with("start the members") || text.ends_with("start all its members");
+    text == remedy.to_string() || is_wait && starts_all
 }
 
 /// Restarts a member whose forced start has failed, and allows the others to start again.
