@@ -72,13 +72,13 @@ excuses! {
     /// A first start is refused, because a lookup has failed or returned wrong records.
     RefusedAfterLookup: 12,
     /// Files are missing until the operator puts them back, so any refusal with a hint passes.
-    RefusedAfterFileLoss: 30,
+    RefusedAfterFileLoss: 10,
     /// `-force-new-cluster` is refused for any reason, and the operator removes the flag.
-    ForceRefused: 25,
+    ForceRefused: 10,
     /// A member has noticed its lost directory, so its rules, health and timers are not checked.
-    DirectoryLost: 35,
+    DirectoryLost: 25,
     /// A member on an undetected older copy has broken a promise, with or without a consequence.
-    BrokenPromise: 5,
+    BrokenPromise: 10,
     /// A transfer has failed more than once for the same damage.
     RepeatedTransferFailure: 5,
     /// Only the fixed allowance covers the entries that a leader has resent.
