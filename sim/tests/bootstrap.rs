@@ -21,6 +21,15 @@ fn deployments_reach_their_outcomes_and_cover_discovery() {
     }
 }
 
+/// Seeds that have found a fault of the product. They lose their meaning if the draws change.
+#[test]
+fn seeds_of_fixed_faults_pass() {
+    // A silent address of an added member kept a young cluster from deciding its version.
+    let seeds = [3_005_748];
+    run_checked(WORLD, seeds.len() as u64, &|at| WORLD.scenario(seeds[at as usize]))
+        .unwrap_or_else(|failure| panic!("{failure}"));
+}
+
 #[test]
 fn seed_reproduces_its_run_with_and_without_a_recording() {
     for scenario in (0..20).map(|seed| WORLD.scenario(seed)) {

@@ -98,6 +98,9 @@ impl Versions {
             return;
         }
         let undecided = cx.state.cluster.version.is_none();
+        if undecided {
+            self.end_poll(cx);
+        }
         let interval = if undecided {
             FAST_POLL_INTERVAL + cx.config.peer_slack() / 2
         } else {
@@ -118,6 +121,14 @@ impl Versions {
             self.poll.calls.insert(fx.http_for(Owner::Versions, request), member.id);
         }
         self.decide_version(cx);
+    }
+
+    /// Counts the pending calls as failed. The fast interval is shorter than their timeout, so a
+    /// silent peer would otherwise prevent every decision.
+    fn end_poll(&mut self, cx: &mut Context) {
+        while let Some(&call) = self.poll.calls.keys().next() {
+            self.handle_response(cx, call, None);
+        }
     }
 
     /// Lowers a cluster version that is above this member's own, as after an import or a migration.
