@@ -180,11 +180,14 @@ impl<'a> Operator<'a> {
         let relevant = |epoch: &Option<(u32, u64)>| {
             epoch.map(|(boot, term)| (boot, if self.expects_elections { 0 } else { term }))
         };
-        let configs = self.world.oracles.committed_log().configurations();
-        let was_removed_late =
-            |host: &usize| self.world.host_states[*host].was_removed_on_request(configs);
         self.world.epochs(&self.hosts).iter().map(relevant).ne(self.epochs.iter().map(relevant))
-            || self.hosts.iter().any(was_removed_late)
+            || self.hosts.iter().any(|host| self.was_removed_late(*host))
+    }
+
+    /// Whether a removal that was pending at the end of the faults has taken effect.
+    fn was_removed_late(&self, host: usize) -> bool {
+        let configs = self.world.oracles.committed_log().configurations();
+        self.world.host_states[host].was_removed_on_request(configs)
     }
 
     /// Whether a leader may retain only a few kilobytes of applied entries.

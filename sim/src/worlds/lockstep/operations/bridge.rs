@@ -17,6 +17,7 @@ use crate::environment::certificates::Certificates;
 use crate::environment::members::peer_url;
 use crate::options::Options;
 use crate::report::Violation;
+use crate::report::excuses::Excuse;
 use crate::worlds::lockstep::border::RemoteCall;
 use crate::worlds::lockstep::http::{not_found, request_head, to_response};
 use crate::worlds::lockstep::{MS, PeerAddr, Process, World};
@@ -110,10 +111,17 @@ impl Operator<'_> {
             let links = self.world.hosts[host].running.iter().flat_map(|running| &running.peers);
             let peers = links.filter_map(|it| Some(PeerAddr { peer: it.peer, host: it.host? }));
             for to in Vec::from_iter(peers.filter(|it| remote_hosts.contains(&it.host))) {
-                if self.dial(process, to, other.world) == Some(true) {
-                    let detail = format!("n{} accepts a stream from the stranger n{host}", to.host);
-                    return Err(self.violation(detail));
+                if self.dial(process, to, other.world) != Some(true) {
+                    continue;
                 }
+                // The clone of a removed member starts, to learn of its removal. A process that was
+                // removed before it cannot know of that, and has no place to give.
+                if other.was_removed_late(to.host) {
+                    other.world.stats.excuse(Excuse::OperationsDisturbed);
+                    continue;
+                }
+                let detail = format!("n{} accepts a stream from the stranger n{host}", to.host);
+                return Err(self.violation(detail));
             }
         }
         Ok(())
