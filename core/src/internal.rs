@@ -27,7 +27,7 @@ mod task_failure;
 mod timer;
 
 pub use crate::base::command_line::quote as shell_quote;
-pub use crate::base::failure::MembershipConflict;
+pub use crate::base::failure::FailureKind;
 pub use crate::base::http::call_error::{CallError, CallErrorKind};
 pub use crate::base::links::StreamDirection;
 pub use crate::base::phase::Phase;
@@ -49,7 +49,7 @@ pub use crate::storage::wal::unreadable::mark_unreadable_log_end;
 pub use audit_quota::{AuditClass, AuditQuota};
 pub use defragment::is_defragmented;
 pub(crate) use effects::Effects;
-pub use exit::{Exit, FailureKind, StopCause};
+pub use exit::{Exit, FailureCause, StopCause};
 pub use host::{DiskSpace, HostSyscalls, detect_provenance, locate_data, probe_host};
 pub use image::{IMAGE_VOLUME_VARIABLE, check_image_volume};
 pub use input::Input;

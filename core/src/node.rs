@@ -34,6 +34,7 @@ pub use inspect::Inspection;
 
 use self::boot::Boot;
 use crate::base::disk::{DiskOps, Ticket};
+use crate::base::failure::FailureKind;
 use crate::base::id::LogOwner;
 use crate::base::owner::Owner;
 use crate::base::time::Now;
@@ -52,6 +53,7 @@ pub struct Node {
     ops: DiskOps,
     last_call: u64,
     failed_tasks: FailedTasks,
+    failure_kind: Option<FailureKind>,
     /// Whether there is work for the next wake.
     dirty: bool,
 }
@@ -79,6 +81,7 @@ impl Node {
             ops: DiskOps::default(),
             last_call: 0,
             failed_tasks: FailedTasks::default(),
+            failure_kind: None,
             dirty: true,
         }
     }

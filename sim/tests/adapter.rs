@@ -5,24 +5,10 @@ use std::cell::Cell;
 use quorate_core::Node;
 use quorate_core::base::note::Note;
 use quorate_core::base::time::Now;
-use quorate_core::internal::{
-    Exit, FailureKind, Input, MembershipConflict, Notice, Output, OutputDecoder, StopCause,
-};
+use quorate_core::internal::{Exit, Input, Notice, Output, OutputDecoder, StopCause};
 use sim::scenario::Scenario;
 use sim::worlds::lockstep::{self, NodeWrapper};
 use sim::worlds::{WorldKind, migration};
-
-/// A released refusal has no kind, so its words must supply one. Equal runs show that both agree.
-const CONFLICTS: &[(&str, MembershipConflict)] = &[
-    ("has already been bootstrapped", MembershipConflict::AlreadyBootstrapped),
-    ("had another data directory", MembershipConflict::ReplacedDirectory),
-    ("but -name", MembershipConflict::SwappedDirectory),
-    ("is no longer in cluster", MembershipConflict::NoLongerMember),
-    ("error validating peerURLs", MembershipConflict::OtherMembers),
-    ("conflicting cluster ID", MembershipConflict::OtherCluster),
-    ("formed a second cluster", MembershipConflict::SecondCluster),
-    ("cannot fetch cluster info", MembershipConflict::NoCluster),
-];
 
 thread_local! {
     /// The snapshots for etcd that have passed through the adapter.
@@ -62,11 +48,9 @@ impl NodeWrapper for ReleasedInterface {
             {
                 *cause = StopCause::NotReadmitted;
             }
-            if let Output::Halt(Exit::Refused(refusal, kind)) = output
-                && let Some((_, conflict)) =
-                    CONFLICTS.iter().find(|it| refusal.message.contains(it.0))
-            {
-                *kind = FailureKind::Conflict(*conflict);
+            // Only the oracles need the kind. The need for a replacement must survive the adapter.
+            if let Output::Halt(Exit::Refused(_, cause)) = output {
+                cause.kind = node.failure_kind().expect("the node has refused");
             }
         }
         let snapshots = out[before..].iter().filter(|it| matches!(it, Output::SendSnapshot(_)));

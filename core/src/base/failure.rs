@@ -1,6 +1,6 @@
 //! A failure before it is worded: its kind, its remedy, and the files that it concerns.
 //!
-//! Decoders and loaders return a [`Failure`]. Decisions read its kind. The operator gets a
+//! Decoders and loaders return a [`Failure`]. Decisions read its defect. The operator gets a
 //! [`Refusal`], which is rendered once, by code that knows the layout of the data directory.
 
 use alloc::string::String;
@@ -113,9 +113,12 @@ impl Remedy {
     }
 }
 
-/// How a process and its cluster disagree about the membership.
+/// Which refusal a failure is, so that the simulator need not read its message.
+///
+/// The kind never decides what happens to the data. A file with a wrong magic number, for example,
+/// counts as damage only in some situations.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum MembershipConflict {
+pub enum FailureKind {
     /// The member has run before, but its directory is empty.
     AlreadyBootstrapped,
     /// The peers know the member with another data directory.
@@ -132,6 +135,52 @@ pub enum MembershipConflict {
     SecondCluster,
     /// No member of the cluster to be joined responds.
     NoCluster,
+    /// The member list lacks this member, has other URLs for it, or has a duplicate URL.
+    InvalidList,
+    /// The discovery service gives this process no usable member list.
+    Discovery,
+    /// The SRV records stay incomplete, or keep differing between the members.
+    SrvTimeout,
+    /// `quorate join` finds no usable endpoint, is rejected, or finds its place taken.
+    Enrollment,
+    /// The cluster to be joined has agreed on an unsupported version.
+    UnsupportedClusterVersion,
+    /// A member of that cluster runs an unsupported release, or no member reports its release.
+    IncompatiblePeers,
+    /// `-force-new-cluster` is unsafe, or finds no member in the directory.
+    ForceRefused,
+    /// The identity file is damaged.
+    DamagedIdentity,
+    /// A log segment has no valid header.
+    DamagedLogHeader,
+    /// A durable record of the log is damaged.
+    DamagedLog,
+    /// The directory has a log, but no identity file.
+    MissingIdentity,
+    /// The member has had a log, but has none now.
+    MissingLog,
+    /// A segment in the middle of the log is missing.
+    MissingLogSegment,
+    /// The log has reached further before.
+    MissingLogEnd,
+    /// No snapshot that the log needs can be read.
+    MissingSnapshot,
+    /// Parts of the log contradict their file names, each other, or the snapshot.
+    InconsistentLog,
+    /// A later release of Quorate wrote a file.
+    LaterFormat,
+    /// The directory has data of etcd that this start cannot take over.
+    EtcdDirectory,
+    /// A takeover finds no data of etcd.
+    NoEtcdData,
+    /// A takeover finds that etcd still runs.
+    EtcdRunning,
+    /// A takeover finds a raised alarm.
+    EtcdAlarm,
+    /// A takeover finds a peer that is unreachable, or a learner.
+    PeerNotReady,
+    /// Any other failure.
+    Other,
 }
 
 /// Why a node cannot start or continue.
@@ -140,7 +189,7 @@ pub(crate) struct Failure {
     pub(crate) message: Text,
     /// `None` if no decision depends on the cause. The hints then include the remedy.
     defect: Option<Defect>,
-    pub(crate) conflict: Option<MembershipConflict>,
+    pub(crate) kind: FailureKind,
     /// The hints that precede the remedy of the defect.
     hints: Vec<Text>,
     /// The hints that follow it, the safest first.
@@ -155,16 +204,11 @@ impl Failure {
         Self {
             message: message.into(),
             defect: None,
-            conflict: None,
+            kind: FailureKind::Other,
             hints,
             alternatives,
             is_syntax_error: false,
         }
-    }
-
-    /// Adds the kind to a refusal, whose released type has no field for it.
-    pub(crate) fn conflicting(refusal: Refusal, conflict: MembershipConflict) -> Self {
-        Self { conflict: Some(conflict), ..Self::from(refusal) }
     }
 
     /// Creates a failure because of [damaged](Defect::Damaged) data.
@@ -175,6 +219,12 @@ impl Failure {
     #[must_use]
     pub(crate) const fn with_defect(mut self, defect: Defect) -> Self {
         self.defect = Some(defect);
+        self
+    }
+
+    #[must_use]
+    pub(crate) const fn with_kind(mut self, kind: FailureKind) -> Self {
+        self.kind = kind;
         self
     }
 
@@ -229,6 +279,13 @@ impl Failure {
     /// This is no `From`, because `?` would then drop the defect unnoticed.
     pub(crate) fn into_refusal(self) -> Refusal {
         self.render(&|path| path.into())
+    }
+}
+
+impl Refusal {
+    /// Adds the kind, for which this released type has no field.
+    pub(crate) fn with_kind(self, kind: FailureKind) -> Failure {
+        Failure::from(self).with_kind(kind)
     }
 }
 

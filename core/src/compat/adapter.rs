@@ -336,8 +336,8 @@ impl From<Exit> for internal::Exit {
             // Only a removed member logs lines when it stops.
             Exit::Stopped { .. } => Self::Stopped(StopCause::Removed),
             Exit::Refused(refusal) => {
-                let kind = super::failure::kind_of(&refusal);
-                Self::Refused(refusal, kind)
+                let cause = super::failure::cause_of(&refusal);
+                Self::Refused(refusal, cause)
             }
             Exit::Fault(refusal) => Self::Fault(refusal),
         }

@@ -11,7 +11,7 @@ use crate::base::error::Refusal;
 use crate::base::failure::{Failure, Remedy};
 use crate::base::id::{LogId, MemberId};
 use crate::discovery::Registration;
-use crate::internal::FailureKind;
+use crate::internal::{FailureCause, FailureKind};
 use crate::raft::{Entry, Snapshot};
 use crate::state::cluster::boots::KnownPeer;
 use crate::state::cluster::identity::Identity;
@@ -22,13 +22,10 @@ use crate::storage::{peers, snap};
 
 const TWO_LAYOUTS: &str = "it has data of Quorate both in member and beside it";
 
-/// A released refusal has no kind, so the kind must be inferred from its hints.
-pub(super) fn kind_of(refusal: &Refusal) -> FailureKind {
-    if refusal.hints.iter().any(|hint| hint == Remedy::ReplaceMember.text()) {
-        FailureKind::DamagedData
-    } else {
-        FailureKind::Other
-    }
+/// A released refusal has no cause. Its hints show the only part that a decision depends on.
+pub(super) fn cause_of(refusal: &Refusal) -> FailureCause {
+    let needs_replacement = refusal.hints.iter().any(|hint| hint == Remedy::ReplaceMember.text());
+    FailureCause { kind: FailureKind::Other, needs_replacement }
 }
 
 /// This error reaches the node through a platform, which can only pass on a released `DiskError`.

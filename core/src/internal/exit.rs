@@ -1,7 +1,7 @@
 //! Why a node halts.
 
 use crate::base::error::Refusal;
-use crate::base::failure::{Failure, MembershipConflict, Remedy};
+use crate::base::failure::{Failure, FailureKind, Remedy};
 use crate::storage::layout::DirLayout;
 
 /// The reason why a node has halted.
@@ -10,7 +10,7 @@ pub enum Exit {
     /// Nothing has failed: status 0.
     Stopped(StopCause),
     /// The node refuses to start or to continue: status 1, or 2 for a malformed command line.
-    Refused(Refusal, FailureKind),
+    Refused(Refusal, FailureCause),
     /// A write or sync failed, or an invariant is broken: status 70.
     Fault(Refusal),
 }
@@ -27,15 +27,13 @@ pub enum StopCause {
     NotReadmitted,
 }
 
-/// The kind of a failure. Decisions depend on it, never on the text for the operator.
+/// The cause of a refusal. Decisions depend on it, never on the text for the operator.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum FailureKind {
-    /// A file of the data directory is damaged, missing or unreadable, so the member must be replaced.
-    DamagedData,
-    /// The process does not fit the membership of its cluster.
-    Conflict(MembershipConflict),
-    /// Any other cause.
-    Other,
+pub struct FailureCause {
+    /// Which refusal it is.
+    pub kind: FailureKind,
+    /// Whether the member must be replaced, because a file is damaged, missing or unreadable.
+    pub needs_replacement: bool,
 }
 
 impl Exit {
@@ -44,22 +42,18 @@ impl Exit {
 
     /// The exit for a refusal that says nothing about the stored data.
     pub const fn refused(refusal: Refusal) -> Self {
-        Self::Refused(refusal, FailureKind::Other)
+        Self::refused_as(refusal, FailureKind::Other)
     }
 
-    pub(crate) const fn conflicting(refusal: Refusal, conflict: MembershipConflict) -> Self {
-        Self::Refused(refusal, FailureKind::Conflict(conflict))
+    pub(crate) const fn refused_as(refusal: Refusal, kind: FailureKind) -> Self {
+        Self::Refused(refusal, FailureCause { kind, needs_replacement: false })
     }
 
     /// The exit for a failure, with the real paths of the files that it names.
     pub(crate) fn failed(failure: Failure, layout: DirLayout) -> Self {
-        let kind = match failure.remedy() {
-            Some(Remedy::ReplaceMember) => FailureKind::DamagedData,
-            Some(Remedy::UpgradeForEtcd) | None => {
-                failure.conflict.map_or(FailureKind::Other, FailureKind::Conflict)
-            }
-        };
-        Self::Refused(failure.render(&|path| layout.path(path)), kind)
+        let needs_replacement = failure.remedy() == Some(Remedy::ReplaceMember);
+        let cause = FailureCause { kind: failure.kind, needs_replacement };
+        Self::Refused(failure.render(&|path| layout.path(path)), cause)
     }
 
     /// The exit status of the process.

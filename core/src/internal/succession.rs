@@ -2,7 +2,7 @@
 
 use alloc::boxed::Box;
 
-use super::exit::{Exit, FailureKind, StopCause};
+use super::exit::{Exit, StopCause};
 use crate::config::{ClusterState, Config, MemberSource, ProxyMode, RejoinCause};
 use crate::state::cluster::list::InitialCluster;
 
@@ -67,7 +67,7 @@ pub(crate) fn successor_config(config: &Config, exit: &Exit, entropy: [u8; 32]) 
     let is_automatic = config.auto_join_token().is_some();
     let cause = match exit {
         Exit::Stopped(StopCause::Removed) => RejoinCause::Removed,
-        Exit::Refused(_, FailureKind::DamagedData) if is_automatic => RejoinCause::Damaged,
+        Exit::Refused(_, cause) if cause.needs_replacement && is_automatic => RejoinCause::Damaged,
         _ => return None,
     };
     let has_peers = |list: &str| {
@@ -88,6 +88,7 @@ mod tests {
     use super::*;
     use crate::base::error::Refusal;
     use crate::config::Settings;
+    use crate::internal::{FailureCause, FailureKind};
 
     const REMOVED: Exit = Exit::Stopped(StopCause::Removed);
 
@@ -105,7 +106,8 @@ mod tests {
 
     #[test]
     fn successors_end_at_a_refusal_or_a_stop() {
-        let damaged = || Exit::Refused(Refusal::new("damaged"), FailureKind::DamagedData);
+        let cause = FailureCause { kind: FailureKind::DamagedLog, needs_replacement: true };
+        let damaged = || Exit::Refused(Refusal::new("damaged"), cause);
         let rejected = Exit::Stopped(StopCause::NotReadmitted);
         assert_eq!(last_exit(&[damaged(), REMOVED, REMOVED], false), None);
         assert_eq!(last_exit(&[REMOVED, damaged()], false), Some(damaged()));

@@ -15,6 +15,7 @@ use alloc::vec::Vec;
 use serde::Deserialize;
 
 use crate::base::error::Refusal;
+use crate::base::failure::{Failure, FailureKind};
 use crate::base::http::{Call, CallResponse};
 use crate::base::id::CallId;
 use crate::base::member::Member;
@@ -93,7 +94,7 @@ impl VersionCheck {
         now: Instant,
         call: CallId,
         result: Result<CallResponse, String>,
-    ) -> Result<VersionStatus, Refusal> {
+    ) -> Result<VersionStatus, Failure> {
         let Some((peer, ())) = self.poll.finish(call) else { return Ok(VersionStatus::Waiting) };
         let url = self.poll.peers()[&peer].clone();
         match result.and_then(|response| parse_versions(&response)) {
@@ -118,7 +119,8 @@ impl VersionCheck {
         if let Some((url, version)) =
             self.decided.iter().find(|(_, version)| !is_supported(*version))
         {
-            return Err(incompatible().hint(format!("{url} reports {version}")));
+            let failure = incompatible().with_kind(FailureKind::UnsupportedClusterVersion);
+            return Err(failure.hint(format!("{url} reports {version}")));
         }
         if !self.decided.is_empty() {
             return Ok(VersionStatus::Compatible);
@@ -134,7 +136,7 @@ impl VersionCheck {
                 return Ok(VersionStatus::Compatible);
             }
             let causes = core::mem::take(&mut self.errors);
-            return Err(causes.into_iter().fold(incompatible(), Refusal::hint));
+            return Err(causes.into_iter().fold(incompatible(), Failure::hint));
         }
         self.poll.schedule_round(now);
         Ok(VersionStatus::Waiting)
@@ -156,7 +158,7 @@ impl VersionCheck {
     }
 
     /// Refuses an etcd that is too new. A member that reports an old version may be a booting one.
-    fn check_servers(&self) -> Result<(), Refusal> {
+    fn check_servers(&self) -> Result<(), Failure> {
         let incompatibility = match self.migration_version() {
             Some(_) => Version::migration_incompatibility,
             None => Version::incompatibility,
@@ -167,9 +169,10 @@ impl VersionCheck {
     }
 }
 
-fn incompatible() -> Refusal {
+fn incompatible() -> Failure {
     Refusal::new("incompatible with current running cluster")
         .hint(format!("this member can join clusters of version {MIN_VERSION} to {MAX_VERSION}"))
+        .with_kind(FailureKind::IncompatiblePeers)
 }
 
 /// The body of `/version`.
@@ -243,9 +246,8 @@ mod tests {
             for (call, body) in (calls + 1 - bodies.len() as u64..).zip(bodies) {
                 let body = bytes::Bytes::from_static(body.as_bytes());
                 let response = CallResponse { status: 200, headers: Vec::new(), body };
-                if versions.handle_response(now, CallId(call), Ok(response))?
-                    == VersionStatus::Compatible
-                {
+                let status = versions.handle_response(now, CallId(call), Ok(response));
+                if status.map_err(Failure::into_refusal)? == VersionStatus::Compatible {
                     return Ok(versions.migration_version());
                 }
             }

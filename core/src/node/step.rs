@@ -9,6 +9,7 @@ use super::early_requests::{self, EarlyRequests};
 use super::proxy::Proxy;
 use super::replica::Replica;
 use super::{Node, NodePhase};
+use crate::base::failure::FailureKind;
 use crate::base::time::{Duration, Instant, Now};
 use crate::base::tls::TlsRole;
 use crate::config::Config;
@@ -67,8 +68,17 @@ impl Node {
             if let NodePhase::Running(replica) = previous {
                 self.phase = NodePhase::Halted(Some(replica));
             }
+            if let Exit::Refused(_, cause) = &exit {
+                self.failure_kind = Some(cause.kind);
+            }
             out.push(Output::Halt(exit));
         }
+    }
+
+    /// The kind of the refusal with which the node has halted. A released exit cannot carry it.
+    #[doc(hidden)]
+    pub const fn failure_kind(&self) -> Option<FailureKind> {
+        self.failure_kind
     }
 
     /// Like [`deadline`](Self::deadline), with the [internal](crate::internal) type.

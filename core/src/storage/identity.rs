@@ -8,7 +8,7 @@ use alloc::vec::Vec;
 
 use super::disk_state::IDENTITY;
 use crate::base::disk::{AtomicWrite, DiskOps, SmallFile};
-use crate::base::failure::Failure;
+use crate::base::failure::{Failure, FailureKind};
 use crate::state::cluster::boots::BootHistory;
 use crate::state::cluster::identity::{Identity, Incarnation};
 
@@ -34,15 +34,18 @@ impl Identity {
     /// The file has a newer format, or is damaged.
     pub(crate) fn try_next(before: Option<&[u8]>, entropy: &[u8; 32]) -> Result<Self, Failure> {
         let Some(file) = before else { return Ok(Self::first(entropy)) };
-        let content = MIGRATING_FILE.try_decode(file)?;
+        let damaged = || FILE.damage().with_kind(FailureKind::DamagedIdentity);
+        let content = MIGRATING_FILE
+            .try_decode(file)
+            .map_err(|failure| if failure.is_damage() { damaged() } else { failure })?;
         let (incarnation, rest) =
-            content.split_first_chunk::<INCARNATION_LEN>().ok_or_else(|| FILE.damage())?;
+            content.split_first_chunk::<INCARNATION_LEN>().ok_or_else(damaged)?;
         let incarnation = Incarnation::from_bytes(*incarnation);
         // Version 1 stores only the incarnation.
         let Some((data_lost, boots)) = rest.split_first() else {
             return Ok(Self { incarnation, boots: BootHistory::first(entropy), behind: false });
         };
-        let boots = boots.try_into().map(BootHistory::from_bytes).map_err(|_| FILE.damage())?;
+        let boots = boots.try_into().map(BootHistory::from_bytes).map_err(|_| damaged())?;
         Ok(Self { incarnation, boots: boots.next(entropy), behind: *data_lost != 0 })
     }
 

@@ -2,6 +2,8 @@
 //!
 //! It knows outcomes, and none of the rules that lead to them. No process may ever have another
 //! outcome, and once the faults have stopped, each must reach its own.
+//!
+//! This oracle matches refusals by text, because the guide's literal messages are part of the contract.
 
 mod error_cases;
 mod ids;

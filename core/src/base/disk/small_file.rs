@@ -7,7 +7,7 @@ use alloc::format;
 use bytes::{BufMut as _, Bytes, BytesMut};
 
 use super::{AtomicWrite, DiskOps};
-use crate::base::failure::{Failure, Text};
+use crate::base::failure::{Failure, FailureKind, Text};
 
 /// One kind of small file.
 #[derive(Clone, Copy, Debug)]
@@ -52,7 +52,8 @@ impl SmallFile {
                  only formats up to {}",
                 self.version
             ))
-            .hint("start the newer version of quorate that wrote it"));
+            .hint("start the newer version of quorate that wrote it")
+            .with_kind(FailureKind::LaterFormat));
         }
         Ok(content)
     }

@@ -17,8 +17,7 @@ use super::survey::joiner::{Joiner, Locator};
 use super::survey::restart::{Forcer, Restarter};
 use super::survey::{Role, Survey, SurveySettings};
 use super::{Boot, BootResult, changed_peer_urls, refusals};
-use crate::base::error::Refusal;
-use crate::base::failure::{Failure, MembershipConflict};
+use crate::base::failure::{Failure, FailureKind};
 use crate::base::time::Instant;
 use crate::config::FormPolicy;
 use crate::internal::{Effects, Notice, Output};
@@ -78,9 +77,9 @@ impl Boot {
         now: Instant,
         list: InitialCluster,
         name: &str,
-    ) -> Result<BootStage, Refusal> {
+    ) -> Result<BootStage, Failure> {
         // The token does not matter here: the cluster has assigned the IDs already.
-        list.check(name, "")?;
+        list.try_check(name, "")?;
         let joiner = Joiner::new(name, Locator::Listed(list), self.incarnation());
         self.begin_survey(now, Role::Joiner(joiner));
         Ok(BootStage::Joining)
@@ -116,7 +115,7 @@ impl Boot {
         now: Instant,
         stored: &StoredMember,
         loaded: LoadedMember,
-    ) -> Result<BootStage, Refusal> {
+    ) -> Result<BootStage, Failure> {
         let force = ForceNewCluster::prepare(&self.config, loaded, stored.roster_after_reset())?;
         let is_duplicate =
             self.origin.as_ref().is_some_and(|it| matches!(it.kind, OriginKind::Duplicate(_)));
@@ -297,16 +296,14 @@ fn failure_of(survey: &Survey, cause: RefusalCause) -> Failure {
     let refusal = survey.describe_refusal(cause);
     let has_list =
         matches!(&survey.role, Role::Joiner(it) if matches!(it.locator, Locator::Listed(_)));
-    let conflict = match cause {
-        RefusalCause::DataLost(_) => MembershipConflict::AlreadyBootstrapped,
-        RefusalCause::OtherCluster(_) => MembershipConflict::OtherCluster,
-        RefusalCause::NotListed(_) if has_list => MembershipConflict::OtherMembers,
-        RefusalCause::NotListed(_) => MembershipConflict::NoLongerMember,
-        RefusalCause::NoCluster => MembershipConflict::NoCluster,
-        RefusalCause::AlreadyRunning
-        | RefusalCause::PeersHaveQuorum(_)
-        | RefusalCause::PeerForced
-        | RefusalCause::StillMember => return refusal.into(),
+    let kind = match cause {
+        RefusalCause::DataLost(_) => FailureKind::AlreadyBootstrapped,
+        RefusalCause::OtherCluster(_) => FailureKind::OtherCluster,
+        RefusalCause::NotListed(_) if has_list => FailureKind::OtherMembers,
+        RefusalCause::NotListed(_) => FailureKind::NoLongerMember,
+        RefusalCause::NoCluster => FailureKind::NoCluster,
+        RefusalCause::PeersHaveQuorum(_) | RefusalCause::PeerForced => FailureKind::ForceRefused,
+        RefusalCause::AlreadyRunning | RefusalCause::StillMember => FailureKind::Other,
     };
-    Failure::conflicting(refusal, conflict)
+    refusal.with_kind(kind)
 }

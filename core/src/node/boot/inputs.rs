@@ -17,7 +17,7 @@ use super::{Boot, BootResult, optional_file, refusals, table};
 use crate::base::disk::{DiskError, Op, OpOutput, OpResult, Ticket};
 use crate::base::dns;
 use crate::base::error::Refusal;
-use crate::base::failure::{Failure, MembershipConflict};
+use crate::base::failure::{Failure, FailureKind};
 use crate::base::http::CallResponse;
 use crate::base::http::call_error::CallError;
 use crate::base::id::CallId;
@@ -262,7 +262,7 @@ impl Boot {
         let is_unchanged = match (&found, &path) {
             (ProbeResult::Etcd(source), BootPath::TakeOver(plan)) => *source == plan.source,
             (ProbeResult::Etcd(_), _) => false,
-            (ProbeResult::Dir(disk), _) => match (table::decide(disk, &self.config)?, &path) {
+            (ProbeResult::Dir(disk), _) => match (table::try_decide(disk, &self.config)?, &path) {
                 (
                     BootPlan::First(_),
                     BootPath::Form(_)
@@ -466,7 +466,7 @@ fn check_origin(
     match &origin.kind {
         OriginKind::Duplicate(clusters) if !config.force_new_cluster => {
             let refusal = refusals::duplicate_cluster(clusters, config);
-            Err(Failure::conflicting(refusal, MembershipConflict::SecondCluster))
+            Err(refusal.with_kind(FailureKind::SecondCluster))
         }
         _ => Ok(Some(origin)),
     }

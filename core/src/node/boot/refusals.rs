@@ -5,7 +5,7 @@ use alloc::string::String;
 
 use crate::base::disk::{DiskError, DiskErrorKind};
 use crate::base::error::Refusal;
-use crate::base::failure::{Failure, Remedy, Text};
+use crate::base::failure::{Failure, FailureKind, Remedy, Text};
 use crate::base::id::{LogOwner, MemberId};
 use crate::base::member::Member;
 use crate::base::units::format_bytes;
@@ -72,7 +72,7 @@ pub(crate) fn duplicate_cluster(clusters: &DuplicateCluster, config: &Config) ->
 }
 
 /// `-force-new-cluster` is set, but this member is not in the `cluster` that its log describes.
-pub(super) fn not_a_member(local: MemberId, cluster: &Cluster, dir: &str) -> Refusal {
+pub(super) fn not_a_member(local: MemberId, cluster: &Cluster, dir: &str) -> Failure {
     let refusal = Refusal::new(format!("-force-new-cluster: member {local} is not in its cluster"));
     let refusal = if cluster.removed.contains(&local) {
         refusal.hint(format!(
@@ -87,6 +87,7 @@ pub(super) fn not_a_member(local: MemberId, cluster: &Cluster, dir: &str) -> Ref
     refusal
         .hint("nothing was changed; use the data of another member")
         .hint("to start this member as it is, omit -force-new-cluster")
+        .with_kind(FailureKind::ForceRefused)
 }
 
 impl From<ListenError> for Refusal {
@@ -160,12 +161,14 @@ pub(super) fn no_identity(config: &Config) -> Failure {
         ))
         .hint("use a different -wal-dir for each member; nothing was changed")
         .hint("if the log is etcd's, import it into new directories: see 'quorate import'")
-        .hint("if the log belongs to this member, its -data-dir is missing or elsewhere");
+        .hint("if the log belongs to this member, its -data-dir is missing or elsewhere")
+        .with_kind(FailureKind::MissingIdentity);
     }
     let file = Text::from("the file ").then_file(disk_state::IDENTITY);
     Failure::new(file.then(format!(" in the data directory {dir} is missing")))
         .hint("the directory has a log, so the file was lost; nothing was changed")
         .hint("restore it from a copy, or replace this member")
+        .with_kind(FailureKind::MissingIdentity)
 }
 
 /// The data directory has a member or proxy of Quorate, and the `etcd` entries with etcd's data.
@@ -236,10 +239,11 @@ pub(super) fn unusable_restore(dir: &str, cause: Failure) -> Failure {
 }
 
 /// etcd has locked the database that a migration would read.
-pub(super) fn etcd_is_running(dir: &str, error: &DiskError) -> Refusal {
+pub(super) fn etcd_is_running(dir: &str, error: &DiskError) -> Failure {
     Refusal::new(format!("-migrate-from-etcd: etcd is still running on {dir}"))
         .hint(error.message.clone())
         .hint("stop etcd, and keep its service from starting it again; nothing was changed")
+        .with_kind(FailureKind::EtcdRunning)
 }
 
 /// A migration needs more bytes than the disk has `free`.

@@ -8,6 +8,7 @@ use alloc::string::String;
 
 use crate::base::command_line::quote;
 use crate::base::error::Refusal;
+use crate::base::failure::{Failure, FailureKind};
 use crate::config::{Bootstrap, Config, MemberSource, ProxyMode};
 use crate::storage::disk_state::DiskState;
 // The short names keep the columns of `TABLE` narrow.
@@ -136,6 +137,11 @@ pub const TABLE: [[BootAction; 8]; 6] = [
 /// # Errors
 /// The decision table refuses the start. The directory has not been changed.
 pub fn decide(disk: &DiskState, config: &Config) -> Result<BootPlan, Refusal> {
+    try_decide(disk, config).map_err(Failure::into_refusal)
+}
+
+/// Like [`decide`], with the kind of the failure.
+pub(super) fn try_decide(disk: &DiskState, config: &Config) -> Result<BootPlan, Failure> {
     let bootstrap = config.bootstrap();
     let column = column(config, &bootstrap);
     match (cell(row(disk, config), column), bootstrap) {
@@ -143,10 +149,10 @@ pub fn decide(disk: &DiskState, config: &Config) -> Result<BootPlan, Refusal> {
             Ok(BootPlan::First(Box::new(first)))
         }
         // A new proxy needs the bootstrap flags to find its cluster.
-        (Proxy, Err(refusal)) if *disk != DiskState::Proxy => Err(refusal),
+        (Proxy, Err(refusal)) if *disk != DiskState::Proxy => Err(refusal.into()),
         (Proxy, _) => Ok(BootPlan::Proxy),
         (Restart | Force, _) => Ok(BootPlan::Restart),
-        (Flags, Err(refusal)) => Err(refusal),
+        (Flags, Err(refusal)) => Err(refusal.into()),
         (cell, _) => Err(refusal(cell, disk, config)),
     }
 }
@@ -184,7 +190,7 @@ fn column(config: &Config, bootstrap: &Result<Bootstrap, Refusal>) -> StartMode 
     }
 }
 
-fn refusal(cell: BootAction, disk: &DiskState, config: &Config) -> Refusal {
+fn refusal(cell: BootAction, disk: &DiskState, config: &Config) -> Failure {
     let dir = &config.data_dir;
     match (cell, disk) {
         (Beside, _) => {
@@ -199,6 +205,7 @@ fn refusal(cell: BootAction, disk: &DiskState, config: &Config) -> Refusal {
                 quote(dir)
             ))
             .hint(format!("to start without the etcd data, use -data-dir {}", quote(dir)))
+            .into()
         }
         (Etcd, DiskState::Etcd(entries)) => {
             let takeover = match config.migrates_from_etcd() {
@@ -214,6 +221,7 @@ fn refusal(cell: BootAction, disk: &DiskState, config: &Config) -> Refusal {
                 .hint(takeover)
                 .hint(format!("{IMPORT_HINT}: {import}"))
                 .hint("to start without it, use another -data-dir (or ETCD_DATA_DIR)")
+                .with_kind(FailureKind::EtcdDirectory)
         }
         (_, disk) => {
             let found = if *disk == DiskState::Proxy { "belongs to a proxy" } else { "is empty" };
@@ -221,6 +229,7 @@ fn refusal(cell: BootAction, disk: &DiskState, config: &Config) -> Refusal {
                 .hint(format!("the data directory {dir} {found}"))
                 .hint("if the data is in another directory, use that -data-dir")
                 .hint("to form a new cluster without data, omit -force-new-cluster")
+                .with_kind(FailureKind::ForceRefused)
         }
     }
 }

@@ -14,7 +14,7 @@ use crate::base::note::Note;
 use crate::base::repair::RepairEvent;
 use crate::base::time::{Duration, Instant, Now, WallTime};
 use crate::config::{Config, Settings};
-use crate::internal::{Exit, FailureKind, Input, Notice, Output};
+use crate::internal::{Exit, FailureCause, FailureKind, Input, Notice, Output};
 use crate::node::Node;
 use crate::state::cluster::identity::Nonce;
 use crate::state::cluster::json;
@@ -95,11 +95,15 @@ fn damage(disk: &mut MockDisk, path: &str) {
     disk.add_durable(path, b"damaged");
 }
 
-fn refusal(settings: Settings, layout: DirLayout, disk: &mut MockDisk) -> (Refusal, FailureKind) {
+fn refusal(settings: Settings, layout: DirLayout, disk: &mut MockDisk) -> (Refusal, FailureCause) {
     match run(settings, layout, disk) {
-        (_, Some(Exit::Refused(refusal, kind))) => (refusal, kind),
+        (_, Some(Exit::Refused(refusal, cause))) => (refusal, cause),
         other => panic!("the start is not refused: {other:?}"),
     }
+}
+
+const fn damage_of(kind: FailureKind) -> FailureCause {
+    FailureCause { kind, needs_replacement: true }
 }
 
 /// Damages the first file of the log, and returns its name.
@@ -119,9 +123,9 @@ fn damaged_identity_of_a_single_member_is_named_by_its_real_path() {
     for (layout, root) in LAYOUTS {
         let mut disk = used_disk(layout);
         damage(&mut disk, IDENTITY);
-        let (refusal, kind) = refusal(Settings::new(), layout, &mut disk);
+        let (refusal, cause) = refusal(Settings::new(), layout, &mut disk);
         let message = format!("the file {root}/identity in the data directory is damaged");
-        assert_eq!((refusal.message, kind), (message, FailureKind::DamagedData));
+        assert_eq!((refusal.message, cause), (message, damage_of(FailureKind::DamagedIdentity)));
     }
 }
 
@@ -151,9 +155,9 @@ fn damaged_file_of_a_first_start_is_named_by_its_real_path() {
     ] {
         let mut disk = MockDisk::default();
         damage(&mut disk, path);
-        let (refusal, kind) = refusal(settings, DirLayout::Member, &mut disk);
+        let (refusal, cause) = refusal(settings, DirLayout::Member, &mut disk);
         let message = format!("the file {real_path} in the data directory is damaged");
-        assert_eq!((refusal.message, kind), (message, FailureKind::DamagedData));
+        assert_eq!((refusal.message, cause), (message, damage_of(FailureKind::Other)));
     }
 }
 
@@ -162,9 +166,9 @@ fn damaged_log_is_named_by_its_real_path_before_the_remedies() {
     for (layout, root) in LAYOUTS {
         let mut disk = used_disk(layout);
         let name = damage_log(&mut disk);
-        let (refusal, kind) = refusal(Settings::new(), layout, &mut disk);
+        let (refusal, cause) = refusal(Settings::new(), layout, &mut disk);
         let message = format!("{root}/wal/{name}: the header of the segment is damaged");
-        assert_eq!((&refusal.message, kind), (&message, FailureKind::DamagedData));
+        assert_eq!((&refusal.message, cause), (&message, damage_of(FailureKind::DamagedLogHeader)));
         let [.., remedy, join, restore, salvage] = &refusal.hints[..] else {
             panic!("{refusal:?}");
         };

@@ -21,7 +21,7 @@ use super::survey::applicant::Applicant;
 use super::table::{self, BootPlan};
 use super::{Boot, BootResult, optional_file, read_file, refusals};
 use crate::base::disk::{DiskOps, Op, OpResult};
-use crate::base::failure::{Failure, MembershipConflict};
+use crate::base::failure::{Failure, FailureKind};
 use crate::base::id::LogOwner;
 use crate::base::member::Member;
 use crate::base::note::Note;
@@ -84,7 +84,7 @@ impl Boot {
                 return Ok(());
             }
         };
-        match table::decide(&disk, &self.config)? {
+        match table::try_decide(&disk, &self.config)? {
             BootPlan::Restart => self.advance(now, BootPath::Restart, fx),
             BootPlan::Proxy => self.advance(now, BootPath::Proxy(InitialCluster::default()), fx),
             BootPlan::First(bootstrap) => {
@@ -116,8 +116,8 @@ impl Boot {
             let listed = list.urls(name);
             if listed.is_none() && (list.is_empty() || config.given_peer_urls().is_none()) {
                 // The default URL would add a member that no other machine can reach.
-                list.require(name).map_err(|refusal| {
-                    refusal.hint("to join without being listed, set -initial-advertise-peer-urls")
+                list.try_require(name).map_err(|failure| {
+                    failure.hint("to join without being listed, set -initial-advertise-peer-urls")
                 })?;
             }
             let own = listed.unwrap_or(&bootstrap.advertise_peer_urls);
@@ -186,7 +186,7 @@ impl Boot {
     ) -> Result<(), Failure> {
         let SrvList { list, local_name, state } = listed;
         if let Some(Role::Applicant(applicant, _)) = self.role_mut() {
-            applicant.set_list(list.require(&local_name)?, list.iter().map(|(_, urls)| urls));
+            applicant.set_list(list.try_require(&local_name)?, list.iter().map(|(_, urls)| urls));
             if state == ClusterState::Existing || self.rejoin.is_some() {
                 return self.await_place(now, fx);
             }
@@ -247,10 +247,7 @@ impl Boot {
                 if has_run {
                     let Config { name, data_dir, .. } = &*self.config;
                     let refusal = refusals::already_bootstrapped(joined.owner, name, data_dir);
-                    return Err(Failure::conflicting(
-                        refusal,
-                        MembershipConflict::AlreadyBootstrapped,
-                    ));
+                    return Err(refusal.with_kind(FailureKind::AlreadyBootstrapped));
                 }
                 self.log_first_start(joined.owner, &joined.members, fx);
                 let file = join_members::write(&joined.members, self.join_version, fx.ops);

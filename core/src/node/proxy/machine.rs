@@ -258,7 +258,9 @@ impl Proxy {
             PeerSearch::Peers(peers) => self.add_peers(now, peers, fx),
             // A proxy that already knows members keeps polling them.
             PeerSearch::Refused(_) if self.poller.is_some() => {}
-            PeerSearch::Refused(refusal) => self.exit = Some(Exit::refused(refusal)),
+            PeerSearch::Refused(failure) => {
+                self.exit = Some(Exit::failed(failure, self.config.layout()));
+            }
         }
     }
 

@@ -6,6 +6,7 @@ use alloc::vec::Vec;
 
 use crate::base::dns;
 use crate::base::error::Refusal;
+use crate::base::failure::{Failure, FailureKind};
 use crate::base::http::{Call, CallResponse};
 use crate::base::id::CallId;
 use crate::base::note::Note;
@@ -35,7 +36,7 @@ pub(super) enum PeerSource {
 pub(super) enum PeerSearch {
     Pending,
     Peers(Vec<Url>),
-    Refused(Refusal),
+    Refused(Failure),
 }
 
 impl PeerSource {
@@ -101,7 +102,7 @@ impl PeerSource {
         let found = match search.handle_dns(now, call, answer, fx) {
             Ok(None) => return PeerSearch::Pending,
             Ok(Some(listed)) => PeerSearch::Peers(peer_urls(&listed.list)),
-            Err(refusal) => PeerSearch::Refused(refusal),
+            Err(failure) => PeerSearch::Refused(failure),
         };
         *slot = None;
         found
@@ -135,7 +136,7 @@ impl PeerSource {
             Ok(DiscoveryStatus::Complete(list) | DiscoveryStatus::Full(list, _)) => {
                 PeerSearch::Peers(peer_urls(&list))
             }
-            Err(refusal) => PeerSearch::Refused(refusal),
+            Err(refusal) => PeerSearch::Refused(refusal.with_kind(FailureKind::Discovery)),
         };
         *slot = None;
         found

@@ -18,6 +18,7 @@ pub(crate) use spelling::spelling_mismatch;
 
 use super::json;
 use crate::base::error::Refusal;
+use crate::base::failure::{Failure, FailureKind};
 use crate::base::id::{ClusterId, MemberId};
 use crate::base::member::Member;
 use crate::base::secret::{parse_redacting, redact};
@@ -124,11 +125,16 @@ impl InitialCluster {
     /// # Errors
     /// The first rule that is violated, with the members concerned.
     pub fn check(&self, name: &str, token: &str) -> Result<(), Refusal> {
-        self.require(name)?;
+        self.try_check(name, token).map_err(Failure::into_refusal)
+    }
+
+    /// Like [`check`](Self::check), with the kind of the failure.
+    pub(crate) fn try_check(&self, name: &str, token: &str) -> Result<(), Failure> {
+        self.try_require(name)?;
         self.check_names()?;
         self.check_duplicate_urls()?;
         self.check_ids(token)?;
-        self.check_routable()
+        Ok(self.check_routable()?)
     }
 
     /// The peer URLs of `name`.
@@ -137,6 +143,11 @@ impl InitialCluster {
     /// The member is not listed. The message is that of etcd's clustering guide.
     pub fn require(&self, name: &str) -> Result<&[Url], Refusal> {
         self.urls(name).ok_or_else(|| self.not_listed(name))
+    }
+
+    /// Like [`require`](Self::require), with the kind of the failure.
+    pub(crate) fn try_require(&self, name: &str) -> Result<&[Url], Failure> {
+        self.require(name).map_err(|it| it.with_kind(FailureKind::InvalidList))
     }
 
     fn not_listed(&self, name: &str) -> Refusal {
@@ -165,7 +176,7 @@ impl InitialCluster {
             .hint(format!("write the -name of the member at {url} before the \"=\"")))
     }
 
-    fn check_duplicate_urls(&self) -> Result<(), Refusal> {
+    fn check_duplicate_urls(&self) -> Result<(), Failure> {
         let mut owners: BTreeMap<String, &str> = BTreeMap::new();
         for (name, urls) in self.iter() {
             for url in urls {
@@ -177,7 +188,8 @@ impl InitialCluster {
                 };
                 return Err(Refusal::new(format!("initial cluster {self} has duplicate url"))
                     .hint(detail)
-                    .hint("list each peer URL only once, for one member"));
+                    .hint("list each peer URL only once, for one member")
+                    .with_kind(FailureKind::InvalidList));
             }
         }
         Ok(())

@@ -4,7 +4,7 @@ use alloc::format;
 use alloc::vec::Vec;
 
 use super::path;
-use crate::base::failure::{Failure, Text};
+use crate::base::failure::{Failure, FailureKind, Text};
 use crate::base::id::LogId;
 use crate::raft::Snapshot;
 
@@ -45,7 +45,8 @@ pub(crate) fn choose_among(
     let mut failure = Failure::damaged(format!(
         "the log begins after entry {}, but no snapshot up to that entry can be read",
         base.index
-    ));
+    ))
+    .with_kind(FailureKind::MissingSnapshot);
     for id in skipped.into_iter().filter(|id| !incomplete.contains(id)) {
         failure = failure.hint(Text::file(&path(id, "snap")).then(" is missing or damaged"));
     }

@@ -11,7 +11,7 @@ use super::name;
 use crate::base::command_line::quote;
 use crate::base::disk::{AtomicWrite, DirEntry, DiskOps, SmallFile};
 use crate::base::error::Refusal;
-use crate::base::failure::Failure;
+use crate::base::failure::{Failure, FailureKind};
 
 /// The path of the log within the data directory. It is spelled differently from
 /// [`DIR`](super::DIR), so the platform does not map it to another location.
@@ -64,6 +64,7 @@ pub(crate) fn wal_not_found(default_dir: &str, wal_dir: Option<&str>, recorded: 
     if wal_dir == Some(recorded) {
         Failure::damaged(format!("the log of this member is missing: there is none {location}"))
             .hint("if the log is on a separate disk, mount that disk")
+            .with_kind(FailureKind::MissingLog)
     } else {
         Failure::damaged(format!("there is no log {location}: it was in {recorded} before")).hint(
             format!("start with -wal-dir {}, or move the files of the log first", quote(recorded)),

@@ -11,7 +11,7 @@ use super::end_marker::EndMarker;
 use super::writer::AppendPosition;
 use super::{DIR, Wal};
 use crate::base::disk::{DiskOps, Op};
-use crate::base::failure::{Failure, Text};
+use crate::base::failure::{Failure, FailureKind, Text};
 use crate::base::id::{LogId, LogOwner};
 use crate::raft::{Entry, HardState};
 
@@ -73,7 +73,8 @@ impl RecoveredWal {
             let base = self.base.index;
             return Err(Failure::damaged(Text::file(DIR).then(format!(
                 ": the log begins after entry {base}, but the snapshot ends at entry {index}"
-            ))));
+            )))
+            .with_kind(FailureKind::InconsistentLog));
         };
         let skip = usize::try_from(skip).unwrap_or(usize::MAX);
         let log_term = match skip.checked_sub(1) {
@@ -83,7 +84,8 @@ impl RecoveredWal {
         if let Some(log_term) = log_term.filter(|log_term| *log_term != term) {
             return Err(Failure::damaged(Text::file(DIR).then(format!(
                 ": entry {index} has term {log_term} in the log, but term {term} in the snapshot"
-            ))));
+            )))
+            .with_kind(FailureKind::InconsistentLog));
         }
         let mut entries = core::mem::take(&mut self.entries);
         entries.drain(..skip.min(entries.len()));

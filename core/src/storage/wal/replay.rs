@@ -15,7 +15,7 @@ use super::segment::{self, SegmentScan};
 use super::writer::{AppendPosition, WalSegment};
 use super::{DIR, RecoveredWal, SnapshotMark, TornTail, name};
 use crate::base::disk::DirEntry;
-use crate::base::failure::{Defect, Failure, Text};
+use crate::base::failure::{Defect, Failure, FailureKind, Text};
 use crate::base::id::{LogId, LogOwner};
 use crate::raft::Entry;
 
@@ -101,14 +101,15 @@ impl WalReader {
             if before.sequence == after.sequence {
                 let message = about(&after.path, "there is a second segment with this number");
                 let hint = Text::from("the other one is ").then_file(&before.path);
-                return Err(Failure::damaged(message).hint(hint));
+                return Err(inconsistent(message).hint(hint));
             }
             let next = before.sequence + 1;
             if next != after.sequence {
                 let message = about(DIR, format!("segment {next:016x} of the log is missing"));
                 let hint = Text::from("its neighbors are ").then_file(&before.path);
-                let failure =
-                    Failure::damaged(message).hint(hint.then(" and ").then_file(&after.path));
+                let failure = Failure::damaged(message)
+                    .hint(hint.then(" and ").then_file(&after.path))
+                    .with_kind(FailureKind::MissingLogSegment);
                 if !skips_damage {
                     return Err(failure);
                 }
@@ -217,10 +218,9 @@ impl WalReader {
         })?;
         let (sequence, first) = (header.sequence, header.first_index());
         if (sequence, first) != (listed.sequence, listed.first) {
-            return Err(Failure::damaged(about(path, "the header does not match the file name"))
-                .hint(format!(
-                    "the header has segment {sequence:016x}, first entry {first:016x}"
-                )));
+            return Err(inconsistent(about(path, "the header does not match the file name")).hint(
+                format!("the header has segment {sequence:016x}, first entry {first:016x}"),
+            ));
         }
         Ok(header)
     }
@@ -282,7 +282,7 @@ impl ReplayedLog {
     fn check_continuity(&self, path: &str, header: &SegmentHeader) -> Result<(), Failure> {
         if header.owner != self.owner {
             let LogOwner { member, cluster } = header.owner;
-            return Err(Failure::damaged(about(path, "the segment belongs to another log")).hint(
+            return Err(inconsistent(about(path, "the segment belongs to another log")).hint(
                 format!(
                     "it belongs to member {member} in cluster {cluster}, but the earlier segments \
                      belong to member {} in cluster {}",
@@ -294,7 +294,7 @@ impl ReplayedLog {
         // Only segment 0 lacks a predecessor, and it is always read first.
         let previous = header.previous.unwrap_or(PrevSegment { salt: 0, end: 0 });
         if previous.salt != *salt {
-            return Err(Failure::damaged(
+            return Err(inconsistent(
                 about(path, "the segment does not follow ").then_file(before),
             )
             .hint("the two come from different copies of the data directory"));
@@ -304,9 +304,7 @@ impl ReplayedLog {
         }
         if scan.end > previous.end || header.state != self.state {
             let message = about(path, "the segment does not continue ").then_file(before);
-            return Err(Failure::damaged(
-                message.then(format!(", which ends at offset {}", scan.end)),
-            ));
+            return Err(inconsistent(message.then(format!(", which ends at offset {}", scan.end))));
         }
         Ok(())
     }
@@ -319,7 +317,7 @@ impl ReplayedLog {
     ) -> Result<(), Failure> {
         for record in batch.records() {
             self.apply_record(record).map_err(|cause| {
-                Failure::damaged(about(path, format!("the batch at offset {at} {cause}")))
+                inconsistent(about(path, format!("the batch at offset {at} {cause}")))
             })?;
         }
         Ok(())
@@ -395,7 +393,8 @@ impl ReplayedLog {
         if !is_torn {
             let message = about(&path, format!("the log is damaged at offset {}", scan.end));
             return Err(Failure::damaged(message)
-                .hint("this write has reached the disk: a crash cannot do this"));
+                .hint("this write has reached the disk: a crash cannot do this")
+                .with_kind(FailureKind::DamagedLog));
         }
         let file = String::from(path.rsplit('/').next().unwrap_or(&path));
         let SegmentScan { end, written, prev_crc, .. } = scan;
@@ -423,18 +422,25 @@ fn about(path: &str, problem: impl Into<Text>) -> Text {
     Text::file(path).then(": ").then(problem)
 }
 
+fn inconsistent(message: Text) -> Failure {
+    Failure::damaged(message).with_kind(FailureKind::InconsistentLog)
+}
+
 fn header_error(path: &str, error: HeaderError) -> Failure {
     match error {
         HeaderError::Version(version) => Failure::new(about(
             path,
             format!("the segment has format version {version}, which this release cannot read"),
         ))
-        .hint("it was written by a later release of quorate: use that release"),
+        .hint("it was written by a later release of quorate: use that release")
+        .with_kind(FailureKind::LaterFormat),
         HeaderError::Magic => Failure::new(about(path, "the file is not a segment of the log"))
-            .hint("it has the name of a segment: find out where it came from; nothing was changed"),
+            .hint("it has the name of a segment: find out where it came from; nothing was changed")
+            .with_kind(FailureKind::DamagedLogHeader),
         HeaderError::Short | HeaderError::Damaged => {
             Failure::damaged(about(path, "the header of the segment is damaged"))
                 .hint("a segment gets its name when its header is durable: a crash cannot do this")
+                .with_kind(FailureKind::DamagedLogHeader)
         }
     }
 }
@@ -442,4 +448,5 @@ fn header_error(path: &str, error: HeaderError) -> Failure {
 fn corrupt(path: &str, at: u64, durable: u64) -> Failure {
     Failure::damaged(about(path, format!("the log is damaged at offset {at}")))
         .hint(format!("it was durable up to offset {durable}: a crash cannot do this"))
+        .with_kind(FailureKind::DamagedLog)
 }

@@ -3,9 +3,7 @@
 use quorate_core::base::disk::{Op, Ticket};
 use quorate_core::base::error::Refusal;
 use quorate_core::base::note::Note;
-use quorate_core::internal::{
-    Exit, FailureKind, Input, MembershipConflict, Notice, Output, StopCause,
-};
+use quorate_core::internal::{Exit, FailureKind, Input, Notice, Output, StopCause};
 use quorate_core::peer::join::JOIN_PATH;
 use quorate_core::peer::members::{STATE_FORMED, STATE_HEADER};
 use quorate_core::storage::disk_state::{IDENTITY, REGISTRATION, WAL};
@@ -14,34 +12,11 @@ use super::{Branch, BranchCounts};
 use crate::environment::disk::{IO_ERROR, NO_FILES, NO_SPACE};
 use crate::environment::machine::Machine;
 
-/// Words in the message of a refusal that is no membership conflict, and its branch. The first
-/// match counts.
-const REFUSALS: &[(&str, Branch)] = &[
+/// The errors that the simulated disk injects, and the branch of a refusal that quotes one.
+const INJECTED_ERRORS: &[(&str, Branch)] = &[
     (NO_SPACE, Branch::RefuseFullDisk),
     (NO_FILES, Branch::RefuseWithoutFiles),
     (IO_ERROR, Branch::RefuseFailedDisk),
-    ("-force-new-cluster", Branch::RefuseForce),
-    ("cannot join the cluster", Branch::RefuseEnrollment),
-    (" refused to ", Branch::RefuseEnrollment),
-    (" is taken", Branch::RefuseEnrollment),
-    (" is running: ", Branch::RefuseEnrollment),
-    ("not listed in the initial cluster", Branch::RefuseInvalidList),
-    ("has duplicate url", Branch::RefuseInvalidList),
-    ("advertise", Branch::RefuseInvalidList),
-    // `quorate join` reports this without a kind.
-    ("has already been bootstrapped", Branch::RefuseWiped),
-    ("identity in the data directory is damaged", Branch::RefuseDamagedIdentity),
-    ("the header of the segment is damaged", Branch::RefuseDamagedLogHeader),
-    ("is not a segment of the log", Branch::RefuseDamagedLogHeader),
-    ("the log is damaged", Branch::RefuseDamagedLog),
-    ("no snapshot up to that entry", Branch::RefuseWithoutSnapshot),
-    ("is missing", Branch::RefuseLostFiles),
-    ("holds no member", Branch::RefuseLostFiles),
-    ("discovery", Branch::RefuseDiscovery),
-    ("DNS under", Branch::RefuseAfterSrvTimeout),
-    ("incompatible with", Branch::RefuseIncompatible),
-    ("version", Branch::RefuseLaterFormat),
-    (WAL, Branch::RefuseMixedFiles),
 ];
 
 /// Words in the cause of a data loss, and its branch. The first match counts.
@@ -59,18 +34,41 @@ fn find(table: &[(&str, Branch)], text: &str) -> Option<Branch> {
 impl Branch {
     /// The branch of a refusal.
     pub(crate) fn of_refusal(refusal: &Refusal, kind: FailureKind) -> Self {
-        let FailureKind::Conflict(conflict) = kind else {
-            return find(REFUSALS, &refusal.message).unwrap_or(Self::RefuseOther);
-        };
-        match conflict {
-            MembershipConflict::AlreadyBootstrapped => Self::RefuseWiped,
-            MembershipConflict::ReplacedDirectory => Self::RefuseReplaced,
-            MembershipConflict::SwappedDirectory => Self::RefuseSwapped,
-            MembershipConflict::NoLongerMember => Self::RefuseRemoved,
-            MembershipConflict::OtherMembers => Self::RefuseOtherMembers,
-            MembershipConflict::OtherCluster => Self::RefuseOtherCluster,
-            MembershipConflict::SecondCluster => Self::RefuseSecondCluster,
-            MembershipConflict::NoCluster => Self::RefuseUnreachableCluster,
+        match kind {
+            FailureKind::AlreadyBootstrapped => Self::RefuseWiped,
+            FailureKind::ReplacedDirectory => Self::RefuseReplaced,
+            FailureKind::SwappedDirectory => Self::RefuseSwapped,
+            FailureKind::NoLongerMember => Self::RefuseRemoved,
+            FailureKind::OtherMembers => Self::RefuseOtherMembers,
+            FailureKind::OtherCluster => Self::RefuseOtherCluster,
+            FailureKind::SecondCluster => Self::RefuseSecondCluster,
+            FailureKind::NoCluster => Self::RefuseUnreachableCluster,
+            FailureKind::InvalidList => Self::RefuseInvalidList,
+            FailureKind::Discovery => Self::RefuseDiscovery,
+            FailureKind::SrvTimeout => Self::RefuseAfterSrvTimeout,
+            FailureKind::Enrollment => Self::RefuseEnrollment,
+            FailureKind::UnsupportedClusterVersion | FailureKind::IncompatiblePeers => {
+                Self::RefuseIncompatible
+            }
+            FailureKind::ForceRefused => Self::RefuseForce,
+            FailureKind::DamagedIdentity => Self::RefuseDamagedIdentity,
+            FailureKind::DamagedLogHeader => Self::RefuseDamagedLogHeader,
+            FailureKind::DamagedLog => Self::RefuseDamagedLog,
+            FailureKind::MissingIdentity
+            | FailureKind::MissingLog
+            | FailureKind::MissingLogSegment
+            | FailureKind::MissingLogEnd => Self::RefuseLostFiles,
+            FailureKind::MissingSnapshot => Self::RefuseWithoutSnapshot,
+            FailureKind::InconsistentLog => Self::RefuseMixedFiles,
+            FailureKind::LaterFormat => Self::RefuseLaterFormat,
+            FailureKind::EtcdDirectory
+            | FailureKind::NoEtcdData
+            | FailureKind::EtcdRunning
+            | FailureKind::EtcdAlarm
+            | FailureKind::PeerNotReady => Self::RefuseOther,
+            FailureKind::Other => {
+                find(INJECTED_ERRORS, &refusal.message).unwrap_or(Self::RefuseOther)
+            }
         }
     }
 }
@@ -137,8 +135,8 @@ impl BootObserver {
                 Output::Notice(Notice::ForceDeclined { .. }) => {
                     counts.count(Branch::IgnoreForceFlag);
                 }
-                Output::Halt(Exit::Refused(refusal, kind)) => {
-                    counts.count(Branch::of_refusal(refusal, *kind));
+                Output::Halt(Exit::Refused(refusal, cause)) => {
+                    counts.count(Branch::of_refusal(refusal, cause.kind));
                 }
                 _ if was_booting => self.on_boot_output(output, counts),
                 _ => {}

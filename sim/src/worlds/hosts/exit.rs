@@ -5,7 +5,7 @@ use quorate_core::base::disk::{DiskErrorKind, OpResult};
 use quorate_core::base::dns::{DnsError, DnsResult};
 use quorate_core::base::error::Refusal;
 use quorate_core::base::note::Note;
-use quorate_core::internal::{Exit, FailureKind, Input, MembershipConflict, PanicCause, StopCause};
+use quorate_core::internal::{Exit, FailureCause, FailureKind, Input, PanicCause, StopCause};
 
 use super::{DataLoss, HostState, HostStates};
 use crate::environment::disk::{FileSystem, IO_ERROR, NO_FILES, NO_SPACE, NOT_A_DIRECTORY};
@@ -113,12 +113,13 @@ impl RefusalCause {
             | Branch::RefuseOtherMembers
             | Branch::RefuseIncompatible => matches!(self, Join),
             // A pod counts as wiped once it begins to set its files aside, which a crash can interrupt.
-            Branch::RefuseLostFiles | Branch::RefuseWithoutSnapshot | Branch::RefuseMixedFiles => {
+            Branch::RefuseLostFiles | Branch::RefuseWithoutSnapshot => {
                 matches!(self, Corruption | Wiped)
             }
             Branch::RefuseDamagedIdentity
             | Branch::RefuseDamagedLogHeader
             | Branch::RefuseDamagedLog
+            | Branch::RefuseMixedFiles
             | Branch::RefuseLaterFormat
             | Branch::RefuseOther => matches!(self, Corruption),
             _ => false,
@@ -200,6 +201,9 @@ impl ExitReasons {
     }
 
     /// Whether the refusal names a disk error that the process has encountered.
+    ///
+    /// These texts are the simulator's own. The operator needs the error of the operating system, so
+    /// the message must quote it, which no kind can show.
     pub(crate) fn explains(&self, refusal: &Refusal) -> bool {
         let mentions = |cause: &str| refusal.message.contains(cause);
         self.lacks_space_or_fds && (mentions(NO_SPACE) || mentions(NO_FILES))
@@ -281,7 +285,7 @@ impl HostStates {
         stats.removed += u64::from(removed);
         stats.stopped += u64::from(stop_requested && exit.code() == 0);
         // The operator follows the hint, and removes the flag.
-        let is_force_refused = matches!(exit, Exit::Refused(refusal, _) if refusal.message.starts_with("-force-new-cluster"))
+        let is_force_refused = matches!(exit, Exit::Refused(_, it) if it.kind == FailureKind::ForceRefused)
             && std::mem::take(&mut host_state.has_force_flag);
         let explained = match exit {
             _ if removed => true,
@@ -301,27 +305,23 @@ impl HostStates {
                 !refusal.hints.is_empty()
             }
             // An interrupted reset leaves no log. Only a quorum can continue it, and no forced start.
-            Exit::Refused(refusal, kind)
+            Exit::Refused(refusal, FailureCause { kind, .. })
                 if host_state.data_lost
                     && (files.may_refuse_start() || files.lacks_last_log())
-                    && refusal.message.starts_with("the log of this member is missing") =>
+                    && *kind == FailureKind::MissingLog =>
             {
                 std::mem::take(&mut host_state.has_force_flag)
                     || refusal.hints.iter().any(|hint| hint.contains("have no quorum"))
                     || reasons.cause(refusal, *kind, host_state, is_swapped, files).is_some()
             }
             // All members run the same release, so a version mismatch explains nothing.
-            Exit::Refused(refusal, _)
-                if refusal.hints.iter().any(|hint| hint.contains(" reports 3.")) =>
-            {
-                false
-            }
-            Exit::Refused(refusal, FailureKind::Conflict(MembershipConflict::SwappedDirectory))
+            Exit::Refused(_, it) if it.kind == FailureKind::UnsupportedClusterVersion => false,
+            Exit::Refused(refusal, FailureCause { kind: FailureKind::SwappedDirectory, .. })
                 if host_state.may_be_misnamed =>
             {
                 refusal.hints.iter().any(|hint| hint.contains("start it with -name"))
             }
-            Exit::Refused(refusal, kind) => {
+            Exit::Refused(refusal, FailureCause { kind, .. }) => {
                 let cause = reasons.cause(refusal, *kind, host_state, is_swapped, files);
                 count_refusal(cause, stats);
                 // No peer repairs a forced start, so the operator removes the flag.
@@ -331,7 +331,7 @@ impl HostStates {
                 let is_explained = cause.is_some()
                     || host_state.data_lost
                         && files.may_refuse_start()
-                        && refusal.message.starts_with("the end of the log is missing")
+                        && *kind == FailureKind::MissingLogEnd
                         && std::mem::take(&mut host_state.has_force_flag);
                 is_explained && !refusal.message.is_empty() && !refusal.hints.is_empty()
             }

@@ -246,6 +246,8 @@ pub(crate) fn on_status(world: &mut impl Liveness, reading: StatusReading) -> bo
 }
 
 /// Whether `text` tells the operator to apply `remedy`. A waiting process words its own remedy.
+///
+/// The typed remedy selects the action. This checks the words, because a real operator has only those.
 fn is_printed(remedy: &QuorumRemedy, text: &str) -> bool {
     let is_wait = matches!(remedy, QuorumRemedy::StartAwaited | QuorumRemedy::StartFounders(_));
     let starts_all =

@@ -6,7 +6,7 @@ use alloc::sync::Arc;
 
 use crate::base::command_line::quote;
 use crate::base::disk::DirEntry;
-use crate::base::failure::{Failure, Remedy};
+use crate::base::failure::{Failure, FailureKind, Remedy};
 use crate::config::Config;
 use crate::state::v3::keyspace::segment::SegmentId;
 use crate::storage::checkpoint::SEGMENT_DIR;
@@ -28,7 +28,8 @@ pub(crate) fn check_unused(config: &Config, listings: [&[DirEntry]; 3]) -> Resul
     let dir = wal_dir(config);
     Err(Failure::damaged(format!("the log of this member is missing: {dir} holds no entry"))
         .hint(format!("{} shows that a member has had a log", config.real_path(&trace)))
-        .hint("if the log was moved, move it back, or start with -wal-dir and its directory"))
+        .hint("if the log was moved, move it back, or start with -wal-dir and its directory")
+        .with_kind(FailureKind::MissingLog))
 }
 
 fn find_trace([root, snapshots, segments]: [&[DirEntry]; 3]) -> Option<Arc<str>> {
@@ -56,7 +57,8 @@ pub(crate) fn check_end(
 ) -> Result<(), Failure> {
     let Some(cause) = describe_lost_end(config, root, log) else { return Ok(()) };
     let failure = Failure::damaged(format!("the end of the log is missing: {cause}"))
-        .hint("a crash cannot do this, and the missing part may hold acknowledged writes");
+        .hint("a crash cannot do this, and the missing part may hold acknowledged writes")
+        .with_kind(FailureKind::MissingLogEnd);
     if !is_usable {
         return Err(failure);
     }

@@ -10,7 +10,7 @@ use bytes::Bytes;
 
 use super::lost_files;
 use crate::base::disk::{DirEntry, DiskError, DiskErrorKind, DiskOps, OpOutput, OpResult, Ticket};
-use crate::base::failure::{Defect, Failure, Text};
+use crate::base::failure::{Defect, Failure, FailureKind, Text};
 use crate::base::id::{LogId, LogOwner};
 use crate::base::member::Member;
 use crate::base::note::Note;
@@ -315,6 +315,7 @@ impl MemberLoader {
             Failure::damaged(
                 Text::file(wal::DIR).then(": the log disappeared while it was being read"),
             )
+            .with_kind(FailureKind::InconsistentLog)
         })?;
         let snapshots = self.listings[1].1.as_deref().unwrap_or_default();
         let is_marked = |candidate: &SnapshotCandidate| recovered.marks.contains(&candidate.id);
@@ -501,7 +502,8 @@ impl RecoveryState {
             }
             Err(error @ snap::SnapError::Version(_)) => {
                 Err(Failure::new(Text::file(&candidate.path).then(format!(": {error}")))
-                    .hint("it was written by a later release of quorate: use that release"))
+                    .hint("it was written by a later release of quorate: use that release")
+                    .with_kind(FailureKind::LaterFormat))
             }
             _ => Ok(None),
         }

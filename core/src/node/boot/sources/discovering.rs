@@ -10,7 +10,7 @@ use alloc::string::String;
 use super::new_cluster::{ClusterParams, NewCluster};
 use crate::base::disk::{AtomicWrite, Op, OpResult, Ticket};
 use crate::base::error::Refusal;
-use crate::base::failure::Failure;
+use crate::base::failure::{Failure, FailureKind};
 use crate::base::http::CallResponse;
 use crate::base::id::CallId;
 use crate::base::note::Note;
@@ -83,7 +83,7 @@ impl DiscoveryBoot {
                 let recorded = file.map(|file| Registration::try_decode(&file)).transpose()?;
                 let Discovery { token, via, .. } = discovery;
                 let client = DiscoveryClient::new(token, via, config.data_dir.clone(), rng, now);
-                DiscoveryStep::Querying(client.member(&self.local, recorded)?)
+                DiscoveryStep::Querying(client.member(&self.local, recorded).map_err(failure_of)?)
             }
             DiscoveryStep::Recording(mut file, mut client) => {
                 done.result.map_err(|error| refusals::disk(&config.data_dir, &error))?;
@@ -142,7 +142,7 @@ impl DiscoveryBoot {
         call: CallId,
         result: Result<CallResponse, String>,
         fx: &mut Effects<'_>,
-    ) -> Result<DiscoveryDecision, Refusal> {
+    ) -> Result<DiscoveryDecision, Failure> {
         let DiscoveryStep::Querying(client) = &mut self.step else {
             return Ok(DiscoveryDecision::Wait);
         };
@@ -151,7 +151,7 @@ impl DiscoveryBoot {
         if status.is_err() && client.record_is_wrong() {
             fx.ops.push(Op::Remove { path: REGISTRATION.into() });
         }
-        match status? {
+        match status.map_err(failure_of)? {
             DiscoveryStatus::Wait => Ok(DiscoveryDecision::Wait),
             DiscoveryStatus::Register => Ok(DiscoveryDecision::Register),
             DiscoveryStatus::Complete(list) => {
@@ -159,11 +159,18 @@ impl DiscoveryBoot {
                     ClusterParams { token: client.token().as_str().into(), form: self.form };
                 Ok(DiscoveryDecision::Form(Box::new(NewCluster::new(list, params, &config.name)?)))
             }
-            DiscoveryStatus::Full(_, refusal) if self.fallback == Fallback::Exit => Err(refusal),
+            DiscoveryStatus::Full(_, refusal) if self.fallback == Fallback::Exit => {
+                Err(failure_of(refusal))
+            }
             DiscoveryStatus::Full(list, _) => {
                 fx.log(Note::DiscoveryFull);
                 Ok(DiscoveryDecision::Proxy(list))
             }
         }
     }
+}
+
+/// The discovery client is released, so its refusals get their kind here.
+fn failure_of(refusal: Refusal) -> Failure {
+    refusal.with_kind(FailureKind::Discovery)
 }

@@ -26,6 +26,7 @@ use alloc::vec::Vec;
 
 use crate::base::command_line::quote;
 use crate::base::error::Refusal;
+use crate::base::failure::{Failure, FailureKind};
 use crate::base::http::{Call, CallResponse};
 use crate::base::id::CallId;
 use crate::base::secret::redact;
@@ -35,7 +36,7 @@ use crate::base::url::Url;
 use crate::internal::Effects;
 use crate::state::cluster::list::InitialCluster;
 use crate::state::cluster::version::{FIRST_UNSUPPORTED, Version};
-use api::{Failure, ListedMember, MembersApi, Rejection};
+use api::{ApiError, ListedMember, MembersApi, Rejection};
 
 const ETCD_3_5: Version = Version::new(3, 5, 0);
 const ETCD_3_6: Version = Version::new(3, 6, 0);
@@ -112,7 +113,7 @@ impl Enrollment {
         endpoints: Vec<Url>,
         replaces: bool,
         fx: &mut Effects<'_>,
-    ) -> Result<Self, Refusal> {
+    ) -> Result<Self, Failure> {
         let mut fallbacks = VecDeque::from(endpoints);
         let endpoint = fallbacks.pop_front().ok_or_else(|| no_usable_endpoint(&[]))?;
         Ok(Self {
@@ -151,7 +152,7 @@ impl Enrollment {
         call: CallId,
         result: Result<CallResponse, String>,
         fx: &mut Effects<'_>,
-    ) -> Result<Option<InitialCluster>, Refusal> {
+    ) -> Result<Option<InitialCluster>, Failure> {
         if call != self.call {
             return Ok(None);
         }
@@ -189,7 +190,7 @@ impl Enrollment {
                 Err(cause) => self.try_next_endpoint(&cause, fx)?,
             },
             EnrollStep::Removing(old) => match self.api.body(result, 204) {
-                Ok(_) | Err(Failure::Rejected(Rejection::NotFound, _)) => {
+                Ok(_) | Err(ApiError::Rejected(Rejection::NotFound, _)) => {
                     self.attempts = 0;
                     self.list_members(fx);
                 }
@@ -210,14 +211,15 @@ impl Enrollment {
         &mut self,
         version: Option<Version>,
         fx: &mut Effects<'_>,
-    ) -> Result<(), Refusal> {
+    ) -> Result<(), Failure> {
         self.version = version.map(Version::without_patch);
         if let Some(version) = version.filter(|version| *version >= FIRST_UNSUPPORTED) {
             let endpoint = self.endpoint.without_userinfo();
             return Err(Refusal::new(format!(
                 "{endpoint} runs etcd {version}, but Quorate runs only beside releases up to 3.7"
             ))
-            .hint("nothing was changed; stop all members, and move each with 'quorate import'"));
+            .hint("nothing was changed; stop all members, and move each with 'quorate import'")
+            .into());
         }
         // etcd 3.5 may serve the v2 API too, which would add a voter.
         let adds_learner = self.version == Some(ETCD_3_5) || self.stays_learner;
@@ -256,22 +258,22 @@ impl Enrollment {
     fn handle_read_failure(
         &mut self,
         action: &str,
-        failure: Failure,
+        failure: ApiError,
         fx: &mut Effects<'_>,
-    ) -> Result<(), Refusal> {
+    ) -> Result<(), Failure> {
         match (failure, &self.api) {
-            (Failure::Rejected(kind @ Rejection::Unauthorized, cause), MembersApi::V3(_)) => {
+            (ApiError::Rejected(kind @ Rejection::Unauthorized, cause), MembersApi::V3(_)) => {
                 Err(self.request_refusal(action, kind, &cause))
             }
-            (Failure::Rejected(_, cause), _) => {
+            (ApiError::Rejected(_, cause), _) => {
                 self.try_next_endpoint(&format!("unexpected response: {cause}"), fx)
             }
-            (Failure::StaleToken(_), _) if self.attempts < MAX_ATTEMPTS => {
+            (ApiError::StaleToken(_), _) if self.attempts < MAX_ATTEMPTS => {
                 self.attempts += 1;
                 self.list_members(fx);
                 Ok(())
             }
-            (Failure::Unclear(cause) | Failure::StaleToken(cause), _) => {
+            (ApiError::Unclear(cause) | ApiError::StaleToken(cause), _) => {
                 self.try_next_endpoint(&cause, fx)
             }
         }
@@ -282,14 +284,14 @@ impl Enrollment {
         &mut self,
         now: Instant,
         action: &str,
-        failure: Failure,
+        failure: ApiError,
         fx: &mut Effects<'_>,
-    ) -> Result<(), Refusal> {
+    ) -> Result<(), Failure> {
         match (failure, &self.api) {
-            (Failure::Rejected(kind, cause), _) => {
+            (ApiError::Rejected(kind, cause), _) => {
                 return Err(self.request_refusal(action, kind, &cause));
             }
-            (Failure::Unclear(cause) | Failure::StaleToken(cause), _)
+            (ApiError::Unclear(cause) | ApiError::StaleToken(cause), _)
                 if self.attempts >= MAX_ATTEMPTS =>
             {
                 self.try_next_endpoint(&cause, fx)?;
@@ -300,7 +302,7 @@ impl Enrollment {
         Ok(())
     }
 
-    fn try_next_endpoint(&mut self, cause: &str, fx: &mut Effects<'_>) -> Result<(), Refusal> {
+    fn try_next_endpoint(&mut self, cause: &str, fx: &mut Effects<'_>) -> Result<(), Failure> {
         self.errors.push(format!("{}: {cause}", self.endpoint.without_userinfo()));
         self.endpoint =
             self.fallbacks.pop_front().ok_or_else(|| no_usable_endpoint(&self.errors))?;
@@ -314,7 +316,7 @@ impl Enrollment {
         &mut self,
         members: Vec<ListedMember>,
         fx: &mut Effects<'_>,
-    ) -> Result<Option<InitialCluster>, Refusal> {
+    ) -> Result<Option<InitialCluster>, Failure> {
         if let Some(old) = self.find_replaced(&members)? {
             self.probe(old, 0, fx);
             return Ok(None);
@@ -329,7 +331,7 @@ impl Enrollment {
             return Err(self.already_started(local));
         }
         if matches!(self.replacement, Replacement::Searching) {
-            return Err(self.nothing_to_replace(&members));
+            return Err(self.nothing_to_replace(&members).into());
         }
         if let Some(other) = members.iter().find(|member| member.name == self.name) {
             return Err(Refusal::new(format!("the name {} is taken", self.name))
@@ -339,7 +341,8 @@ impl Enrollment {
                     redact(&other.peer_urls.join(","))
                 ))
                 .hint("if this process takes its place, because its data is lost, add -replace")
-                .hint("only for an additional member, set a different -name"));
+                .hint("only for an additional member, set a different -name")
+                .with_kind(FailureKind::Enrollment));
         }
         self.attempts += 1;
         self.call = fx.http(self.api.add(&self.endpoint, &self.urls));
@@ -395,13 +398,13 @@ impl Enrollment {
 
     /// The full member list, including this member. Peers are listed by ID, because their names
     /// may be missing or not unique.
-    fn initial_cluster(&self, members: &[ListedMember]) -> Result<InitialCluster, Refusal> {
+    fn initial_cluster(&self, members: &[ListedMember]) -> Result<InitialCluster, Failure> {
         let others = members.iter().filter(|member| !self.has_local_urls(member));
         let others = others
             .flat_map(|member| member.peer_urls.iter().map(|url| format!("{}={url}", member.id)));
         let local = self.urls.iter().map(|url| format!("{}={}", self.name, url.as_str()));
         let pairs: Vec<String> = others.chain(local).collect();
-        InitialCluster::parse(&pairs.join(","))
+        Ok(InitialCluster::parse(&pairs.join(","))?)
     }
 
     fn has_local_urls(&self, member: &ListedMember) -> bool {
@@ -426,15 +429,16 @@ impl Enrollment {
             .hint("if it is removed already, as after an interrupted replacement, omit -replace")
     }
 
-    fn still_connected(&self, old: &ListedMember) -> Refusal {
+    fn still_connected(&self, old: &ListedMember) -> Failure {
         let endpoint = self.endpoint.without_userinfo();
         Refusal::new(format!("member {} is running: {endpoint} is in contact with it", old.id))
             .hint(self.compare_with([old]))
             .hint("only a member that has stopped can be replaced; nothing was changed")
             .hint("if it has just stopped, try again in a few seconds")
+            .with_kind(FailureKind::Enrollment)
     }
 
-    fn already_started(&self, local: &ListedMember) -> Refusal {
+    fn already_started(&self, local: &ListedMember) -> Failure {
         let ListedMember { id, name, peer_urls } = local;
         let endpoint = self.endpoint.without_userinfo();
         let removal = match self.api {
@@ -451,13 +455,15 @@ impl Enrollment {
             .hint(format!(
                 "if its data is lost, add -replace, or remove the member first: {removal}"
             ))
+            .with_kind(FailureKind::AlreadyBootstrapped)
     }
 
-    fn request_refusal(&self, action: &str, rejection: Rejection, cause: &str) -> Refusal {
+    fn request_refusal(&self, action: &str, rejection: Rejection, cause: &str) -> Failure {
         let refusal = Refusal::new(format!(
             "{} refused to {action}: {cause}",
             self.endpoint.without_userinfo()
-        ));
+        ))
+        .with_kind(FailureKind::Enrollment);
         match rejection {
             Rejection::Unauthorized => refusal
                 .hint(
@@ -482,17 +488,19 @@ impl Enrollment {
     }
 }
 
-fn still_running(old: &ListedMember) -> Refusal {
+fn still_running(old: &ListedMember) -> Failure {
     let urls = old.peer_urls.join(",");
     Refusal::new(format!("member {} is running: it responds at {}", old.id, redact(&urls)))
         .hint("only a member that has stopped can be replaced; nothing was changed")
         .hint("check whether another process on this machine uses these URLs")
+        .with_kind(FailureKind::Enrollment)
 }
 
-fn no_usable_endpoint(errors: &[String]) -> Refusal {
+fn no_usable_endpoint(errors: &[String]) -> Failure {
     let refusal =
-        Refusal::new("cannot join the cluster: no URL in -endpoints returned a usable response");
-    let refusal = errors.iter().fold(refusal, Refusal::hint);
+        Refusal::new("cannot join the cluster: no URL in -endpoints returned a usable response")
+            .with_kind(FailureKind::Enrollment);
+    let refusal = errors.iter().fold(refusal, |refusal, error| refusal.hint(error.as_str()));
     refusal.hint("set -endpoints to client URLs of running members, such as http://10.0.1.10:2379")
 }
 

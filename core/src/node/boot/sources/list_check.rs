@@ -9,7 +9,7 @@ use alloc::vec::Vec;
 
 use super::new_cluster::{ClusterParams, NewCluster};
 use crate::base::dns::{self, DnsQuery};
-use crate::base::error::Refusal;
+use crate::base::failure::{Failure, FailureKind};
 use crate::base::id::CallId;
 use crate::base::url::Url;
 use crate::config::{Bootstrap, MemberSource, not_supported};
@@ -34,9 +34,9 @@ impl ListCheck {
         bootstrap: Bootstrap,
         name: &str,
         fx: &mut Effects<'_>,
-    ) -> Result<Self, Refusal> {
+    ) -> Result<Self, Failure> {
         let (MemberSource::New(text) | MemberSource::Auto(text)) = &bootstrap.members else {
-            return Err(not_supported("a list of members that is not for a new cluster"));
+            return Err(not_supported("a list of members that is not for a new cluster").into());
         };
         let list = InitialCluster::parse(text)?;
         let params = ClusterParams { token: bootstrap.token, form: bootstrap.form };
@@ -51,12 +51,13 @@ impl ListCheck {
     ///
     /// # Errors
     /// The list does not match the advertised peer URLs.
-    pub(crate) fn finish(&self) -> Result<Option<NewCluster>, Refusal> {
+    pub(crate) fn finish(&self) -> Result<Option<NewCluster>, Failure> {
         if !self.lookups.is_done() {
             return Ok(None);
         }
         let NewCluster { list, local, .. } = &self.cluster;
-        list.advertised_matches(&local.name, &self.urls, &self.lookups.resolved)?;
+        list.advertised_matches(&local.name, &self.urls, &self.lookups.resolved)
+            .map_err(|it| it.with_kind(FailureKind::InvalidList))?;
         Ok(Some(self.cluster.clone()))
     }
 }

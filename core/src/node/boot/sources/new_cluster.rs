@@ -6,7 +6,7 @@
 use alloc::string::String;
 use alloc::vec::Vec;
 
-use crate::base::error::Refusal;
+use crate::base::failure::Failure;
 use crate::base::id::LogOwner;
 use crate::base::member::Member;
 use crate::config::FormPolicy;
@@ -40,9 +40,9 @@ impl NewCluster {
         list: InitialCluster,
         params: ClusterParams,
         name: &str,
-    ) -> Result<Self, Refusal> {
-        list.check(name, &params.token)?;
-        let local = Member::listed(name, list.require(name)?, &params.token);
+    ) -> Result<Self, Failure> {
+        list.try_check(name, &params.token)?;
+        let local = Member::listed(name, list.try_require(name)?, &params.token);
         Ok(Self { list, params, local, may_join: false })
     }
 

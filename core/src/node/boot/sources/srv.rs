@@ -23,6 +23,7 @@ use alloc::vec::Vec;
 
 use crate::base::dns::DnsResult;
 use crate::base::error::Refusal;
+use crate::base::failure::{Failure, FailureKind};
 use crate::base::id::CallId;
 use crate::base::note::Note;
 use crate::base::retry::Retry;
@@ -101,7 +102,7 @@ impl SrvSearch {
         call: CallId,
         answer: DnsResult,
         fx: &mut Effects<'_>,
-    ) -> Result<Option<SrvList>, Refusal> {
+    ) -> Result<Option<SrvList>, Failure> {
         let Some(round) = &mut self.round else { return Ok(None) };
         let Some(records) = round.handle_dns(call, answer, fx) else { return Ok(None) };
         let missing = match records {
@@ -110,7 +111,7 @@ impl SrvSearch {
                 RecordMatch::Complete(list, local_name) => {
                     return Ok(Some(SrvList { list, local_name, state: self.config.state }));
                 }
-                RecordMatch::Conflict(refusal) => return Err(refusal),
+                RecordMatch::Conflict(failure) => return Err(failure),
                 RecordMatch::Incomplete(table) => {
                     self.partial = Some(services);
                     table
@@ -118,7 +119,7 @@ impl SrvSearch {
             },
         };
         if now >= self.give_up_at {
-            return Err(self.timeout_refusal(&missing));
+            return Err(self.timeout_refusal(&missing).with_kind(FailureKind::SrvTimeout));
         }
         if self.reported != missing {
             self.reported.clone_from(&missing);

@@ -11,6 +11,7 @@ use bytes::Bytes;
 
 use crate::base::disk::{DiskOps, OpResult, Ticket};
 use crate::base::error::Refusal;
+use crate::base::failure::Failure;
 use crate::base::id::{LogId, MemberId};
 use crate::base::member::Member;
 use crate::config::Config;
@@ -90,7 +91,7 @@ impl ForceNewCluster {
         config: &Config,
         loaded: LoadedMember,
         roster: Option<&Roster>,
-    ) -> Result<Self, Refusal> {
+    ) -> Result<Self, Failure> {
         let local = loaded.owner.member;
         let image = loaded.snapshot.as_ref().map(|snapshot| &snapshot.content.state.store);
         let listed = roster.map(Roster::members).unwrap_or_default();

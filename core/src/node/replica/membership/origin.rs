@@ -28,7 +28,7 @@ use crate::base::retry::Retry;
 use crate::base::time::{Duration, Instant};
 use crate::base::tls::TlsRole;
 use crate::base::url::Url;
-use crate::internal::{Effects, Exit, MembershipConflict};
+use crate::internal::{Effects, Exit, FailureKind};
 use crate::node::boot::refusals;
 use crate::node::replica::context::{Context, Start};
 use crate::node::replica::durable_file::{DurableFile, DurableFileKind, WriteEvent};
@@ -191,7 +191,7 @@ impl OriginCheck {
             && let OriginKind::Duplicate(clusters) = &cx.origin.kind
         {
             let refusal = refusals::duplicate_cluster(clusters, &cx.config);
-            cx.exit = Some(Exit::conflicting(refusal, MembershipConflict::SecondCluster));
+            cx.exit = Some(Exit::refused_as(refusal, FailureKind::SecondCluster));
         }
     }
 }

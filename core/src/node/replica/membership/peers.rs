@@ -30,7 +30,7 @@ use crate::base::release::lacks_v3;
 use crate::base::retry::Retry;
 use crate::base::time::{Duration, Instant};
 use crate::config::Config;
-use crate::internal::{Effects, Exit, MembershipConflict};
+use crate::internal::{Effects, Exit, FailureKind};
 use crate::node::replica::context::Context;
 use crate::node::replica::durable_file::{DurableFile, DurableFileKind, WriteEvent};
 use crate::raft::{Body, Message};
@@ -483,7 +483,7 @@ impl KnownPeers {
                      then start it with an empty directory and -initial-cluster-state existing. \
                      quorate join -replace does all that",
             );
-        cx.exit = Some(Exit::conflicting(refusal, MembershipConflict::ReplacedDirectory));
+        cx.exit = Some(Exit::refused_as(refusal, FailureKind::ReplacedDirectory));
     }
 }
 

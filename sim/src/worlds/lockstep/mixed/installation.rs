@@ -4,7 +4,7 @@ use quorate_core::Config;
 use quorate_core::base::id::{ClusterId, LogOwner, MemberId};
 use quorate_core::base::member::Member;
 use quorate_core::base::time::Duration;
-use quorate_core::internal::Exit;
+use quorate_core::internal::{Exit, FailureKind};
 use quorate_core::raft::RaftSettings;
 use quorate_core::storage::disk_state::LOCK;
 
@@ -172,21 +172,20 @@ impl World {
         exit: &Exit,
     ) -> bool {
         let host = &mut self.hosts[number];
-        let (Exit::Refused(refusal, _), Some(storage), Some(installed)) =
+        let (Exit::Refused(_, cause), Some(storage), Some(installed)) =
             (exit, &host.etcd_storage, &host.installation)
         else {
             return false;
         };
-        let (says, database) = (|text| refusal.message.contains(text), &storage.database);
+        let (kind, database) = (cause.kind, &storage.database);
         let has_cause = match installed.takeover {
-            Some(WithoutFlag) => says("was written by etcd"),
-            Some(BesideEtcd) => says("etcd is still running"),
-            Some(WrongMount) => says("there is no data of etcd"),
-            Some(Correct) if says("the alarm") => !database.alarms.is_empty(),
+            Some(WithoutFlag) => kind == FailureKind::EtcdDirectory,
+            Some(BesideEtcd) => kind == FailureKind::EtcdRunning,
+            Some(WrongMount) => kind == FailureKind::NoEtcdData,
+            Some(Correct) if kind == FailureKind::EtcdAlarm => !database.alarms.is_empty(),
             // Of three members, the quorum needs this one as soon as another is down.
             Some(Correct) => {
-                (says("is unreachable") || says("is a learner"))
-                    && database.cluster().members.len() > 3
+                kind == FailureKind::PeerNotReady && database.cluster().members.len() > 3
             }
             Some(Unchecked) | None => false,
         };

@@ -10,6 +10,7 @@ use alloc::vec::Vec;
 
 use super::source::TakeoverPlan;
 use crate::base::error::Refusal;
+use crate::base::failure::{Failure, FailureKind};
 use crate::base::http::call_error::{CallError, CallErrorKind};
 use crate::base::http::{Call, CallResponse};
 use crate::base::id::{CallId, ClusterId, MemberId};
@@ -44,7 +45,7 @@ const DATA_COPIES: u64 = 2;
 const WAL_SEGMENTS: u64 = 2;
 
 /// Refuses a first start with `-migrate-from-etcd`, unless it can only join a cluster.
-pub(crate) fn refuse_to_form(config: &Config, bootstrap: &Bootstrap) -> Result<(), Refusal> {
+pub(crate) fn refuse_to_form(config: &Config, bootstrap: &Bootstrap) -> Result<(), Failure> {
     let only_joins = match &bootstrap.members {
         MemberSource::Srv(options) => options.state == ClusterState::Existing,
         other => matches!(other, MemberSource::Existing(_)),
@@ -58,7 +59,8 @@ pub(crate) fn refuse_to_form(config: &Config, bootstrap: &Bootstrap) -> Result<(
             "nothing was changed; mount etcd's data directory, and name it with -data-dir. etcd's \
              default is {name}.etcd in its working directory"
         ))
-        .hint("to start without that data, omit -migrate-from-etcd"))
+        .hint("to start without that data, omit -migrate-from-etcd")
+        .with_kind(FailureKind::NoEtcdData))
 }
 
 #[derive(Clone, Copy, Debug)]
@@ -167,7 +169,7 @@ impl Preflight {
 
     /// Returns the plan, unless something speaks against it. An interrupted takeover always
     /// continues, because etcd can no longer start.
-    pub(crate) fn finish(self, config: &Config) -> Result<Box<TakeoverPlan>, Refusal> {
+    pub(crate) fn finish(self, config: &Config) -> Result<Box<TakeoverPlan>, Failure> {
         if self.plan.source.has_begun {
             return Ok(self.plan);
         }
@@ -188,7 +190,7 @@ impl Preflight {
     }
 
     /// Refuses a restore that would get another cluster ID than its etcd peers have.
-    fn check_new_cluster(&self, config: &Config) -> Result<(), Refusal> {
+    fn check_new_cluster(&self, config: &Config) -> Result<(), Failure> {
         let Some(peer) = self.etcd_peers().next() else { return Ok(()) };
         let name = name_or_id(&peer.member);
         let remedy = match config.migrates_from_etcd() {
@@ -197,14 +199,16 @@ impl Preflight {
         };
         Err(Refusal::new(format!("member {name} of the restored cluster runs etcd"))
             .hint(format!("nothing was changed; if that member was restored too, {remedy}"))
-            .hint("otherwise, stop that etcd first"))
+            .hint("otherwise, stop that etcd first")
+            .into())
     }
 
-    fn check_data(&self) -> Result<(), Refusal> {
+    fn check_data(&self) -> Result<(), Failure> {
         let Some(V3State { keys, alarms, .. }) = self.plan.v3() else { return Ok(()) };
         let mut kinds = [AlarmType::Nospace, AlarmType::Corrupt].into_iter().zip(ALARM_REMEDIES);
         if let Some((_, (name, remedy))) = kinds.find(|(kind, _)| alarms.has(*kind)) {
-            return Err(obstacle(&format!("the alarm {name} is raised"), remedy));
+            return Err(obstacle(&format!("the alarm {name} is raised"), remedy)
+                .with_kind(FailureKind::EtcdAlarm));
         }
         let mut hashes = self.peers().filter_map(|peer| Some((peer, peer.hash?))).peekable();
         let Some(Ok(own)) = hashes.peek().map(|_| keys.hash_kv(0)) else { return Ok(()) };
@@ -218,7 +222,7 @@ impl Preflight {
         Err(obstacle(&cause, "replace the members whose hash differs from that of the majority"))
     }
 
-    fn check_peers(&self) -> Result<(), Refusal> {
+    fn check_peers(&self) -> Result<(), Failure> {
         let versions = || self.etcd_peers().filter_map(|peer| Some(peer.version?.without_patch()));
         let own = match (&self.plan.state, self.plan.restored_as) {
             (Some(state), None) => Cluster::from_image(&state.store).version,
@@ -238,25 +242,31 @@ impl Preflight {
         let can_wait = running * 2 > voters().count() + 1 && self.plan.restored_as.is_none();
         let is_first = can_wait && self.peers().all(|peer| !peer.is_quorate);
         for Peer { member, cluster, .. } in self.peers() {
-            let (problem, remedy) = match cluster {
+            let (kind, problem, remedy) = match cluster {
                 Ok(other) if *other != own => (
+                    FailureKind::Other,
                     format!("belongs to cluster {other}, not {own}"),
                     "remove that member, or restore it again and give it -migrate-from-etcd".into(),
                 ),
                 Err(cause) if running == 0 && cause.kind == CallErrorKind::Certificate => (
+                    FailureKind::Other,
                     format!("cannot be reached with these TLS settings: {cause}"),
                     "correct the peer certificates".into(),
                 ),
-                Err(cause) if can_wait => {
-                    (format!("is unreachable: {cause}"), "start that member, or remove it".into())
-                }
+                Err(cause) if can_wait => (
+                    FailureKind::PeerNotReady,
+                    format!("is unreachable: {cause}"),
+                    "start that member, or remove it".into(),
+                ),
                 _ if member.learner && is_first => (
+                    FailureKind::PeerNotReady,
                     "is a learner, and etcd allows only one at a time".into(),
                     format!("run: quorate member promote {}", member.id),
                 ),
                 _ => continue,
             };
-            return Err(obstacle(&format!("member {} {problem}", name_or_id(member)), &remedy));
+            let cause = format!("member {} {problem}", name_or_id(member));
+            return Err(obstacle(&cause, &remedy).with_kind(kind));
         }
         Ok(())
     }
@@ -268,8 +278,8 @@ impl Preflight {
     }
 }
 
-fn obstacle(cause: &str, remedy: &str) -> Refusal {
-    Refusal::new(format!("-migrate-from-etcd: {cause}"))
+fn obstacle(cause: &str, remedy: &str) -> Failure {
+    Failure::new(format!("-migrate-from-etcd: {cause}"))
         .hint(format!("nothing was changed; start etcd again, and {remedy}"))
 }
 

@@ -178,7 +178,7 @@ impl SourceReader {
             Ok(OpOutput::Bytes(file)) if done.ticket == ticket => file,
             Ok(_) => return Ok(SourceProgress::Reading(self)),
             Err(error) if error.kind == DiskErrorKind::Locked && may_migrate => {
-                return Err(refusals::etcd_is_running(&config.data_dir, &error).into());
+                return Err(refusals::etcd_is_running(&config.data_dir, &error));
             }
             Err(error) => return Err(refusals::disk(&config.data_dir, &error).into()),
         };

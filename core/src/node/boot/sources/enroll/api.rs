@@ -56,7 +56,7 @@ pub(super) struct ListedMember {
 
 /// Why a request has not succeeded.
 #[derive(Debug)]
-pub(super) enum Failure {
+pub(super) enum ApiError {
     Rejected(Rejection, String),
     /// A change may still take effect.
     Unclear(String),
@@ -130,10 +130,10 @@ impl MembersApi {
     pub(super) fn handle_login(
         &mut self,
         result: Result<CallResponse, String>,
-    ) -> Result<(), Failure> {
+    ) -> Result<(), ApiError> {
         let token = match self.body(result, 200) {
             Ok(body) => AuthenticateResponse::decode(body).ok().map(|response| response.token),
-            Err(Failure::Rejected(_, cause)) if cause.ends_with(AUTH_NOT_ENABLED) => None,
+            Err(ApiError::Rejected(_, cause)) if cause.ends_with(AUTH_NOT_ENABLED) => None,
             Err(failure) => return Err(failure),
         };
         // The token must fit into a header.
@@ -145,7 +145,7 @@ impl MembersApi {
     pub(super) fn members(
         &self,
         result: Result<CallResponse, String>,
-    ) -> Result<Vec<ListedMember>, Failure> {
+    ) -> Result<Vec<ListedMember>, ApiError> {
         #[derive(Deserialize)]
         struct Body {
             members: Vec<ListedMember>,
@@ -168,11 +168,11 @@ impl MembersApi {
         };
         match members {
             Ok(members) if members.is_empty() => {
-                Err(Failure::Unclear("it has no members yet".into()))
+                Err(ApiError::Unclear("it has no members yet".into()))
             }
             Ok(members) => Ok(members),
             Err(error) => {
-                Err(Failure::Unclear(format!("the response is not a list of members: {error}")))
+                Err(ApiError::Unclear(format!("the response is not a list of members: {error}")))
             }
         }
     }
@@ -182,11 +182,11 @@ impl MembersApi {
         &self,
         result: Result<CallResponse, String>,
         v2_status: u16,
-    ) -> Result<Bytes, Failure> {
-        let response = result.map_err(Failure::Unclear)?;
-        let unclear = || Failure::Unclear(format!("unexpected response: {}", response.summary()));
+    ) -> Result<Bytes, ApiError> {
+        let response = result.map_err(ApiError::Unclear)?;
+        let unclear = || ApiError::Unclear(format!("unexpected response: {}", response.summary()));
         if let Self::V3(_) = self {
-            return call::decode_result(&response).ok_or_else(unclear)?.map_err(Failure::from);
+            return call::decode_result(&response).ok_or_else(unclear)?.map_err(ApiError::from);
         }
         let cause = response.header("x-quorate-cause");
         let rejection = match response.status {
@@ -199,7 +199,7 @@ impl MembersApi {
             _ if cause.is_some() && v2_status == 201 => Rejection::Other,
             _ => return Err(unclear()),
         };
-        Err(Failure::Rejected(rejection, cause.map_or_else(|| response.summary(), Into::into)))
+        Err(ApiError::Rejected(rejection, cause.map_or_else(|| response.summary(), Into::into)))
     }
 
     fn rpc(&self, endpoint: &Url, method: &'static str, message: &impl Message) -> Call {
@@ -218,7 +218,7 @@ impl MembersApi {
     }
 }
 
-impl From<GrpcFailure> for Failure {
+impl From<GrpcFailure> for ApiError {
     fn from(GrpcFailure { code, message }: GrpcFailure) -> Self {
         if STALE_TOKEN_ERRORS.iter().any(|error| message.contains(error)) {
             return Self::StaleToken(message);

@@ -88,7 +88,9 @@ impl Harness {
     ) -> Result<Result<Self, String>, Refusal> {
         let mut ops = DiskOps::default();
         let mut fx = Effects::new(&mut ops, &mut self.calls, &mut self.out);
-        match self.enroll.handle_response(Instant::default(), self.enroll.call, result, &mut fx)? {
+        let list =
+            self.enroll.handle_response(Instant::default(), self.enroll.call, result, &mut fx);
+        match list.map_err(Failure::into_refusal)? {
             None => {
                 self.enroll.wake(self.enroll.deadline().unwrap_or_default(), &mut fx);
                 self.report_version()

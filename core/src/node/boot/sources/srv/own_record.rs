@@ -8,6 +8,7 @@ use core::net::IpAddr;
 
 use super::round::ResolvedRecords;
 use crate::base::error::Refusal;
+use crate::base::failure::{Failure, FailureKind};
 use crate::base::url::{Scheme, Url};
 use crate::state::cluster::list::InitialCluster;
 
@@ -19,7 +20,7 @@ pub(super) enum RecordMatch {
     /// A record or an address is missing, but may still appear. Holds a table of what was found.
     Incomplete(Vec<String>),
     /// This member and the records contradict each other.
-    Conflict(Refusal),
+    Conflict(Failure),
 }
 
 /// An SRV record with its resolved addresses.
@@ -53,7 +54,7 @@ impl ResolvedRecords {
         let row = match matches[..] {
             [] => return RecordMatch::Incomplete(table()),
             [row] => row,
-            _ => return RecordMatch::Conflict(duplicate_records(name, &table())),
+            _ => return RecordMatch::Conflict(duplicate_records(name, &table()).into()),
         };
         if let Some(url) = row.local_urls.iter().find(|url| url.scheme() != self.scheme) {
             return RecordMatch::Conflict(scheme_mismatch(name, url, self.scheme, &table()));
@@ -96,7 +97,7 @@ impl ResolvedRecords {
             .collect();
         match InitialCluster::parse(&pairs.join(",")) {
             Ok(list) => RecordMatch::Complete(list, local_name),
-            Err(refusal) => RecordMatch::Conflict(refusal),
+            Err(refusal) => RecordMatch::Conflict(refusal.into()),
         }
     }
 
@@ -187,7 +188,7 @@ fn duplicate_records(name: &str, table: &[String]) -> Refusal {
     with_table(refusal, table).hint("keep one record for each member")
 }
 
-fn scheme_mismatch(name: &str, url: &Url, scheme: Scheme, table: &[String]) -> Refusal {
+fn scheme_mismatch(name: &str, url: &Url, scheme: Scheme, table: &[String]) -> Failure {
     let refusal = Refusal::new(format!(
         "error setting up initial cluster: {name} has different advertised URLs in the cluster and \
          advertised peer URLs list"
@@ -202,4 +203,5 @@ fn scheme_mismatch(name: &str, url: &Url, scheme: Scheme, table: &[String]) -> R
     refusal
         .hint(format!("-initial-advertise-peer-urls has {url}; {records}"))
         .hint(format!("advertise and listen on {}://, or change the records", scheme.as_str()))
+        .with_kind(FailureKind::InvalidList)
 }

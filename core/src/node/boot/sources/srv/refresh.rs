@@ -11,6 +11,7 @@ use alloc::vec::Vec;
 use super::{SrvList, SrvSearch};
 use crate::base::dns::DnsResult;
 use crate::base::error::Refusal;
+use crate::base::failure::{Failure, FailureKind};
 use crate::base::id::CallId;
 use crate::base::retry::Retry;
 use crate::base::time::{Duration, Instant};
@@ -61,7 +62,7 @@ impl SrvRefresh {
         list: &InitialCluster,
         differences: &[String],
         fx: &mut Effects<'_>,
-    ) -> Result<(), Refusal> {
+    ) -> Result<(), Failure> {
         let timeout = self.config.patience;
         self.conflict_span = match self.conflict_span {
             Some((_, last)) if differences.is_empty() && now.since(last) >= timeout => None,
@@ -120,7 +121,7 @@ impl SrvRefresh {
         self.conflict_span.map(|(first, _)| first + self.config.patience)
     }
 
-    fn timeout_refusal(&self, list: &InitialCluster, differences: &[String]) -> Refusal {
+    fn timeout_refusal(&self, list: &InitialCluster, differences: &[String]) -> Failure {
         let SrvDiscovery { domain, patience: timeout, .. } = &self.config;
         let refusal = Refusal::new(format!(
             "error setting up initial cluster: members have different lists from DNS under {domain} \
@@ -128,9 +129,11 @@ impl SrvRefresh {
         ));
         let refusal = refusal.hint(format!("{} (this member) has {list}", self.name));
         let refusal = differences.iter().fold(refusal, Refusal::hint);
-        refusal.hint(
-            "compare the DNS responses of these members' resolvers, and their \
-             -initial-cluster-token; no cluster was formed",
-        )
+        refusal
+            .hint(
+                "compare the DNS responses of these members' resolvers, and their \
+                 -initial-cluster-token; no cluster was formed",
+            )
+            .with_kind(FailureKind::SrvTimeout)
     }
 }

@@ -118,7 +118,7 @@ impl Harness {
             self.queries.push(query);
             let mut fx = Effects::new(&mut self.ops, &mut self.calls, &mut out);
             if let Some(result) = self.srv.handle_dns(self.now, call, answer, &mut fx).transpose() {
-                return Some(result);
+                return Some(result.map_err(Failure::into_refusal));
             }
         }
         None
@@ -283,7 +283,7 @@ fn run_refresh(
     let mut out = Vec::new();
     let list = InitialCluster::parse("infra0=http://10.0.1.10:2380").unwrap();
     let mut fx = Effects::new(&mut ops, &mut calls, &mut out);
-    refresh.wake(now, &list, differences, &mut fx)?;
+    refresh.wake(now, &list, differences, &mut fx).map_err(Failure::into_refusal)?;
     while let Some(output) = out.pop() {
         let Output::Dns { call, query } = output else { continue };
         let mut fx = Effects::new(&mut ops, &mut calls, &mut out);

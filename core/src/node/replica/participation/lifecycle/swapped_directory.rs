@@ -14,7 +14,7 @@ use crate::base::command_line::quote;
 use crate::base::error::Refusal;
 use crate::base::id::MemberId;
 use crate::config::Config;
-use crate::internal::{Exit, MembershipConflict};
+use crate::internal::{Exit, FailureKind};
 use crate::node::boot::{changed_peer_urls, member_flags};
 use crate::node::replica::context::Context;
 use crate::state::cluster::Cluster;
@@ -48,7 +48,7 @@ pub(crate) fn refuse_swapped_directory(cx: &mut Context) {
             .hint(SWAP_BACK_HINT)
             .hint(format!("if this is member {owner}, start it with -name {}", quote(owner)))
             .hint("a member that has moved can be renamed once all members have started");
-            cx.exit = Some(Exit::conflicting(refusal, MembershipConflict::SwappedDirectory));
+            cx.exit = Some(Exit::refused_as(refusal, FailureKind::SwappedDirectory));
         }
         return;
     };
@@ -65,7 +65,7 @@ pub(crate) fn refuse_swapped_directory(cx: &mut Context) {
         "if the directory of member {name} is lost, remove {other} from the cluster and add it \
          again, then start it with an empty directory and -initial-cluster-state existing"
     ));
-    cx.exit = Some(Exit::conflicting(refusal, MembershipConflict::SwappedDirectory));
+    cx.exit = Some(Exit::refused_as(refusal, FailureKind::SwappedDirectory));
 }
 
 /// Whether the flags place this process where the cluster has the directory's member.
