@@ -189,6 +189,8 @@ impl Oracles {
             (Excuse::BrokenPromise, u64::from(self.undetected_loss.is_some())),
             (Excuse::RepeatedTransferFailure, self.transfers.excused),
             (Excuse::ResentEntries, u64::from(self.repetition.is_excused.get())),
+            (Excuse::OpaqueStep, self.rules.as_ref().map_or(0, |rules| rules.excused)),
+            (Excuse::UnknownLastChange, u64::from(self.events.is_excused.get())),
         ];
         for (excuse, _) in counts.into_iter().filter(|(_, count)| *count > 0) {
             stats.excuse(excuse);

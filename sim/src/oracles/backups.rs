@@ -32,7 +32,8 @@ use crate::report::Subject;
 
 const NAME: &str = "backups";
 
-/// A driver reads its clock slightly before the oracles see its view, in nanoseconds.
+/// A driver reads its clock slightly before the oracles see its view, in nanoseconds. This is the
+/// precision of the oracle's own measurement, so it is no excuse.
 const CLOCK_SLACK: u64 = 10_000_000;
 
 /// More than a feed needs for an entry besides its data, even if it has a chunk to itself.

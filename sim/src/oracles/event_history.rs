@@ -3,6 +3,7 @@
 //! The first member to reach an index defines its reference event. The oracles for watches and
 //! non-quorum reads compare with this sequence.
 
+use std::cell::Cell;
 use std::sync::Arc;
 
 use quorate_core::state::v2::store::{Action, StoreEvent, StoreHistory};
@@ -19,6 +20,8 @@ pub struct EventHistory {
     events: Vec<Option<Arc<StoreEvent>>>,
     /// The index up to which each member's events were compared.
     compared: Vec<u64>,
+    /// Whether a search for the last change of a key has given up.
+    pub(super) is_excused: Cell<bool>,
 }
 
 /// Whether a watcher is to receive an event.
@@ -35,7 +38,7 @@ pub enum Delivery {
 
 impl EventHistory {
     pub(super) fn new(members: usize) -> Self {
-        Self { events: Vec::new(), compared: vec![0; members] }
+        Self { events: Vec::new(), compared: vec![0; members], is_excused: Cell::new(false) }
     }
 
     pub(super) fn on_swap(&mut self, a: usize, b: usize) {

@@ -68,15 +68,19 @@ enum LastChange<'a> {
 
 /// The last change of a path up to an index. It may be the deletion or expiry of a directory above.
 fn last_change<'a>(path: &str, index: u64, history: &'a EventHistory) -> LastChange<'a> {
+    let give_up = || {
+        history.is_excused.set(true);
+        LastChange::Unknown
+    };
     for at in (index.saturating_sub(MAX_LOOKBACK) + 1..=index).rev() {
-        let Some(event) = history.event(at) else { return LastChange::Unknown };
+        let Some(event) = history.event(at) else { return give_up() };
         let removed = matches!(event.action, Action::Delete | Action::Expire);
         let above = path.strip_prefix(&*event.node.path).is_some_and(|r| r.starts_with('/'));
         if event.node.path == path || removed && above {
             return LastChange::Known(Some(event));
         }
     }
-    if index <= MAX_LOOKBACK { LastChange::Known(None) } else { LastChange::Unknown }
+    if index <= MAX_LOOKBACK { LastChange::Known(None) } else { give_up() }
 }
 
 #[cfg(test)]

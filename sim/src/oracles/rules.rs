@@ -44,6 +44,8 @@ pub(super) struct Rules {
     /// `None` until a process starts.
     processes: Vec<Option<Process>>,
     disturbance: disturbance::Disturbance,
+    /// How many steps have passed only because they were opaque.
+    pub(super) excused: u64,
 }
 
 #[derive(Debug)]
@@ -67,7 +69,7 @@ struct ProcessOracles {
 impl Rules {
     pub(super) fn new(hosts: usize) -> Self {
         let processes = (0..hosts).map(|_| None).collect();
-        Self { processes, disturbance: disturbance::Disturbance::new(hosts) }
+        Self { processes, disturbance: disturbance::Disturbance::new(hosts), excused: 0 }
     }
 
     /// Begins to observe a new process.
@@ -121,6 +123,7 @@ impl Rules {
             self.disturbance.check(&step, time)?;
             oracles.check(&step)?;
         }
+        self.excused += u64::from(step.is_excused.get());
         let summary = step.summary();
         observer.finish_step(node, summary);
         Ok(())

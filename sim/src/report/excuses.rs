@@ -45,7 +45,8 @@ excuses! {
     ResetWithoutQuorum: 2,
     /// A pending removal has cost the healthy members their quorum, so the operator takes over.
     LateRemoval: 2,
-    /// A late effect of a fault has restarted a member or changed the term during a last phase.
+    /// A late effect of a fault has restarted a member or changed the term during a last phase. Or a
+    /// pending removal has taken effect then, and the removed process may accept a stream from a clone.
     OperationsDisturbed: 1,
     /// A snapshot has overtaken the operator's request, whose result is therefore unknown.
     RequestOvertaken: 1,
@@ -83,6 +84,10 @@ excuses! {
     RepeatedTransferFailure: 5,
     /// Only the fixed allowance covers the entries that a leader has resent.
     ResentEntries: 15,
+    /// A leader seems to break a rule, in a step whose intermediate states the oracles cannot see.
+    OpaqueStep: 25,
+    /// The last change of a v2 key is too old or unknown, so a read or a watch event has no verdict.
+    UnknownLastChange: 25,
 }
 
 /// How often a batch of runs may exceed a ceiling by chance.

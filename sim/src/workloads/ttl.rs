@@ -13,7 +13,8 @@ use crate::rng::SimRng;
 pub(crate) const DIR: &str = "/1/lease";
 
 /// How long after its expiry a key may still exist, in nanoseconds of the leader's clock: two
-/// sweeps, and the time to commit an entry.
+/// sweeps, and the time to commit an entry. This is the deadline itself and no excuse, because only a
+/// committed sweep removes a key.
 const EXPIRY_SLACK: i64 = 3_000_000_000;
 
 /// The maximum TTL of a key, in seconds.

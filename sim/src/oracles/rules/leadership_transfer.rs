@@ -149,7 +149,7 @@ impl LeadershipTransfer {
             let to = message.to;
             ensure!(
                 step,
-                step.is_opaque || step.changes_conf || is_caught_up(to),
+                step.changes_conf || is_caught_up(to) || step.excuse_if_opaque(),
                 "sends TimeoutNow to {to}, which does not have the whole log"
             );
             self.timeout_now = Some((to, step.now));

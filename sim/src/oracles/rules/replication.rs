@@ -70,7 +70,7 @@ impl Replication {
             *self = Self { announced: after.commit, ..Self::default() };
             let first = step.log().get(before.last.index + 1);
             let is_no_op = first.is_some_and(|it| it.term == after.term && it.data.is_empty());
-            ensure!(step, is_no_op || step.is_opaque, "begins its term with {first:?}");
+            ensure!(step, is_no_op || step.excuse_if_opaque(), "begins its term with {first:?}");
             self.recent.push_back((before.last.index + 1, step.now));
         } else {
             self.check_appended(step)?;
@@ -87,7 +87,7 @@ impl Replication {
             if step.is_wake() || step.is_opaque || peer == Some(follower.id) {
                 ensure!(
                     step,
-                    !is_new || step.is_opaque || follower.status.matched == 0,
+                    !is_new || follower.status.matched == 0 || step.excuse_if_opaque(),
                     "begins its term with {follower:?}"
                 );
                 follower.check_progress(step)?;
@@ -127,7 +127,7 @@ impl Replication {
     fn check_appended(&mut self, step: &Step<'_>) -> Result<(), Violation> {
         let (before, after, limits) = (&step.before, &step.after, &step.settings.bounds.raft);
         ensure!(step, after.last.index >= before.last.index, "truncates its log as the leader");
-        let is_exact = !step.is_opaque && before.commit == after.commit;
+        let is_exact = before.commit == after.commit;
         let is_old = |at: Instant| step.now.since(at) > step.settings.election_timeout;
         // A client's request may be handled before a timer that is overdue.
         while step.is_wake() && self.recent.front().is_some_and(|(_, at)| is_old(*at)) {
@@ -140,12 +140,14 @@ impl Replication {
             let is_request = entry.kind == EntryKind::Normal && !entry.data.is_empty();
             ensure!(
                 step,
-                !(is_exact && is_request) || self.uncommitted < limits.uncommitted_bytes,
+                !(is_exact && is_request)
+                    || self.uncommitted < limits.uncommitted_bytes
+                    || step.excuse_if_opaque(),
                 "accepts a proposal while {} bytes are uncommitted",
                 self.uncommitted
             );
             self.uncommitted += entry.data.len();
-            if let Some(learner) = promoted_learner(entry).filter(|_| !step.is_opaque) {
+            if let Some(learner) = promoted_learner(entry) {
                 let status = self.follower(learner).map(|follower| follower.status);
                 let is_ready = |it: FollowerStatus| {
                     let lag = before.last.index - it.matched;
@@ -154,7 +156,11 @@ impl Replication {
                         || self.recent.front().is_some_and(|(first, _)| it.matched + 1 >= *first);
                     it.heard && is_streaming && it.matched > 0 && keeps_up
                 };
-                ensure!(step, status.is_some_and(is_ready), "promotes {learner} with {status:?}");
+                ensure!(
+                    step,
+                    status.is_some_and(is_ready) || step.excuse_if_opaque(),
+                    "promotes {learner} with {status:?}"
+                );
             }
         }
         for entry in step.entries(before.commit, after.commit) {
@@ -173,9 +179,14 @@ impl Replication {
             step.log().term_at(index) == Some(after.term) && is_majority(step.voters(), holds)
         };
         ensure!(step, after.commit >= before.commit, "lowers its commit index to {}", after.commit);
-        if after.commit > before.commit && !step.is_opaque && !step.changes_conf {
+        if after.commit > before.commit && !step.changes_conf {
             let commit = after.commit;
-            ensure!(step, is_committable(commit), "commits {commit} with {:?}", self.followers);
+            ensure!(
+                step,
+                is_committable(commit) || step.excuse_if_opaque(),
+                "commits {commit} with {:?}",
+                self.followers
+            );
         }
         if step.received().is_some() || step.changes_conf || after.durable > before.durable {
             let held = self.followers.iter().map(|follower| follower.status.matched);

@@ -1,5 +1,6 @@
 //! One step of a running member: an input, and all that the member has done about it.
 
+use std::cell::Cell;
 use std::collections::BTreeSet;
 use std::ops::Deref;
 
@@ -28,7 +29,11 @@ pub(super) struct Step<'a> {
     pub(super) decided: Vec<&'a Message>,
     /// Whether the input alone does not explain the step: the member has just booted or learned of
     /// a data loss, or may have handled messages that it had held.
+    ///
+    /// A rule that predicts the reaction to one input lacks its premise then, so skipping it excuses
+    /// nothing. A rule that holds for any input calls [`Self::excuse_if_opaque`] once it has failed.
     pub(super) is_opaque: bool,
+    pub(super) is_excused: Cell<bool>,
     pub(super) changes_conf: bool,
     pub(super) has_effect: bool,
     pub(super) unsent: (usize, usize),
@@ -87,6 +92,12 @@ impl Step<'_> {
     #[inline]
     pub(super) fn handled(&self) -> Option<&Received> {
         self.received().filter(|it| !self.is_opaque && (it.is_certain || self.has_effect))
+    }
+
+    /// Whether a failed check passes, because the step is opaque. This records the excuse.
+    pub(super) fn excuse_if_opaque(&self) -> bool {
+        self.is_excused.set(self.is_opaque);
+        self.is_opaque
     }
 
     /// Whether the input has had no effect on Raft, and needs none.
@@ -181,6 +192,7 @@ impl Observer {
             decided,
             unsent: counts,
             is_opaque: self.is_opaque,
+            is_excused: Cell::new(false),
             changes_conf: may_change_conf && *member.raft.conf() != self.conf,
         })
     }

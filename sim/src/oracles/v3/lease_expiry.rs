@@ -23,6 +23,9 @@ const NAME: &str = "lease_expiry";
 const SECOND: u64 = 1_000_000_000;
 
 /// The delay that any expiry may have: until the lease's first checkpoint, and from rounding.
+///
+/// The slacks are no excuses. Checkpoints and elections delay an expiry by design, and these bounds
+/// define when it is late.
 const BASE_SLACK: u64 = 9 * SECOND;
 /// The part of that until the first checkpoint. After a renewal, it can be two thirds of the TTL.
 const CHECKPOINT_DELAY: u64 = 5 * SECOND;
