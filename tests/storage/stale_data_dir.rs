@@ -196,9 +196,9 @@ fn member_with_a_corrupt_wal_is_refused_and_replaced() {
     cluster.kill(2);
     let dir = cluster.data_dir(2);
     let log = last_segment(&dir);
-    let at = (256 + written_len(&log)) / 2;
-    let byte = fs::read(&log).expect("the log is read")[at];
-    overwrite(&log, at, &[byte ^ 1]);
+    // The member repairs a batch without entries by itself, so the damage must hit an entry.
+    let entry = fs::read(&log).unwrap().windows(6).position(|bytes| bytes == b"/key10");
+    overwrite(&log, entry.expect("the log has the entry"), b"broken");
     fs::remove_file(cluster.member_file(2, "roster")).expect("the roster is removed");
     let before = dir_contents(&dir);
     cluster.start(2);
