@@ -10,7 +10,7 @@ use quorate_core::proto::kv::{Operation, PutRequest, RangeRequest, RequestOp, Tx
 use quorate_core::proto::lease::{LeaseGrantRequest, LeaseRevokeRequest};
 use quorate_core::proto::maintenance::SnapshotRequest;
 
-use super::kubernetes::{BenchResult, Store};
+use super::kubernetes::{BenchResult, Store, check_sustained, completed_rate_row};
 use super::throughput::{WARMUP, with_usage};
 use super::{Experiment, MeasureResult};
 use crate::connection::{Endpoint, Http2Client, RESPONSE_TIMEOUT, StreamEvent};
@@ -36,6 +36,7 @@ pub(super) fn experiment(settings: &BenchSettings) -> Experiment {
     let time = |title: &str| MetricSpec::new(title, MetricUnit::Seconds, Comparison::LowerIsBetter);
     let rows = vec![
         time(&format!("Kubernetes workload, {size}, {RATE} updates/s: p50 latency")),
+        completed_rate_row(),
         time("CPU of the members per update"),
         time("p99 latency with no other client"),
         time("p99 latency during a snapshot"),
@@ -74,6 +75,10 @@ fn measure(contender: &Contender, settings: &BenchSettings) -> MeasureResult {
         kubernetes::run_while(&endpoints, objects, Pace::Rate(RATE), false, |due| due < duration)
     };
     let (alone, usage) = with_usage(servers, run, |result| result.succeeded)?;
+    // Only this scene is checked: in the others, the backlog is the delay under test.
+    if !check_sustained(&alone, RATE) {
+        return Ok(vec![f64::NAN, alone.rate()]);
+    }
     let (snapshot, saved) =
         beside(store, duration, || once(RpcRequest::Snapshot(SnapshotRequest {})))?;
     ensure(saved == 1, "the snapshot failed")?;
@@ -95,6 +100,7 @@ fn measure(contender: &Contender, settings: &BenchSettings) -> MeasureResult {
     };
     Ok(vec![
         alone.quantile(0.5),
+        alone.rate(),
         usage.cpu,
         alone.quantile(0.99),
         snapshot,

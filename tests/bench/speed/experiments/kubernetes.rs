@@ -28,6 +28,8 @@ const DURATION_FACTOR: u32 = 10;
 /// A cluster is idle if it uses less than a tenth of a core, and hardly writes, for this long.
 const IDLE_INTERVAL: Duration = Duration::from_millis(400);
 const IDLE_TIMEOUT: Duration = Duration::from_secs(30);
+/// A run includes the wait for its last responses, so no server reaches the full rate.
+const MIN_SUSTAINED_SHARE: f64 = 0.95;
 
 pub(super) type BenchResult<T> = Result<T, Box<dyn Error>>;
 
@@ -35,8 +37,8 @@ pub(super) type BenchResult<T> = Result<T, Box<dyn Error>>;
 #[derive(Default)]
 struct Session {
     stores: BTreeMap<String, Store>,
-    /// The throughput of each etcd in each round.
-    etcd_rates: BTreeMap<String, Vec<f64>>,
+    /// The throughput of each contender in each round.
+    rates: BTreeMap<String, Vec<f64>>,
 }
 
 /// A cluster with all objects.
@@ -59,10 +61,11 @@ pub(super) fn all(settings: &BenchSettings) -> [Experiment; 2] {
     ];
     let latency = vec![
         MetricSpec::new(
-            "a fixed rate, half of the faster etcd's: requests/s",
+            "a fixed rate, half of the slowest server's: requests/s",
             MetricUnit::Number,
             Comparison::None,
         ),
+        completed_rate_row(),
         MetricSpec::new("p50 latency at that rate", MetricUnit::Seconds, Comparison::LowerIsBetter),
         MetricSpec::new("p99 latency at that rate", MetricUnit::Seconds, Comparison::LowerIsBetter),
     ];
@@ -81,27 +84,43 @@ const fn store_bytes(settings: &BenchSettings) -> u64 {
     settings.bytes / 2
 }
 
+/// Shows in the table whether a round was left out of the latencies.
+pub(super) fn completed_rate_row() -> MetricSpec {
+    MetricSpec::new("requests/s completed at that rate", MetricUnit::Number, Comparison::None)
+}
+
+/// Whether the server has kept up with a fixed rate. Otherwise its queue grows, and its latency
+/// measures only the length of the run.
+pub(super) fn check_sustained(result: &LoadResult, rate: f64) -> bool {
+    let is_sustained = result.rate() >= MIN_SUSTAINED_SHARE * rate;
+    if !is_sustained {
+        eprint!("(LEFT OUT: the server does not sustain {rate:.0} requests/s) ");
+    }
+    is_sustained
+}
+
 impl Session {
     fn throughput(&mut self, contender: &Contender, settings: &BenchSettings) -> MeasureResult {
         let (result, usage) = self.run(contender, settings, Pace::ClosedLoop)?;
-        if contender.is_etcd() {
-            self.etcd_rates.entry(contender.name.clone()).or_default().push(result.rate());
-        }
+        self.rates.entry(contender.name.clone()).or_default().push(result.rate());
         Ok(vec![result.rate(), usage.cpu * 1e5])
     }
 
     fn latency(&mut self, contender: &Contender, settings: &BenchSettings) -> MeasureResult {
-        let medians = self.etcd_rates.values_mut().map(|rates| {
+        let medians = self.rates.values_mut().map(|rates| {
             rates.sort_by(f64::total_cmp);
             f64::midpoint(rates[(rates.len() - 1) / 2], rates[rates.len() / 2])
         });
-        let Some(sustained) = medians.max_by(f64::total_cmp) else {
-            eprint!("(LEFT OUT: the rate depends on the throughput of etcd) ");
+        let Some(sustained) = medians.min_by(f64::total_cmp) else {
+            eprint!("(LEFT OUT: no throughput was measured) ");
             return Ok(Vec::new());
         };
         let rate = sustained / 2.0;
         let (result, _) = self.run(contender, settings, Pace::Rate(rate))?;
-        Ok(vec![rate, result.quantile(0.5), result.quantile(0.99)])
+        if !check_sustained(&result, rate) {
+            return Ok(vec![rate, result.rate()]);
+        }
+        Ok(vec![rate, result.rate(), result.quantile(0.5), result.quantile(0.99)])
     }
 
     /// Runs the workload once. Also returns the servers' resource usage per request.
