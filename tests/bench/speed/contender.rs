@@ -20,6 +20,7 @@ pub(crate) struct Contender {
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum ServerKind {
     Quorate,
+    EarlierQuorate,
     Etcd,
     Baseline,
 }
@@ -31,6 +32,8 @@ pub(crate) struct MemberSpec {
     pub(crate) client_port: u16,
     /// The port for other members.
     pub(crate) peer_port: u16,
+    /// The port that other members dial: `peer_port`, or that of a relay.
+    pub(crate) advertised_peer_port: u16,
     pub(crate) directory: PathBuf,
     /// Whether both ports use TLS.
     pub(crate) has_tls: bool,
@@ -46,7 +49,7 @@ impl MemberSpec {
 /// Finds all contenders. Quorate is the first.
 ///
 /// # Errors
-/// The `quorate` binary cannot be run.
+/// A `quorate` binary cannot be run.
 pub(crate) fn find() -> Result<Vec<Contender>, Box<dyn Error>> {
     let quorate = std::env::var_os("QUORATE_BENCH_QUORATE")
         .map_or_else(|| env!("CARGO_BIN_EXE_quorate").into(), PathBuf::from);
@@ -54,6 +57,13 @@ pub(crate) fn find() -> Result<Vec<Contender>, Box<dyn Error>> {
     let name = format!("Quorate {version}");
     let mut all =
         vec![Contender { name, binary: quorate, has_v2: true, kind: ServerKind::Quorate }];
+    if let Some(mut earlier) = Contender::earlier_release() {
+        let version = self::version(&earlier.binary)
+            .map_err(|error| format!("{}: {error}", earlier.binary.display()))?;
+        // Both binaries may have the same version, and experiments keep their state by name.
+        earlier.name = format!("earlier Quorate {version}");
+        all.push(earlier);
+    }
     for binary in etcd_binaries() {
         match self::version(&binary) {
             Ok(version) => {
@@ -108,11 +118,21 @@ impl Contender {
     /// The earlier release of Quorate that `QUORATE_EARLIER` names.
     pub(crate) fn earlier_release() -> Option<Self> {
         let binary = std::env::var_os("QUORATE_EARLIER")?.into();
-        Some(Self { name: "earlier".into(), binary, has_v2: true, kind: ServerKind::Quorate })
+        Some(Self {
+            name: "earlier".into(),
+            binary,
+            has_v2: true,
+            kind: ServerKind::EarlierQuorate,
+        })
     }
 
-    /// Whether this is Quorate.
+    /// Whether this is a version of Quorate.
     pub(crate) fn is_quorate(&self) -> bool {
+        self.is_current_quorate() || self.kind == ServerKind::EarlierQuorate
+    }
+
+    /// Whether this is the Quorate under test.
+    pub(crate) fn is_current_quorate(&self) -> bool {
         self.kind == ServerKind::Quorate
     }
 
@@ -148,11 +168,12 @@ impl Contender {
             command.args(self.has_v2.then_some("--enable-v2"));
         }
         let [client, peer] = [spec.client_port, spec.peer_port].map(|port| spec.url(port));
+        let advertised = spec.url(spec.advertised_peer_port);
         command
             .args(["--name", &spec.name])
             .args([OsStr::new("--data-dir"), spec.directory.as_os_str()])
             .args(["--listen-client-urls", &client, "--advertise-client-urls", &client])
-            .args(["--listen-peer-urls", &peer, "--initial-advertise-peer-urls", &peer])
+            .args(["--listen-peer-urls", &peer, "--initial-advertise-peer-urls", &advertised])
             .args(["--initial-cluster", initial_cluster])
             .args(flags);
         command

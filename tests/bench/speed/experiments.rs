@@ -5,6 +5,7 @@ mod growth;
 mod isolation;
 mod kubernetes;
 mod large;
+mod lone_write;
 mod paired;
 mod recording;
 mod snapshot;
@@ -75,6 +76,11 @@ impl Experiment {
     fn quorate_only(self) -> Self {
         Self { applies_to: Contender::is_quorate, ..self }
     }
+
+    /// For an experiment that starts its own control.
+    fn current_quorate_only(self) -> Self {
+        Self { applies_to: Contender::is_current_quorate, ..self }
+    }
 }
 
 /// Returns the experiments whose names start with one of the filters, or all without filters.
@@ -87,6 +93,7 @@ pub(crate) fn select(
 ) -> Result<Vec<Experiment>, String> {
     let mut all = throughput::all();
     all.extend(v3::all(settings));
+    all.extend(lone_write::all());
     all.extend(kubernetes::all(settings));
     all.extend([
         isolation::experiment(settings),
@@ -97,7 +104,7 @@ pub(crate) fn select(
         snapshot::experiment(settings),
         recording::experiment(),
     ]);
-    all.extend(paired::all().into_iter().map(Experiment::quorate_only));
+    all.extend(paired::all().into_iter().map(Experiment::current_quorate_only));
     all.extend(large::all(settings));
     for filter in filters {
         if !all.iter().any(|experiment| experiment.name.starts_with(filter)) {

@@ -19,6 +19,7 @@
 //! | `QUORATE_BENCH_WATCHERS` | open watch streams | 1000 |
 //! | `QUORATE_BENCH_ETCD` | etcd binaries, separated by colons | `etcd` on the path |
 //! | `QUORATE_BENCH_QUORATE` | another `quorate` binary | the one that cargo built |
+//! | `QUORATE_EARLIER` | an earlier `quorate` binary, which gets its own column | none |
 
 mod baseline;
 mod cleanup;
@@ -32,6 +33,7 @@ mod load;
 mod machine;
 mod metric;
 mod process;
+mod relay;
 mod request;
 mod servers;
 mod settings;

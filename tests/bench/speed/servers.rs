@@ -21,6 +21,7 @@ use crate::client::{call, metric, send_request};
 use crate::connection::Endpoint;
 use crate::contender::{Contender, MemberSpec};
 use crate::process::{Process, ResourceUsage};
+use crate::relay::PeerRelay;
 use crate::request::{RequestKind, V3CallKind};
 use crate::tls;
 
@@ -33,6 +34,7 @@ const POLL_INTERVAL: Duration = Duration::from_millis(2);
 /// scope, and their data is removed.
 pub(crate) struct BenchCluster {
     members: Vec<BenchMember>,
+    relays: Vec<PeerRelay>,
     data_dir: TempDir,
     /// The value of `--initial-cluster`.
     initial_cluster: String,
@@ -57,7 +59,9 @@ impl BenchCluster {
     ) -> Result<(Self, Duration), Box<dyn Error>> {
         let data = cleanup::directory()?;
         let started = Instant::now();
-        let mut servers = Self::spawn_all(contender, members, flags, data, None)?;
+        let mut servers = Self::new(data, None);
+        let specs = servers.member_specs(members)?;
+        servers.spawn_all(contender, &specs, flags)?;
         let write =
             if contender.has_v2 { RequestKind::Put } else { RequestKind::V3(V3CallKind::Put) };
         servers.await_serving(write)?;
@@ -74,36 +78,69 @@ impl BenchCluster {
         let data = cleanup::directory()?;
         let (tls_flags, config) = tls::generate(data.path())?;
         let flags = [flags, &tls_flags].concat();
-        let mut servers = Self::spawn_all(contender, members, &flags, data, Some(config))?;
+        let mut servers = Self::new(data, Some(config));
+        let specs = servers.member_specs(members)?;
+        servers.spawn_all(contender, &specs, &flags)?;
         servers.await_serving(RequestKind::V3(V3CallKind::Put))?;
         Ok(servers)
     }
 
-    fn spawn_all(
+    /// Starts a new cluster whose members reach each other through relays, and waits until each
+    /// member has accepted a v3 write.
+    pub(crate) fn start_with_relays(
         contender: &Contender,
         members: usize,
-        flags: &[String],
-        data_dir: TempDir,
-        tls: Option<Arc<ClientConfig>>,
-    ) -> io::Result<Self> {
-        let mut servers =
-            Self { members: Vec::new(), data_dir, initial_cluster: String::new(), tls };
-        let specs = (0..members).map(|n| servers.member_spec(n)).collect::<io::Result<Vec<_>>>()?;
-        let peers = specs.iter().map(|spec| format!("{}={}", spec.name, spec.url(spec.peer_port)));
-        servers.initial_cluster = peers.collect::<Vec<_>>().join(",");
-        for spec in &specs {
-            servers.spawn(contender, spec, flags)?;
+        has_tls: bool,
+    ) -> Result<Self, Box<dyn Error>> {
+        let data = cleanup::directory()?;
+        let (flags, config) = has_tls.then(|| tls::generate(data.path())).transpose()?.unzip();
+        let mut servers = Self::new(data, config);
+        let mut specs = servers.member_specs(members)?;
+        for spec in &mut specs {
+            let relay = PeerRelay::start(spec.peer_port)?;
+            spec.advertised_peer_port = relay.port;
+            servers.relays.push(relay);
         }
+        servers.spawn_all(contender, &specs, &flags.unwrap_or_default())?;
+        servers.await_serving(RequestKind::V3(V3CallKind::Put))?;
         Ok(servers)
+    }
+
+    const fn new(data_dir: TempDir, tls: Option<Arc<ClientConfig>>) -> Self {
+        Self {
+            members: Vec::new(),
+            relays: Vec::new(),
+            data_dir,
+            initial_cluster: String::new(),
+            tls,
+        }
+    }
+
+    fn spawn_all(
+        &mut self,
+        contender: &Contender,
+        specs: &[MemberSpec],
+        flags: &[String],
+    ) -> io::Result<()> {
+        let peers =
+            specs.iter().map(|it| format!("{}={}", it.name, it.url(it.advertised_peer_port)));
+        self.initial_cluster = peers.collect::<Vec<_>>().join(",");
+        specs.iter().try_for_each(|spec| self.spawn(contender, spec, flags))
+    }
+
+    fn member_specs(&self, members: usize) -> io::Result<Vec<MemberSpec>> {
+        (0..members).map(|number| self.member_spec(number)).collect()
     }
 
     fn member_spec(&self, number: usize) -> io::Result<MemberSpec> {
         let name = format!("m{number}");
+        let peer_port = free_port()?;
         Ok(MemberSpec {
             directory: self.data_dir.path().join(&name),
             name,
             client_port: free_port()?,
-            peer_port: free_port()?,
+            peer_port,
+            advertised_peer_port: peer_port,
             has_tls: self.tls.is_some(),
         })
     }
@@ -224,6 +261,11 @@ impl BenchCluster {
     /// The directory that holds the data of all members.
     pub(crate) fn data_dir(&self) -> &Path {
         self.data_dir.path()
+    }
+
+    /// The relays of a cluster from [`Self::start_with_relays`].
+    pub(crate) fn relays(&self) -> &[PeerRelay] {
+        &self.relays
     }
 
     /// The IDs of the processes.

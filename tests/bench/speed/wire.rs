@@ -50,10 +50,12 @@ fn framed_length(bytes: &[u8]) -> usize {
 /// The field numbers that the benchmark reads, from etcd's `rpc.proto` and `kv.proto`.
 pub(crate) mod field {
     pub(crate) const HEADER: u64 = 1;
+    pub(crate) const HEADER_MEMBER_ID: u64 = 2;
     pub(crate) const HEADER_REVISION: u64 = 3;
     pub(crate) const RANGE_KVS: u64 = 2;
     pub(crate) const RANGE_COUNT: u64 = 4;
     pub(crate) const TXN_SUCCEEDED: u64 = 2;
+    pub(crate) const STATUS_LEADER: u64 = 4;
     pub(crate) const LEASE_TTL: u64 = 3;
     pub(crate) const WATCH_CREATED: u64 = 3;
     pub(crate) const WATCH_CANCELED: u64 = 4;
