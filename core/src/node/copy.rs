@@ -102,6 +102,7 @@ impl From<MemberCopy> for Node {
             last_call,
             failed_tasks,
             dirty,
+            failure_kind: None,
         }
     }
 }
