@@ -75,6 +75,11 @@ fn data_of_0_7_0_opens() {
     assert_opens("0.7.0");
 }
 
+#[test]
+fn data_of_0_7_1_opens() {
+    assert_opens("0.7.1");
+}
+
 fn assert_opens(release: &str) {
     let mut restarted = Cluster::new(1);
     let files = restarted.dir().to_owned();
