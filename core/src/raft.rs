@@ -161,8 +161,8 @@ pub struct Raft {
     campaigns_last: bool,
     /// The last term that is known to begin with a leadership transfer.
     transfer_term: u64,
-    /// Whether the leader tells the learners of a transfer.
-    announces_transfers: bool,
+    /// Whether all members run Quorate, so that the messages may differ from etcd's.
+    is_pure: bool,
     pending_snapshot: Option<Snapshot>,
     /// The responses to this member's read index requests.
     read_states: Vec<(u64, Bytes)>,
@@ -248,7 +248,7 @@ impl Raft {
             successor_ranks: BTreeMap::new(),
             campaigns_last: false,
             transfer_term: 0,
-            announces_transfers: false,
+            is_pure: false,
             pending_snapshot: None,
             read_states: Vec::new(),
             outbox: Vec::new(),
@@ -510,6 +510,11 @@ impl Raft {
     /// Sets the etcd release whose rules apply.
     pub const fn set_release(&mut self, release: EtcdRelease) {
         self.release = release;
+    }
+
+    /// Sets whether all members run Quorate.
+    pub(crate) const fn set_pure(&mut self, is_pure: bool) {
+        self.is_pure = is_pure;
     }
 
     /// The current term, vote and commit index.

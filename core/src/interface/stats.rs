@@ -131,7 +131,11 @@ impl MemberStats {
     pub fn record_sent(&mut self, now: Now, message: &Message) {
         if let Some(bytes) = append_bytes(message) {
             self.sent.count(now.mono, bytes);
-            self.followers.entry(message.to).or_default().record_send(now.mono);
+            let follower = self.followers.entry(message.to).or_default();
+            // An empty append may get no response.
+            if matches!(&message.body, Body::Append { entries, .. } if !entries.is_empty()) {
+                follower.record_send(now.mono);
+            }
         }
     }
 

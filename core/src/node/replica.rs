@@ -306,7 +306,7 @@ impl Replica {
     fn run_timers(&mut self, fx: &mut Effects<'_>) {
         let cx = &mut self.cx;
         cx.raft.set_release(self.versions.etcd_release(cx));
-        cx.raft.set_announces_transfers(cx.mode().is_pure());
+        cx.raft.set_pure(cx.mode().is_pure());
         self.snapshots.compact_log(cx);
         self.data_loss.finish_integrity_check(cx, self.log_comparison.is_waiting());
         self.log.latency.measure(cx);

@@ -42,7 +42,7 @@ impl Hash for Raft {
             contradicted_term,
             ineligible,
             successor_ranks,
-            announces_transfers,
+            is_pure,
             campaigns_last: _,
             transfer_term: _,
             pending_snapshot,
@@ -50,7 +50,7 @@ impl Hash for Raft {
             outbox,
             notes: _,
         } = self;
-        (successor_ranks, announces_transfers).hash(state);
+        (successor_ranks, is_pure).hash(state);
         (skips_terms, contradicted_term).hash(state);
         (settings.id, release, term, vote, last_written, role, leader, log).hash(state);
         (reordered, conf, commit, conf_scan_index, pending_conf_index, applied).hash(state);

@@ -67,11 +67,17 @@ impl Raft {
             None => self.reordered.insert(mem::take(&mut entries), self.limits.inflight_bytes),
             _ => {}
         }
+        let is_empty = entries.is_empty();
         match self.log.offer(prev, entries, self.commit) {
             AppendResult::Taken(last) => {
                 let last = self.match_index(last);
+                // Such an append follows each lone write, and a response could commit nothing more.
+                // If the leader was probing, its next append brings no news, and gets a response.
+                let only_commits = is_empty && self.commit < last && last <= commit;
                 self.commit_to(commit.min(last));
-                self.acknowledge(from, last);
+                if !(only_commits && self.is_pure && self.integrity == Integrity::Sound) {
+                    self.acknowledge(from, last);
+                }
             }
             AppendResult::Gap => {
                 // `Behind` means that this member has lost data. The leader may believe that it

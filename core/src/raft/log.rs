@@ -204,8 +204,8 @@ impl Log {
     /// The first known position of each recent term, the newest first.
     pub(crate) fn term_starts(&self) -> impl Iterator<Item = LogId> {
         let start_of = |term| {
-            let earlier = self.entries.partition_point(|entry| entry.term < term) as u64;
-            (term > self.base.term).then_some(LogId { term, index: self.base.index + 1 + earlier })
+            let earlier = || self.entries.partition_point(|entry| entry.term < term) as u64;
+            (term > self.base.term).then(|| LogId { term, index: self.base.index + 1 + earlier() })
         };
         let previous = move |start: &LogId| self.term_at(start.index - 1).and_then(start_of);
         let retained = core::iter::successors(start_of(self.last().term), previous);

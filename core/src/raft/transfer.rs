@@ -16,12 +16,6 @@ impl Raft {
         self.successor_ranks = ranks;
     }
 
-    /// Sets whether the leader tells the learners of a transfer. That message must not reach etcd,
-    /// which would pass it on.
-    pub(crate) const fn set_announces_transfers(&mut self, announces: bool) {
-        self.announces_transfers = announces;
-    }
-
     /// Whether this member leads, and is transferring its leadership.
     pub(crate) const fn is_transferring(&self) -> bool {
         matches!(&self.role, RaftRole::Leader(leader) if leader.transfer.is_some())
@@ -101,8 +95,9 @@ impl Raft {
             transfer.timeout_now_sent = true;
             self.send(to, Gate::HardState, Body::TimeoutNow);
             self.transfer_term = self.term + 1;
-            // The voters learn of the transfer from the request for their votes.
-            if self.announces_transfers {
+            // The voters learn of the transfer from the request for their votes. etcd would pass this
+            // message on.
+            if self.is_pure {
                 for learner in self.conf.learners.clone() {
                     self.send(learner, Gate::HardState, Body::TransferLeader);
                 }

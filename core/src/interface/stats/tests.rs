@@ -64,6 +64,8 @@ fn follower_latency_counts_from_first_unacknowledged_append() {
     stats.record_sent(at(101), &append(LOCAL, PEER, 10));
     stats.record_received(at(104), &ack);
     stats.record_received(at(105), &ack);
+    let empty = Body::Append { prev: LogId::default(), entries: vec![], commit: 5 };
+    stats.record_sent(at(106), &message(LOCAL, PEER, empty));
     stats.record_sent(at(200), &append(LOCAL, PEER, 10));
     stats.record_received(at(202), &ack);
     stats.record_sent(at(300), &append(LOCAL, PEER, 10));
@@ -74,7 +76,7 @@ fn follower_latency_counts_from_first_unacknowledged_append() {
     assert_eq!((current, minimum, maximum), (2_000_000, Some(2_000_000), 4_000_000));
     assert_eq!(follower.latency.average(), 3_000_000);
     assert_eq!(follower.latency.deviation(), 1_000_000);
-    assert_eq!(stats.sent.count, 4);
+    assert_eq!(stats.sent.count, 5);
     become_leader(&mut stats, 400);
     assert_eq!(stats.followers().count(), 0);
 }

@@ -23,6 +23,37 @@ fn entry_is_applied_on_all_members() {
 }
 
 #[test]
+fn lone_write_takes_six_messages_unless_etcd_may_be_a_member() {
+    for (is_pure, messages) in [(true, 6), (false, 8)] {
+        let mut net = Network::new(3);
+        (1..=3).for_each(|n| net.raft(n).set_pure(is_pure));
+        net.elect(1);
+        net.delivered.clear();
+        net.propose(1, "a");
+        net.run_until_idle();
+        assert_eq!(net.delivered.len(), messages);
+        assert!((1..=3).all(|n| net.peer(n).applied.len() == 2));
+    }
+}
+
+#[test]
+fn lost_acknowledgement_of_a_committed_entry_is_repeated() {
+    let mut net = Network::new(3);
+    (1..=3).for_each(|n| net.raft(n).set_pure(true));
+    net.elect(1);
+    net.propose(1, "a");
+    net.flush(1);
+    while let Some(message) = net.wire.pop_front() {
+        if message.from != id(3) {
+            net.deliver(message);
+        }
+    }
+    assert_eq!((net.raft(3).commit(), net.raft(1).slowest_match()), (2, Some(1)));
+    net.advance(HEARTBEAT);
+    assert_eq!(net.raft(1).slowest_match(), Some(2));
+}
+
+#[test]
 fn leader_counts_itself_only_for_durable_entries() {
     let mut net = Network::new(3);
     net.elect(1);

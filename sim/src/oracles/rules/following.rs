@@ -184,7 +184,15 @@ impl Following {
             expected.last = after.last;
         }
         expected.commit = before.commit.max(commit.min(matched(end)));
-        expected.responses[0] = ack(step, matched(end));
+        // Among Quorate's members, the commit of the whole log needs no response.
+        let may_be_silent = tail == prev
+            && before.last == after.last
+            && (before.commit + 1..=commit).contains(&matched(end))
+            && before.integrity == Integrity::Sound
+            && step.member.cluster.nonce.is_some();
+        if !(may_be_silent && step.decided.is_empty()) {
+            expected.responses[0] = ack(step, matched(end));
+        }
     }
 
     fn check_forwarded(&self, step: &Step<'_>) -> Result<(), Violation> {
