@@ -91,10 +91,11 @@ impl PublishedView {
         let auth_version = AuthVersion::of(&view);
         let revisions = |view: &View| (view.keys.revision(), view.keys.compacted());
         let latest = revisions(&view);
+        let keys = view.keys.clone();
         let before = self.view.swap(Some(view));
         self.state.set(state);
         if before.as_deref().map(revisions) != Some(latest) {
-            self.listeners.schedule();
+            self.listeners.schedule(&keys);
         }
         if is_out_of_service || before.is_some_and(|before| !auth_version.is_current(&before)) {
             // Some listeners may have lost their permissions, or all must end.

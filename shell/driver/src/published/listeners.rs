@@ -55,9 +55,14 @@ impl KeyListeners {
         KeyListener { all: self.clone(), id, waker_slot }
     }
 
-    /// Resolves [`Self::scheduled`] after a view was published, if a task listens to any key.
-    pub(super) fn schedule(&self) {
-        if self.0.is_in_use.load(SeqCst) {
+    /// Resolves [`Self::scheduled`] after `keys` were published, if a task may listen to their changes.
+    pub(super) fn schedule(&self, keys: &KeyspaceImage) {
+        // One lookup costs far less than waking the thread that would make it.
+        let is_unwatched = || {
+            let Ok(mut table) = self.0.table.try_lock() else { return false };
+            table.watch_index.as_mut().is_some_and(|index| index.skip_unwatched(keys))
+        };
+        if self.0.is_in_use.load(SeqCst) && !is_unwatched() {
             self.0.published.notify_one();
         }
     }
@@ -150,18 +155,26 @@ mod tests {
     }
 
     #[test]
-    fn notification_is_scheduled_only_while_a_task_listens() {
+    fn notification_is_scheduled_only_if_a_task_may_listen() {
         let listeners = KeyListeners::default();
-        let is_scheduled = || {
-            listeners.schedule();
+        let mut keys = Keyspace::new();
+        let mut is_scheduled = |written: &[&'static str]| {
+            for key in written {
+                keys.put(&PutRequest { key: (*key).into(), ..PutRequest::default() }).unwrap();
+            }
+            listeners.schedule(keys.as_image());
+            listeners.notify(|| Some(keys.image()));
             listeners.scheduled().now_or_never().is_some()
         };
-        assert!(!is_scheduled());
+        assert!(!is_scheduled(&["a"]));
         let listener = listeners.add();
-        listener.listen(0, &WatchCreateRequest::default(), &Keyspace::new().image());
-        assert!(is_scheduled());
+        let to = WatchCreateRequest { key: "a".into(), ..WatchCreateRequest::default() };
+        listener.listen(0, &to, &Keyspace::new().image());
+        assert!(is_scheduled(&["b"]), "the first write is news too");
+        assert!(!is_scheduled(&["b"]));
+        assert!(is_scheduled(&["a"]) && is_scheduled(&["b", "a"]));
         drop(listener);
-        assert!(!is_scheduled());
+        assert!(!is_scheduled(&["a"]));
     }
 
     #[test]

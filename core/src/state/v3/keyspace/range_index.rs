@@ -79,6 +79,24 @@ impl<W: Copy + Ord> RangeIndex<W> {
     pub(super) fn find(&self, key: &[u8], mut visit: impl FnMut(W)) {
         find(&self.root, key, &mut visit);
     }
+
+    /// Whether any watch covers `key`, in O(log n).
+    pub(super) fn covers(&self, key: &[u8]) -> bool {
+        let mut tree = &self.root;
+        while let Some(node) = tree {
+            let [left, right] = &node.children;
+            if *key < *node.range.key {
+                tree = left;
+            } else if node.range.ends_after(key)
+                || left.as_ref().is_some_and(|left| left.furthest.ends_after(key))
+            {
+                return true;
+            } else {
+                tree = right;
+            }
+        }
+        false
+    }
 }
 
 impl<W> RangeNode<W> {

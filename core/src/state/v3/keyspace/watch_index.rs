@@ -47,6 +47,25 @@ impl<S: Copy + Ord> WatchIndex<S> {
         }
     }
 
+    /// Advances to `image` if its only news is one change that nobody watches, and returns whether it
+    /// did. Unlike [`streams_to_wake`](Self::streams_to_wake), this does no work for each watch.
+    #[doc(hidden)]
+    pub fn skip_unwatched(&mut self, image: &KeyspaceImage) -> bool {
+        let mut changes = image.changes(self.last_revision.saturating_add(1));
+        let is_unwatched = !self.is_compacted(image)
+            && changes.next().is_some_and(|change| !self.index.covers(change.raw_key()))
+            && changes.next().is_none();
+        if is_unwatched {
+            self.last_revision = image.revision();
+        }
+        is_unwatched
+    }
+
+    /// Whether `image` has a new compaction, or lacks changes that were not processed.
+    fn is_compacted(&self, image: &KeyspaceImage) -> bool {
+        image.compacted() != self.compacted || image.state().swept_revision > self.last_revision
+    }
+
     /// Returns the streams to wake for a new image. Call this soon after an image is published: a
     /// later sweep removes compacted changes from memory. Images may be skipped.
     ///
@@ -55,8 +74,7 @@ impl<S: Copy + Ord> WatchIndex<S> {
     pub fn streams_to_wake(&mut self, image: &KeyspaceImage) -> BTreeSet<S> {
         let next = self.last_revision.saturating_add(1);
         let changes = || image.state().history.len_since(next) as usize;
-        let wakes_all = image.compacted() != self.compacted
-            || image.state().swept_revision > self.last_revision
+        let wakes_all = self.is_compacted(image)
             || image.thresholds().is_exceeded(Threshold::MatchedChanges, changes());
         let mut woken = BTreeSet::new();
         if wakes_all {

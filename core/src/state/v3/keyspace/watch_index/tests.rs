@@ -48,6 +48,7 @@ proptest! {
             let mut found = Vec::new();
             index.find(key, |id| found.push(id));
             found.sort_unstable();
+            prop_assert_eq!(index.covers(key), !found.is_empty());
             let matching = left.iter().filter(|(_, ((from, end), _))| KeySpan::new(from, end).contains(key));
             prop_assert!(found.iter().copied().eq(matching.map(|(id, _)| *id)), "{:?}", key);
         }
