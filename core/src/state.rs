@@ -6,6 +6,7 @@
 pub mod cluster;
 pub(crate) mod digest;
 pub mod entry;
+mod lazy;
 pub(crate) mod machine;
 pub(crate) mod span;
 pub(crate) mod tree;

@@ -72,8 +72,8 @@ thresholds! {
     FreedV2Bytes = 1 << 20,
 
     // The keyspace.
-    /// The keys that are deleted with one descent of the tree. Their records fit in the CPU's cache.
-    DeletionBatchKeys = 128,
+    /// The keys in a batch of a large deletion. A sweep frees their records together.
+    DeletionBatchKeys = if cfg!(test) { 16 } else { 4096 },
     /// The creations and deletions in a block of the index that counts keys at old revisions.
     CountBlockKeys = if cfg!(test) { 4 } else { 1024 },
     /// The changes in such a block, including updates of existing keys.

@@ -5,14 +5,15 @@
 
 mod bounds;
 mod leaf;
+mod replace;
 mod walk;
 
 use alloc::boxed::Box;
-use alloc::sync::Arc;
 use alloc::vec;
 use alloc::vec::Vec;
 use core::mem;
 
+use super::lazy::LazyArc;
 use bounds::Bounds;
 use leaf::Leaf;
 pub(crate) use leaf::common_prefix_len;
@@ -39,6 +40,9 @@ pub(crate) trait TreeEntry: Clone {
     fn revision(&self) -> i64 {
         0
     }
+
+    /// Loads the memory that a clone writes into the CPU's cache.
+    fn warm(&self) {}
 }
 
 /// A persistent ordered map.
@@ -50,7 +54,7 @@ pub(crate) struct Tree<E> {
 /// A node, with the statistics of its subtree.
 #[derive(Clone)]
 struct Child<E> {
-    node: Arc<TreeNode<E>>,
+    node: LazyArc<TreeNode<E>>,
     /// The number of live entries.
     live: usize,
     /// An upper bound on the revisions of the entries.
@@ -119,18 +123,13 @@ impl<E: TreeEntry> Tree<E> {
     pub(crate) fn get_mut(&mut self, key: &[u8]) -> Option<&mut E> {
         let mut child = &mut self.root;
         loop {
-            match Arc::make_mut(&mut child.node) {
+            match child.node.make_mut() {
                 TreeNode::Leaf(entries) => return entries.get_mut(key),
                 TreeNode::Inner { bounds, children } => {
                     child = &mut children[bounds.partition_point(|bound| bound <= key)];
                 }
             }
         }
-    }
-
-    /// Replaces existing entries, given in ascending order. Visits each node only once.
-    pub(crate) fn replace_sorted(&mut self, entries: &[E]) {
-        self.root.replace_sorted(entries);
     }
 
     /// Removes and returns an entry. If the key is absent, no node is copied.
@@ -148,7 +147,7 @@ impl<E: TreeEntry> Tree<E> {
 
 impl<E: TreeEntry> Child<E> {
     fn new(node: TreeNode<E>) -> Self {
-        let mut child = Self { node: Arc::new(node), live: 0, max_rev: 0 };
+        let mut child = Self { node: LazyArc::new(node), live: 0, max_rev: 0 };
         child.recount();
         child
     }
@@ -170,7 +169,7 @@ impl<E: TreeEntry> Child<E> {
     fn insert(&mut self, entry: E) -> (Option<E>, Option<Split<E>>) {
         let live = entry.is_live();
         let revision = entry.revision();
-        let (replaced, split) = match Arc::make_mut(&mut self.node) {
+        let (replaced, split) = match self.node.make_mut() {
             TreeNode::Leaf(entries) => match entries.insert(entry) {
                 Ok(replaced) => (Some(replaced), None),
                 // Keys often arrive in ascending order. In that case, keep the left half full.
@@ -199,31 +198,8 @@ impl<E: TreeEntry> Child<E> {
         (replaced, split)
     }
 
-    fn replace_sorted(&mut self, mut entries: &[E]) {
-        match Arc::make_mut(&mut self.node) {
-            TreeNode::Leaf(leaf) => {
-                for entry in entries {
-                    let replaced = leaf.insert(entry.clone()).expect("the key exists");
-                    self.live += usize::from(entry.is_live());
-                    self.live -= usize::from(replaced.is_live());
-                    self.max_rev = self.max_rev.max(entry.revision());
-                }
-            }
-            TreeNode::Inner { bounds, children } => {
-                while let Some(first) = entries.first() {
-                    let at = bounds.partition_point(|bound| bound <= first.key());
-                    let end = (at + 1 < children.len()).then(|| bounds.get(at));
-                    let len = entries.partition_point(|it| end.is_none_or(|end| it.key() < end));
-                    children[at].replace_sorted(&entries[..len]);
-                    entries = &entries[len..];
-                }
-                self.recount();
-            }
-        }
-    }
-
     fn remove(&mut self, key: &[u8]) -> Option<E> {
-        let removed = match Arc::make_mut(&mut self.node) {
+        let removed = match self.node.make_mut() {
             TreeNode::Leaf(entries) => entries.remove(key)?,
             TreeNode::Inner { bounds, children } => {
                 let at = bounds.partition_point(|bound| bound <= key);
@@ -248,9 +224,8 @@ impl<E: TreeEntry> Child<E> {
     }
 
     /// Merges the right neighbour into this node, and splits the result in half if it is too large.
-    fn append(&mut self, bound: &[u8], right: Self) -> Option<Split<E>> {
-        let right = Arc::unwrap_or_clone(right.node);
-        let split = match (Arc::make_mut(&mut self.node), right) {
+    fn append(&mut self, bound: &[u8], mut right: Self) -> Option<Split<E>> {
+        let split = match (self.node.make_mut(), right.node.make_mut()) {
             (TreeNode::Leaf(entries), TreeNode::Leaf(more)) => {
                 entries.append(more);
                 split_leaf(entries, entries.len() / 2)
@@ -260,7 +235,7 @@ impl<E: TreeEntry> Child<E> {
                 TreeNode::Inner { bounds: between, children: more },
             ) => {
                 *bounds = Bounds::new(bounds.iter().chain([bound]).chain(between.iter()));
-                children.extend(more);
+                children.append(more);
                 split_inner(bounds, children)
             }
             _ => unreachable!("all leaves have the same depth"),
@@ -281,9 +256,17 @@ impl<E: TreeEntry> TreeNode<E> {
 
 impl<E: TreeEntry> Clone for TreeNode<E> {
     fn clone(&self) -> Self {
+        // Updates of reference counts take their cache misses one by one. Plain reads overlap them,
+        // so they go first.
         match self {
-            Self::Leaf(entries) => Self::Leaf(entries.clone()),
+            Self::Leaf(entries) => {
+                entries.iter().for_each(E::warm);
+                Self::Leaf(entries.clone())
+            }
             Self::Inner { bounds, children } => {
+                for child in children {
+                    child.node.warm();
+                }
                 // A node is cloned in order to be written, so reserve space for one more child.
                 let mut copy = Vec::with_capacity(MAX_ITEMS + 1);
                 copy.extend_from_slice(children);

@@ -98,8 +98,8 @@ impl<E: TreeEntry> Leaf<E> {
         Some(self.entries.remove(at).1)
     }
 
-    pub(super) fn append(&mut self, right: Self) {
-        self.entries.extend(right.entries);
+    pub(super) fn append(&mut self, right: &mut Self) {
+        self.entries.append(&mut right.entries);
         self.rebuild_hints();
     }
 

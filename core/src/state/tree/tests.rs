@@ -102,9 +102,12 @@ proptest! {
         }
         for (from, [step, number]) in &ends[..2] {
             versions.push((tree.clone(), map.clone()));
-            let keys = map.range(*from..).step_by(1 << step);
-            let items: Vec<_> = keys.map(|(key, _)| Item(*key, i64::from(*number) * 7)).collect();
-            tree.replace_sorted(&items);
+            let entries = map.range(*from..).map(|(key, number)| Item(*key, *number));
+            let live: Vec<_> = entries.filter(Item::is_live).step_by(1 << step).collect();
+            let revision = i64::from(*number) * 6;
+            let items: Vec<_> = live.iter().map(|item| Item(item.0, revision)).collect();
+            let tombstones = items.clone();
+            tree.replace_lazily(&live, revision, &move |at| tombstones[at].clone());
             map.extend(items.iter().map(|item| (item.0, item.1)));
         }
         versions.push((tree, map));

@@ -39,6 +39,7 @@ mod compaction;
 pub(crate) mod copies;
 mod cost;
 pub(crate) mod damage;
+mod deletion;
 mod digest;
 mod encode;
 mod error;
@@ -184,6 +185,8 @@ struct KeyspaceState {
     /// The sweep has physically removed compacted changes up to this revision, so the history is
     /// incomplete up to it. At most `compacted`.
     swept_revision: i64,
+    /// Deletions up to this revision may have been [purged](Keyspace::purge_deleted), and no later ones.
+    purged_revision: i64,
     size: SizeStats,
     residue: Residue,
     /// Set only in the copy of a reader that may wait for the disk.
@@ -221,6 +224,12 @@ impl SizeStats {
         self.on_disk += record.disk_bytes();
     }
 
+    /// Like [`add`](Self::add), for the tombstone of a live record.
+    fn add_tombstone(&mut self, before: &KeyRecord) {
+        self.live = self.live.saturating_sub(before.bytes());
+        self.total += before.tombstone_bytes();
+    }
+
     fn remove(&mut self, record: &KeyRecord) {
         self.freed += record.heap_bytes();
         self.total = self.total.saturating_sub(record.bytes());
@@ -238,6 +247,7 @@ impl KeyspaceState {
             revision: 1,
             compacted: -1,
             swept_revision: -1,
+            purged_revision: -1,
             size: SizeStats::default(),
             residue: Residue::default(),
             prefetch: None,
@@ -250,6 +260,7 @@ impl KeyspaceImage {
     fn new(mut state: KeyspaceState) -> Self {
         assert!(state.compacted <= state.revision, "the compacted revision is in the future");
         state.residue = Residue::of(&state);
+        state.purged_revision = state.revision;
         Self { state: Arc::new(state), view_status: None }
     }
 

@@ -8,6 +8,9 @@ use super::record::KeyRecord;
 use super::sequence::PersistentQueue;
 use crate::proto::kv::{Event, EventType, KeyValue};
 
+/// The links of a key's first changes skip nothing.
+const SHORT_CHAIN: u32 = 4;
+
 /// A put or deletion of a key, together with the key's previous record. Cloning is cheap.
 #[derive(Clone)]
 pub struct KeyChange {
@@ -63,6 +66,17 @@ impl KeyChange {
         key_delta: i8,
         changes: &PersistentQueue<Self>,
     ) -> Self {
+        let skip = before.as_ref().map_or(0, |before| skip_link(before, after.position, changes));
+        Self::with_skip(after, before, key_delta, skip)
+    }
+
+    /// Creates a change whose [`skip_link`] is known.
+    pub(super) fn with_skip(
+        after: KeyRecord,
+        before: Option<KeyRecord>,
+        key_delta: i8,
+        skip: u32,
+    ) -> Self {
         if let Some(before) = &before {
             assert_eq!(before.key(), after.key(), "a change links records of one key");
             assert!(before.position < after.position, "a change links to an older record");
@@ -71,8 +85,6 @@ impl KeyChange {
             after.is_live() || (after.value_len() == 0 && after.lease() == 0),
             "a tombstone has no value or lease"
         );
-        let far = before.as_ref().and_then(|before| skip_from(before, changes));
-        let skip = far.and_then(|far| u32::try_from(after.position - far).ok()).unwrap_or(0);
         Self { after, before, skip, key_delta }
     }
 
@@ -112,11 +124,20 @@ impl fmt::Debug for KeyChange {
     }
 }
 
+/// Returns the skip link of the change at `position`, which follows `before`.
+pub(super) fn skip_link(
+    before: &KeyRecord,
+    position: u64,
+    changes: &PersistentQueue<KeyChange>,
+) -> u32 {
+    skip_from(before, changes).and_then(|far| u32::try_from(position - far).ok()).unwrap_or(0)
+}
+
 /// Returns the skip link's target for the change after `before`. If the last two links skip equally
 /// many changes of the key, the new link skips both. This makes searches logarithmic.
 fn skip_from(before: &KeyRecord, changes: &PersistentQueue<KeyChange>) -> Option<u64> {
-    if before.earlier_records == 0 {
-        // Most chains are short, and looking up the first change would dominate the cost.
+    if before.earlier_records < SHORT_CHAIN {
+        // Most chains are short, and looking up their changes would dominate the cost.
         return Some(before.position).filter(|position| *position >= changes.start());
     }
     let last = changes.get(before.position)?;

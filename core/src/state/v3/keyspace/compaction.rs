@@ -112,7 +112,9 @@ impl Keyspace {
         mut on_drop: impl FnMut(DroppedRecord),
     ) -> bool {
         assert!(!self.image.has_changes_before(self.image.compacted()), "the sweep comes first");
-        let KeyspaceState { history, compacted, size, residue, .. } = self.image.state_mut();
+        let state = self.image.state_mut();
+        state.purged_revision = state.purged_revision.max(state.compacted);
+        let KeyspaceState { keys, history, compacted, size, residue, .. } = state;
         let first = residue.purge_from.unwrap_or_else(|| history.position_of(*compacted));
         for position in (first..).take(steps) {
             let Some(change) = history.get(position).filter(|it| it.revision() == *compacted)
@@ -121,6 +123,8 @@ impl Keyspace {
                 return false;
             };
             residue.purge_from = Some(position + 1);
+            // A lazy node keeps the deleted records until it is written.
+            keys.get_mut(change.raw_key());
             if change.deleted().is_some()
                 && let Some(record) = history.take_before(position)
             {
@@ -154,7 +158,9 @@ impl KeyspaceImage {
     pub(crate) fn before_compaction(&self, revision: i64) -> Option<Self> {
         let next = revision.saturating_add(1);
         let mut changes = self.changes(next).take_while(|change| change.revision() == next);
-        let is_purged = changes.any(|change| change.is_deletion() && change.before().is_none());
+        // The search would build all tombstones of a large deletion.
+        let is_purged = next <= self.state().purged_revision
+            && changes.any(|change| change.is_deletion() && change.before().is_none());
         (self.state().swept_revision <= revision && !is_purged)
             .then(|| Self::new(KeyspaceState { compacted: revision, ..self.state().clone() }))
     }

@@ -44,12 +44,30 @@ impl KeyCountIndex {
         thresholds: &Thresholds,
     ) {
         self.pending += usize::from(key_delta != 0);
-        if !thresholds.is_reached(Threshold::CountBlockKeys, self.pending)
-            && !thresholds
+        if thresholds.is_reached(Threshold::CountBlockKeys, self.pending)
+            || thresholds
                 .is_reached(Threshold::CountBlockChanges, (changes.end() - self.end) as usize)
         {
-            return;
+            self.seal(changes);
         }
+    }
+
+    /// Call before the deletions of these sorted records are pushed to `changes`.
+    pub(super) fn add_deletions(
+        &mut self,
+        deleted: Arc<[KeyRecord]>,
+        changes: &PersistentQueue<KeyChange>,
+    ) {
+        if self.end < changes.end() {
+            self.seal(changes);
+        }
+        let start = self.end;
+        self.end += deleted.len() as u64;
+        self.blocks.push(KeyBlock { start, end: self.end, created: Arc::default(), deleted });
+    }
+
+    /// Makes a block of the changes since the last one.
+    fn seal(&mut self, changes: &PersistentQueue<KeyChange>) {
         let sorted = |delta| {
             let changes = changes.iter_from(self.end).filter(|change| change.key_delta() == delta);
             let mut records: Vec<_> = changes.map(|change| change.after().clone()).collect();

@@ -4,7 +4,10 @@
 //! newest to oldest. Skip links find an old version of a frequently written key in a few steps. A
 //! chain ends where the history begins, so a compaction only has to drop the oldest changes.
 
-use super::change::KeyChange;
+use alloc::sync::Arc;
+
+use super::change::{KeyChange, skip_link};
+use super::deletion::DeletionBatch;
 use super::growth::KeyCountIndex;
 use super::record::KeyRecord;
 use super::sequence::PersistentQueue;
@@ -34,15 +37,31 @@ impl ChangeHistory {
         before: Option<KeyRecord>,
         thresholds: &Thresholds,
     ) {
-        assert_eq!(after.position, self.next_position(), "a record stores its own position");
-        assert!(
-            self.get(after.position - 1).is_none_or(|last| last.revision() <= after.mod_revision),
-            "the history is ordered by revision"
-        );
+        self.assert_is_next(after.position, after.mod_revision);
         let existed = before.as_ref().is_some_and(|before| before.is_live());
         let key_delta = i8::from(after.is_live()) - i8::from(existed);
         self.changes.push(KeyChange::new(after, before, key_delta, &self.changes));
         self.key_counts.add(key_delta, &self.changes, thresholds);
+    }
+
+    /// Appends the changes of a batch, without building them.
+    pub(super) fn push_deletions(&mut self, batch: Arc<DeletionBatch>) {
+        self.assert_is_next(batch.position, batch.id.revision);
+        self.key_counts.add_deletions(Arc::clone(&batch.deleted), &self.changes);
+        self.changes.extend_lazily(batch.deleted.len(), &move |at| batch.change(at));
+    }
+
+    fn assert_is_next(&self, position: u64, revision: i64) {
+        assert_eq!(position, self.next_position(), "a record stores its own position");
+        assert!(
+            self.get(position - 1).is_none_or(|last| last.revision() <= revision),
+            "the history is ordered by revision"
+        );
+    }
+
+    /// Returns the skip link of a future change at `position`, which follows `before`.
+    pub(super) fn skip_link(&self, before: &KeyRecord, position: u64) -> u32 {
+        skip_link(before, position, &self.changes)
     }
 
     /// Returns the first change after `revision` of the key whose latest record is `latest`.
@@ -104,8 +123,9 @@ impl ChangeHistory {
         self.changes.get(position)
     }
 
-    /// Unlinks the previous record from the change at `position`.
+    /// Unlinks the previous record from the change at `position`, which must be compacted.
     pub(super) fn take_before(&mut self, position: u64) -> Option<KeyRecord> {
+        self.key_counts.drop_before(position + 1);
         self.changes.get_mut(position)?.take_before()
     }
 

@@ -3,6 +3,7 @@
 //! Only grants, attached keys and checkpoints of the remaining TTL are replicated. The leader keeps
 //! the time, and proposes to revoke expired leases.
 
+use alloc::vec::Vec;
 use core::ops::Bound;
 
 use bytes::Bytes;
@@ -190,7 +191,7 @@ impl Keyspace {
         // Remove the lease first, so that its keys need not be detached one by one.
         state.leases.remove(&sort_key(request.id));
         let mut writer = WriteTxn::new(state, 0);
-        writer.delete(keys.iter().take(len));
+        writer.delete(&Vec::from_iter(keys.iter().take(len)), None);
         Ok(writer.finish(LeaseRevokeResponse::default()))
     }
 
@@ -215,14 +216,30 @@ impl KeyspaceState {
         self.leases.get(&sort_key(id)).filter(|lease| lease.exists())
     }
 
+    /// Detaches all keys of a lease if they are all within `span`. Returns whether it has none left.
+    pub(super) fn detach_all(&mut self, id: i64, span: Option<KeySpan<'_>>) -> bool {
+        let Some(Lease { keys, .. }) = self.leases.get_mut(&sort_key(id)) else { return true };
+        let is_within = span.is_some_and(|span| keys.count(span) == keys.live_count());
+        if is_within {
+            *keys = Tree::new();
+        }
+        is_within
+    }
+
+    /// Removes a key from a lease. 0 means no lease.
+    pub(super) fn detach(&mut self, key: &[u8], id: i64) {
+        if id != 0
+            && let Some(lease) = self.leases.get_mut(&sort_key(id))
+        {
+            lease.keys.remove(key);
+        }
+    }
+
     /// Moves a key from the lease `before` to the lease of its new record. 0 means no lease.
     pub(super) fn attach(&mut self, record: &KeyRecord, before: i64) {
         let lease_id = record.lease();
-        if before != 0
-            && before != lease_id
-            && let Some(lease) = self.leases.get_mut(&sort_key(before))
-        {
-            lease.keys.remove(record.key());
+        if before != lease_id {
+            self.detach(record.key(), before);
         }
         if lease_id != 0
             && let Some(lease) = self.leases.get_mut(&sort_key(lease_id))

@@ -59,15 +59,18 @@ impl KeyspaceState {
     pub(super) fn count(&self, span: KeySpan<'_>, revision: i64) -> usize {
         let current = self.keys.count(span);
         let next = revision.saturating_add(1);
-        let per_key = self.thresholds.get(Threshold::ChangesPerKey) as u64;
-        let has_few_keys = self.history.len_since(next) / per_key > current as u64;
-        if self.thresholds.mark_if(Threshold::ChangesPerKey, has_few_keys) {
+        let changes = self.history.len_since(next) as usize;
+        let max_keys = changes / self.thresholds.get(Threshold::ChangesPerKey);
+        if self.thresholds.mark_if(Threshold::ChangesPerKey, current < max_keys) {
             let mut count = 0;
             self.visit(span, revision, |_| {
                 count += 1;
-                ControlFlow::Continue(())
+                if count < max_keys { ControlFlow::Continue(()) } else { ControlFlow::Break(()) }
             });
-            return count;
+            // Before a large deletion, the span had far more keys than now.
+            if count < max_keys {
+                return count;
+            }
         }
         usize::try_from(current as i64 - self.history.key_delta_since(next, span)).unwrap_or(0)
     }

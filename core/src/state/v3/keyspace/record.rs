@@ -4,6 +4,7 @@
 //! key and value after the header. Rarely used fields are in a separate allocation.
 
 use alloc::boxed::Box;
+use core::hint::black_box;
 use core::mem;
 use core::ops::Deref;
 
@@ -67,6 +68,20 @@ pub(super) struct RecordMeta {
     pub(super) sub: u32,
     /// The number of known earlier changes of the key.
     pub(super) earlier_records: u32,
+}
+
+impl RecordMeta {
+    /// Returns the metadata of the change that follows `before`. `create_revision` and `version` are 0,
+    /// as in a tombstone; a put overrides them.
+    pub(super) fn of_change(id: RecordId, position: u64, before: Option<&KeyRecord>) -> Self {
+        Self {
+            mod_revision: id.revision,
+            position,
+            sub: id.sub,
+            earlier_records: before.map_or(0, |before| before.earlier_records.saturating_add(1)),
+            ..Self::default()
+        }
+    }
 }
 
 /// Precedes the inline bytes, which are the key's length (1 byte), the key and the value.
@@ -200,6 +215,17 @@ impl KeyRecord {
         record
     }
 
+    /// Creates the record that deletes this one.
+    pub(super) fn tombstone(&self, id: RecordId, position: u64) -> Self {
+        let meta = RecordMeta::of_change(id, position, Some(self));
+        Self::new(meta, self.key_payload(), Payload::Inline(b""), 0)
+    }
+
+    /// Returns the [`bytes`](Self::bytes) of that record.
+    pub(super) fn tombstone_bytes(&self) -> u64 {
+        (self.key().len() + Self::overhead(self.0.slice.first() == Some(&EXTERNAL_KEY))) as u64
+    }
+
     pub(super) fn key(&self) -> &[u8] {
         self.inline_parts().0
     }
@@ -296,6 +322,17 @@ impl KeyRecord {
         KeyValue { key, create_revision, mod_revision, version, value: Bytes::new(), lease }
     }
 
+    /// Loads records into the CPU's cache. The loops have only independent plain reads, so that their
+    /// misses overlap. With a lock or a clone, each would wait for the last.
+    pub(super) fn warm_all(records: &[&Self]) {
+        for record in records {
+            black_box((ThinArc::strong_count(&record.0), record.0.slice.first().copied()));
+        }
+        for record in records {
+            black_box(record.lease());
+        }
+    }
+
     fn extra(&self) -> Option<&RecordExtra> {
         self.0.header.header.extra.get()
     }
@@ -341,6 +378,10 @@ impl TreeEntry for KeyRecord {
 
     fn revision(&self) -> i64 {
         self.mod_revision
+    }
+
+    fn warm(&self) {
+        black_box(ThinArc::strong_count(&self.0));
     }
 }
 

@@ -3,9 +3,10 @@
 //! Items are pushed at the back and popped from the front. Cloning is O(1). The queue is a radix
 //! tree: each digit of a position selects a slot in a node.
 
-use alloc::sync::Arc;
 use alloc::vec;
 use alloc::vec::Vec;
+
+use crate::state::lazy::{LazyArc, Shareable};
 
 const DIGIT_BITS: u32 = 5;
 
@@ -16,7 +17,7 @@ pub(super) const FIRST_POSITION: u64 = SLOTS as u64;
 
 #[derive(Clone)]
 pub(super) struct PersistentQueue<T> {
-    root: Arc<QueueNode<T>>,
+    root: LazyArc<QueueNode<T>>,
     /// The number of levels above the leaves.
     height: u32,
     /// The items have the positions `start..end`.
@@ -29,12 +30,12 @@ enum QueueNode<T> {
     /// An item is `None` once it is popped.
     Items(Vec<Option<T>>),
     /// A child is `None` once all its items are popped.
-    Inner(Vec<Option<Arc<Self>>>),
+    Inner(Vec<Option<LazyArc<Self>>>),
 }
 
 impl<T: Clone> PersistentQueue<T> {
     pub(super) fn new() -> Self {
-        let root = Arc::new(QueueNode::Items(Vec::new()));
+        let root = LazyArc::new(QueueNode::Items(Vec::new()));
         Self { root, height: 0, start: FIRST_POSITION, end: FIRST_POSITION }
     }
 
@@ -96,13 +97,48 @@ impl<T: Clone> PersistentQueue<T> {
     }
 
     pub(super) fn push(&mut self, item: T) {
+        let slot = digit(self.end, 0);
+        let leaf = self.last_leaf(|| LazyArc::new(QueueNode::Items(Vec::with_capacity(SLOTS))));
+        let QueueNode::Items(items) = leaf.make_mut() else {
+            unreachable!("level 0 has only leaves")
+        };
+        assert_eq!(items.len(), slot, "a position determines its slot");
+        items.push(Some(item));
+        self.end += 1;
+    }
+
+    /// Pushes `item(0)` to `item(len - 1)`. Those that fill a leaf are built at its first use.
+    pub(super) fn extend_lazily(
+        &mut self,
+        len: usize,
+        item: &(impl Fn(usize) -> T + Clone + Shareable),
+    ) {
+        let mut at = 0;
+        while at < len {
+            if digit(self.end, 0) == 0 && at + SLOTS <= len {
+                self.last_leaf(|| {
+                    let item = item.clone();
+                    let items = move || (at..at + SLOTS).map(&item).map(Some).collect();
+                    LazyArc::lazy(move || QueueNode::Items(items()))
+                });
+                self.end += SLOTS as u64;
+                at += SLOTS;
+            } else {
+                self.push(item(at));
+                at += 1;
+            }
+        }
+    }
+
+    /// Returns the leaf of the next position. It comes from `new` if that position is its first.
+    fn last_leaf(&mut self, new: impl Fn() -> LazyArc<QueueNode<T>>) -> &mut LazyArc<QueueNode<T>> {
         if self.end >> (DIGIT_BITS * (self.height + 1)) > 0 {
-            self.root = Arc::new(QueueNode::Inner(vec![Some(self.root.clone())]));
+            self.root = LazyArc::new(QueueNode::Inner(vec![Some(self.root.clone())]));
             self.height += 1;
         }
         let mut node = &mut self.root;
         for level in (1..=self.height).rev() {
-            let QueueNode::Inner(nodes) = Arc::make_mut(node) else {
+            let QueueNode::Inner(nodes) = node.make_mut() else {
                 unreachable!("leaves are on level 0")
             };
             let at = digit(self.end, level);
@@ -110,16 +146,11 @@ impl<T: Clone> PersistentQueue<T> {
                 nodes.resize(at + 1, None);
             }
             node = nodes[at].get_or_insert_with(|| match level {
-                1 => Arc::new(QueueNode::Items(Vec::with_capacity(SLOTS))),
-                _ => Arc::new(QueueNode::Inner(Vec::new())),
+                1 => new(),
+                _ => LazyArc::new(QueueNode::Inner(Vec::new())),
             });
         }
-        let QueueNode::Items(items) = Arc::make_mut(node) else {
-            unreachable!("level 0 has only leaves")
-        };
-        assert_eq!(items.len(), digit(self.end, 0), "a position determines its slot");
-        items.push(Some(item));
-        self.end += 1;
+        node
     }
 
     /// Drops the first item. It must not wait for its leaf, because it may keep files mapped.
@@ -138,10 +169,10 @@ impl<T: Clone> PersistentQueue<T> {
     fn slot_mut(&mut self, at: u64) -> Option<&mut Option<T>> {
         let mut node = &mut self.root;
         for level in (1..=self.height).rev() {
-            let QueueNode::Inner(nodes) = Arc::make_mut(node) else { return None };
+            let QueueNode::Inner(nodes) = node.make_mut() else { return None };
             node = nodes.get_mut(digit(at, level))?.as_mut()?;
         }
-        let QueueNode::Items(items) = Arc::make_mut(node) else { return None };
+        let QueueNode::Items(items) = node.make_mut() else { return None };
         items.get_mut(digit(at, 0))
     }
 
@@ -149,7 +180,7 @@ impl<T: Clone> PersistentQueue<T> {
         let last = self.start - 1;
         let mut node = &mut self.root;
         for level in (1..=self.height).rev() {
-            let QueueNode::Inner(nodes) = Arc::make_mut(node) else { return };
+            let QueueNode::Inner(nodes) = node.make_mut() else { return };
             let Some(slot) = nodes.get_mut(digit(last, level)) else { return };
             if self.start.is_multiple_of(1 << (DIGIT_BITS * level)) {
                 *slot = None;

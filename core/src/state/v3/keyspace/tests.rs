@@ -3,6 +3,7 @@
 pub(crate) mod checkpoints;
 mod etcd_quirks;
 mod invalid_requests;
+mod large_deletions;
 mod model;
 mod recorded;
 mod watch;

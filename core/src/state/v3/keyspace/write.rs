@@ -1,21 +1,28 @@
 //! Executes puts and deletions in the v3 keyspace.
 
+use alloc::sync::Arc;
 use alloc::vec::Vec;
-use core::borrow::Borrow;
-use core::hint::black_box;
 use core::ops::ControlFlow;
 
 use prost::Message as _;
 
+use super::deletion::DeletionBatch;
 use super::prefetch::request_all;
-use super::record::{KeyRecord, Payload, RecordMeta};
+use super::record::{KeyRecord, Payload, RecordId, RecordMeta};
 use super::{Keyspace, KeyspaceError, KeyspaceState, WriteResult, WriteSummary};
 use crate::base::thresholds::Threshold;
 use crate::proto::kv::{DeleteRangeRequest, DeleteRangeResponse, PutRequest, PutResponse};
 use crate::state::span::KeySpan;
+use crate::state::tree::{Direction, SubtreeStats};
 
 /// Writing or deleting a key takes about as long as visiting this many.
 pub(super) const VISITS_PER_CHANGE: usize = 16;
+
+/// A deletion with at most this fraction of a batch deletes its keys one by one.
+const SMALL_DELETION_DIVISOR: usize = 8;
+
+/// How many records a deletion loads into the CPU's cache at a time.
+const WARM_RECORDS: usize = 64;
 
 impl Keyspace {
     /// Writes a key.
@@ -115,10 +122,11 @@ impl<'a> WriteTxn<'a> {
         let before = self.state.keys.get(&request.key).cloned();
         let existing = before.as_ref().filter(|before| before.is_live());
         let old_lease = existing.filter(|_| request.ignore_lease).map(KeyRecord::lease);
+        let (id, position) = self.next_change();
         let meta = RecordMeta {
             create_revision: existing.map_or(self.revision, |existing| existing.create_revision),
             version: existing.map_or(0, |existing| existing.version) + 1,
-            ..self.next_meta(before.as_ref())
+            ..RecordMeta::of_change(id, position, before.as_ref())
         };
         let lease = old_lease.unwrap_or(request.lease);
         let record = if let Some(existing) = existing.filter(|_| request.ignore_value) {
@@ -131,70 +139,96 @@ impl<'a> WriteTxn<'a> {
         let returned = existing.filter(|_| request.prev_kv);
         request_all(self.state.prefetch, returned);
         let prev_kv = returned.map(KeyRecord::to_kv);
-        self.state.keys.insert(record.clone());
         self.add(record, before);
         PutResponse { header: None, prev_kv }
     }
 
     pub(super) fn delete_range(&mut self, request: &DeleteRangeRequest) -> DeleteRangeResponse {
         let span = KeySpan::new(&request.key, &request.range_end);
-        let mut found =
-            Vec::with_capacity(span.single().map_or_else(|| self.state.keys.count(span), |_| 1));
-        self.state.visit(span, i64::MAX, |record| {
-            found.push(record.clone());
-            ControlFlow::Continue(())
-        });
-        let deleted = i64::try_from(found.len()).unwrap_or(i64::MAX);
-        let returned = found.iter().filter(|_| request.prev_kv);
+        let (single, keys);
+        let mut found = Vec::new();
+        if let Some(key) = span.single() {
+            single = self.state.keys.get(key).cloned();
+            found.extend(&single);
+        } else {
+            // This copy keeps the records, so that the search need not touch them.
+            keys = self.state.keys.clone();
+            let has_keys = |subtree: SubtreeStats| subtree.live > 0;
+            let _ = keys.walk(span, Direction::Forward, has_keys, |record| {
+                found.push(record);
+                ControlFlow::Continue(())
+            });
+        }
+        self.state.thresholds.record_work(found.len());
+        let returned = found.iter().copied().filter(|record| request.prev_kv && record.is_live());
         request_all(self.state.prefetch, returned.clone());
         let prev_kvs = returned.map(KeyRecord::to_kv).collect();
-        self.delete(found.into_iter());
+        let earlier = self.deletions;
+        self.delete(&found, Some(span));
+        let deleted = i64::try_from(self.deletions - earlier).unwrap_or(i64::MAX);
         DeleteRangeResponse { header: None, deleted, prev_kvs }
     }
 
-    /// Deletes the keys whose latest records are given, in ascending order.
-    pub(super) fn delete(&mut self, mut records: impl Iterator<Item: Borrow<KeyRecord>>) {
+    /// Deletes the keys whose latest records are given, in ascending order, and skips tombstones.
+    /// If they are all keys of a `span`, the leases within it lose their keys at once.
+    pub(super) fn delete(&mut self, records: &[&KeyRecord], span: Option<KeySpan<'_>>) {
         let max_keys = self.state.thresholds.get(Threshold::DeletionBatchKeys);
-        loop {
-            let batch: Vec<_> = records.by_ref().take(max_keys).collect();
-            if batch.is_empty() {
-                return;
-            }
-            self.state.thresholds.mark_if(Threshold::DeletionBatchKeys, batch.len() == max_keys);
-            // Plain reads overlap their cache misses, but updates of reference counts do not.
-            for record in batch.iter().map(Borrow::borrow) {
-                black_box((record.key().len(), record.version, record.lease(), record.value_len()));
-            }
-            let mut tombstones = Vec::with_capacity(batch.len());
-            for before in batch.iter().map(Borrow::borrow) {
-                let meta = self.next_meta(Some(before));
-                let record = KeyRecord::new(meta, before.key_payload(), Payload::Inline(b""), 0);
-                tombstones.push(record.clone());
-                self.add(record, Some(before.clone()));
-            }
-            self.state.keys.replace_sorted(&tombstones);
-            self.deletions += batch.len() as u64;
+        self.state.thresholds.mark_if(Threshold::DeletionBatchKeys, records.len() >= max_keys);
+        if records.len() > max_keys.div_ceil(SMALL_DELETION_DIVISOR) {
+            return records.chunks(max_keys).for_each(|batch| self.delete_lazily(batch, span));
+        }
+        for before in records.iter().copied().filter(|record| record.is_live()) {
+            let (id, position) = self.next_change();
+            self.add(before.tombstone(id, position), Some(before.clone()));
+            self.deletions += 1;
         }
     }
 
-    /// Returns the next change's metadata. `create_revision` and `version` are 0, as in a
-    /// tombstone; a put overrides them.
-    fn next_meta(&self, before: Option<&KeyRecord>) -> RecordMeta {
+    /// Has the effect of [`add`](Self::add) for each tombstone, but leaves them to a [`DeletionBatch`].
+    fn delete_lazily(&mut self, records: &[&KeyRecord], span: Option<KeySpan<'_>>) {
+        let (id, position) = self.next_change();
+        let state = &mut *self.state;
+        let mut deleted = Vec::with_capacity(records.len());
+        let mut skip_links = Vec::with_capacity(records.len());
+        for group in records.chunks(WARM_RECORDS) {
+            KeyRecord::warm_all(group);
+            // A sample soon finds each large lease.
+            let lease = group[0].lease();
+            let is_detached = state.detach_all(lease, span);
+            for before in group.iter().copied().filter(|record| record.is_live()) {
+                if !(is_detached && before.lease() == lease) {
+                    state.detach(before.key(), before.lease());
+                }
+                state.size.add_tombstone(before);
+                skip_links.push(state.history.skip_link(before, position + deleted.len() as u64));
+                deleted.push(before.clone());
+            }
+        }
+        if deleted.is_empty() {
+            return;
+        }
+        self.deletions += deleted.len() as u64;
+        state.revision = id.revision;
+        state.thresholds.record_work(deleted.len() * VISITS_PER_CHANGE);
+        let batch = Arc::new(DeletionBatch::new(id, position, deleted, skip_links));
+        let source = Arc::clone(&batch);
+        state.keys.replace_lazily(&batch.deleted, id.revision, &move |at| source.tombstone(at));
+        state.history.push_deletions(batch);
+    }
+
+    /// Returns the ID and the position of the next change.
+    fn next_change(&self) -> (RecordId, u64) {
         let position = self.state.history.next_position();
-        RecordMeta {
-            mod_revision: self.revision,
-            position,
-            sub: u32::try_from(position - self.first).unwrap_or(u32::MAX),
-            earlier_records: before.map_or(0, |before| before.earlier_records.saturating_add(1)),
-            ..RecordMeta::default()
-        }
+        let sub = u32::try_from(position - self.first).unwrap_or(u32::MAX);
+        (RecordId { revision: self.revision, sub }, position)
     }
 
-    /// Adds a change to the history and the leases.
+    /// Adds a change to the tree, the history and the leases.
     fn add(&mut self, record: KeyRecord, before: Option<KeyRecord>) {
         let state = &mut *self.state;
         state.revision = self.revision;
         state.thresholds.record_work(VISITS_PER_CHANGE);
+        state.keys.insert(record.clone());
         state.size.add(&record, before.as_ref());
         state.attach(&record, before.as_ref().map_or(0, KeyRecord::lease));
         state.history.push(record, before, &state.thresholds);

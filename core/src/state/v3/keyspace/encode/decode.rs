@@ -96,6 +96,7 @@ pub(super) fn decode(
         revision,
         compacted,
         swept_revision,
+        purged_revision: revision,
         size,
         residue: Residue::default(),
     })

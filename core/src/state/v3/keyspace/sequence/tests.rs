@@ -1,4 +1,5 @@
 use alloc::collections::VecDeque;
+use alloc::sync::Arc;
 
 use proptest::collection::vec as many;
 use proptest::prelude::*;

@@ -271,7 +271,7 @@ impl RecordDamage {
             defect: KeyDefect::MaybeOutdated,
             is_kept: false,
         }));
-        WriteTxn::new(keys.state_mut(), 0).delete(lost.into_iter());
+        WriteTxn::new(keys.state_mut(), 0).delete(&Vec::from_iter(&lost), None);
         // A change keeps the record that it has superseded.
         let changes = keys.changes(keys.compacted());
         let last_use = changes.filter(|change| change.before().is_some_and(is_damaged)).last();
