@@ -11,6 +11,7 @@ mod peer_threads;
 mod probe;
 mod residency;
 mod resolver;
+mod self_wakes;
 mod socket;
 mod socket_file;
 #[cfg(test)]
@@ -49,7 +50,7 @@ use quorate_core::storage::layout::DirLayout;
 use quorate_shell::timer::with_timeout;
 use quorate_shell::{Dialer, DiskReporter, Endpoint, Platform, ProcessStats};
 use tokio::net::UnixStream;
-use tokio::runtime::{Builder, Handle, Runtime};
+use tokio::runtime::{Builder, Handle, Runtime, RuntimeFlavor};
 use tokio::time::Sleep;
 use tracing::{Instrument as _, Span};
 
@@ -154,6 +155,8 @@ impl TokioPlatform {
         };
         if self.serves_peers {
             self.peer_traffic.spawn(&self.runtime, task);
+        } else if self.runtime.runtime_flavor() == RuntimeFlavor::MultiThread {
+            drop(self.runtime.spawn(self_wakes::absorb(task)));
         } else {
             drop(self.runtime.spawn(task));
         }
