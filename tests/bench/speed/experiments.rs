@@ -33,8 +33,6 @@ pub(crate) struct Experiment {
     pub(crate) rows: Vec<MetricSpec>,
     /// Whether a contender is measured.
     pub(crate) applies_to: fn(&Contender) -> bool,
-    /// The most rounds that are worth their time.
-    pub(crate) max_rounds: usize,
     /// Measures a contender once.
     pub(crate) measure: Box<MeasureFn>,
 }
@@ -46,13 +44,7 @@ impl Experiment {
         measure: impl Fn(&Contender, &BenchSettings) -> MeasureResult + 'static,
     ) -> Self {
         let applies_to = |contender: &Contender| contender.has_v2 && !contender.is_baseline();
-        Self {
-            name: name.into(),
-            rows,
-            applies_to,
-            max_rounds: usize::MAX,
-            measure: Box::new(measure),
-        }
+        Self { name: name.into(), rows, applies_to, measure: Box::new(measure) }
     }
 
     fn with_baseline(self) -> Self {
@@ -66,11 +58,6 @@ impl Experiment {
     /// For an experiment that needs no v2 API, and that the baseline can serve.
     fn for_all(self) -> Self {
         Self { applies_to: |_| true, ..self }
-    }
-
-    /// For a figure that takes minutes and does not depend on the speed of the machine.
-    fn once(self) -> Self {
-        Self { max_rounds: 1, ..self }
     }
 
     fn quorate_only(self) -> Self {

@@ -108,7 +108,7 @@ fn run_rounds(
     let rows = &experiment.rows;
     let mut lines: Vec<ResultRow> =
         rows.iter().map(|row| ResultRow::new(row.clone(), contenders.len())).collect();
-    let rounds = settings.rounds.min(experiment.max_rounds);
+    let rounds = settings.rounds;
     for round in 1..=rounds {
         for (index, contender) in contenders.iter().enumerate() {
             if !(experiment.applies_to)(contender) {

@@ -29,13 +29,13 @@ pub(super) fn all(settings: &BenchSettings) -> Vec<Experiment> {
         MetricUnit::Bytes,
         Comparison::LowerIsBetter,
     );
-    all.push(Experiment::new("v3-memory", vec![memory], measure_memory).without_v2().once());
+    all.push(Experiment::new("v3-memory", vec![memory], measure_memory).without_v2());
     let heap = MetricSpec::new(
         format!("v3, anonymous memory with {keys} keys of {VALUE_BYTES} B"),
         MetricUnit::Bytes,
         Comparison::LowerIsBetter,
     );
-    all.push(Experiment::new("v3-heap", vec![heap], measure_heap).without_v2().once());
+    all.push(Experiment::new("v3-heap", vec![heap], measure_heap).without_v2());
     let pages = vec![
         MetricSpec::new(
             format!("v3, page of {PAGE_KEYS} of {keys} keys"),
