@@ -85,9 +85,9 @@ excuses! {
     /// Only the fixed allowance covers the entries that a leader has resent.
     ResentEntries: 15,
     /// A leader seems to break a rule, in a step whose intermediate states the oracles cannot see.
-    OpaqueStep: 25,
+    OpaqueStep: 2,
     /// The last change of a v2 key is too old or unknown, so a read or a watch event has no verdict.
-    UnknownLastChange: 25,
+    UnknownLastChange: 4,
 }
 
 /// How often a batch of runs may exceed a ceiling by chance.
