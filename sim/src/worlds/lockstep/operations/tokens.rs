@@ -58,7 +58,7 @@ impl Operator<'_> {
     }
 
     fn log_in(&mut self, host: usize, user: &'static str) -> Result<Token, Failure> {
-        let earliest = self.cluster_time(host)?;
+        let (start, first_clock) = (self.now(host), self.view(host)?.clock);
         let login = AuthenticateRequest { name: user.into(), password: PASSWORD.into() };
         let text = match self.rpc_at(host, None, &RpcRequest::Authenticate(login))? {
             Ok(RpcResponse::Authenticate(response)) => response.token,
@@ -66,7 +66,11 @@ impl Operator<'_> {
         };
         let expiry = verify(&text).and_then(|claims| claims.end).unwrap_or_default();
         let issued = expiry - TOKEN_TTL_S.cast_signed();
-        let is_current = (earliest..=self.cluster_time(host)?).contains(&issued);
+        // When the last v2 TTL ends, the clock steps to the wall clock. That may happen meanwhile.
+        let is_current = [first_clock, self.view(host)?.clock].iter().any(|clock| {
+            let seconds = |now| clock.read(now).unix_nanos().div_euclid(1_000_000_000);
+            (seconds(start)..=seconds(self.now(host))).contains(&issued)
+        });
         expect(("was issued during the login", &text), &is_current, &true)?;
         Ok(Token { text, user, expiry, is_revoked: false })
     }
