@@ -1,8 +1,8 @@
 //! A batch of a large deletion, whose tombstones are built on demand.
 //!
 //! All later writes wait for a deletion, and most of its time would go into tombstones and into their
-//! slots in the tree and the history. So those nodes are [lazy](crate::state::lazy): whoever reads one
-//! first builds it, usually the next checkpoint. No reader can tell the difference.
+//! slots in the tree and the history. So those nodes are [lazy](crate::state::lazy): the first reader of
+//! a node builds it, usually the next checkpoint. No reader can tell the difference.
 //!
 //! The nodes keep their batch alive, and so its records. A sweep or purge of the batch writes them all.
 
