@@ -5,6 +5,7 @@
 //! use `/`.
 
 mod atomic_write;
+mod backlog;
 #[cfg(test)]
 pub(crate) mod mock;
 mod small_file;
@@ -19,6 +20,7 @@ use serde::{Deserialize, Serialize};
 use super::owner::{Owner, PendingResults};
 pub use crate::compat::base::disk::*;
 pub use atomic_write::AtomicWrite;
+use backlog::WriteBacklog;
 pub use small_file::SmallFile;
 
 /// Identifies an operation whose result the core waits for. Tickets are issued in ascending order.
@@ -173,6 +175,7 @@ pub struct DiskOps {
     #[serde(skip)]
     owner: Option<Owner>,
     pending: PendingResults<Ticket>,
+    backlog: WriteBacklog,
 }
 
 impl DiskOps {
@@ -192,6 +195,9 @@ impl DiskOps {
     pub fn push(&mut self, op: Op) {
         if let (Some(owner), Some(ticket)) = (self.owner, op.result_ticket()) {
             self.pending.record(ticket, owner);
+        }
+        if self.owner.is_some() {
+            self.backlog.record(&op);
         }
         self.ops.push(op);
     }
@@ -245,7 +251,13 @@ impl DiskOps {
 
     /// Returns and forgets the owner of an operation whose result has arrived.
     pub(crate) fn take_owner(&mut self, ticket: Ticket) -> Option<Owner> {
+        self.backlog.complete(ticket);
         self.pending.take(ticket)
+    }
+
+    /// The bytes that the pending syncs of all owners must write.
+    pub(crate) fn syncing_bytes(&self) -> u64 {
+        self.backlog.syncing_bytes()
     }
 }
 

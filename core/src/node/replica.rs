@@ -215,6 +215,7 @@ impl Replica {
             replica.cx.ready = true;
         }
         replica.repair.entry_offer.loaded = booted.repairs.entries;
+        replica.repair.entry_offer.roster_nonce = booted.repairs.roster_nonce;
         if let Some(roster) = &booted.repairs.unsaved_roster {
             replica.repair.roster.write(roster, fx.ops);
         }
@@ -309,7 +310,7 @@ impl Replica {
         cx.raft.set_pure(cx.mode().is_pure());
         self.snapshots.compact_log(cx);
         self.data_loss.finish_integrity_check(cx, self.log_comparison.is_waiting());
-        self.log.latency.measure(cx);
+        self.log.latency.measure(cx, fx.ops.syncing_bytes());
         // Before Raft's timers, so that an unfit member does not campaign.
         self.enforce_fitness();
         let cx = &mut self.cx;

@@ -6,7 +6,7 @@ use alloc::vec::Vec;
 use crate::base::id::{LogId, LogOwner};
 use crate::base::member::Member;
 use crate::raft::{ConfState, Entry, HardState, Log};
-use crate::state::cluster::identity::Identity;
+use crate::state::cluster::identity::{Identity, Nonce};
 use crate::state::cluster::list::InitialCluster;
 use crate::state::cluster::version::Version;
 use crate::state::entry::command::ClockUpdate;
@@ -61,6 +61,8 @@ pub(crate) struct BootRepairs {
     pub(crate) unsaved_roster: Option<Roster>,
     /// All entries in the log files, for the repairs of peers.
     pub(crate) entries: Vec<Entry>,
+    /// The cluster to which these entries belong, according to the roster.
+    pub(crate) roster_nonce: Option<Nonce>,
 }
 
 /// A snapshot that was read from disk.

@@ -261,6 +261,7 @@ impl Recovery {
     /// Tells the running member what is left to repair, and from which peers.
     fn describe_repairs(&self, loaded: &mut LoadedMember) {
         loaded.repairs.resets = self.resets + u64::from(self.rewrite != RewriteAttempt::None);
+        loaded.repairs.roster_nonce = self.usable_roster().map(|roster| roster.nonce);
         plant!(ForgetResetAtRestart if self.resets == 0, return);
         // A removed member is not restored.
         let has_member =

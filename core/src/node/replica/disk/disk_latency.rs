@@ -2,7 +2,7 @@
 //!
 //! The disk is *stalled* once a write takes an election timeout. A leader's disk is *hung* once it
 //! has completed nothing for that long, and for far longer than a quorum needs to commit. That
-//! comparison keeps leadership in place if all disks are slow.
+//! comparison keeps leadership in place if all disks are slow. Large writes get additional time.
 
 use alloc::collections::VecDeque;
 
@@ -17,6 +17,9 @@ const MAX_SLOWDOWN: u32 = 4;
 
 /// After this many election timeouts the disk counts as hung, however slow the last commit was.
 const HUNG_TIMEOUTS: u32 = 10;
+
+/// The time that a slow but working disk may take for each MiB: 20 MiB/s.
+const MILLIS_PER_MIB: u64 = 50;
 
 /// A write delays the next campaign if it takes the election timeout divided by this.
 const SLOW_WRITE_DIVISOR: u32 = 4;
@@ -40,6 +43,8 @@ pub(crate) struct DiskLatency {
     /// The last index of each uncommitted write of the leader, and when it was submitted.
     uncommitted: VecDeque<(u64, Instant)>,
     commit_latency: Duration,
+    /// The time that a slow disk needs for the pending syncs, including those of checkpoints.
+    backlog: Duration,
     /// By how much the last measurement postpones the next campaign.
     campaign_delay: Option<Duration>,
 }
@@ -97,7 +102,8 @@ impl DiskLatency {
     }
 
     /// Evaluates the writes that are pending, or have completed since the last wake.
-    pub(crate) fn measure(&mut self, cx: &mut Context) {
+    pub(crate) fn measure(&mut self, cx: &mut Context, syncing_bytes: u64) {
+        self.backlog = Duration::from_millis((syncing_bytes >> 20) * MILLIS_PER_MIB);
         let (now, timeout) = (cx.now, cx.config.election_timeout);
         let pending = self.waiting_since().map(|since| now.since(since));
         let completed = self.completed.take();
@@ -140,6 +146,7 @@ impl DiskLatency {
         // so only the time in which the disk has completed nothing counts.
         let silence = cx.now.since(waiting_since.max(self.progress_at));
         let timeout = cx.config.election_timeout;
-        silence >= (self.commit_latency * MAX_SLOWDOWN).clamp(timeout, timeout * HUNG_TIMEOUTS)
+        let limit = (self.commit_latency * MAX_SLOWDOWN).max(timeout + self.backlog);
+        silence >= limit.min(timeout * HUNG_TIMEOUTS)
     }
 }
