@@ -45,7 +45,8 @@ impl CompactionHashes {
         if !is_wanted || self.pending == MAX_PENDING {
             return None;
         }
-        let keys = keys.before_compaction(previous)?;
+        // A member that replays its log can apply several compactions between two views.
+        let keys = keys.before_compaction(keys.previous_compacted()?)?;
         if self.hashes.len() == MAX_HASHES {
             self.hashes.pop_front();
         }
@@ -138,6 +139,21 @@ mod tests {
         assert_eq!(ask(&keys, &hashes, before.revision).unwrap().compacted, before.revision);
         hashes.finish(&tasks[0].clone().run());
         assert!(compact(&mut keys, &mut hashes).1.is_some());
+    }
+
+    #[test]
+    fn last_of_several_compactions_in_one_view_keeps_its_checksum() {
+        let (mut keys, mut hashes) = (Keyspace::default(), CompactionHashes::default());
+        let [_, before] = [(); 2].map(|()| {
+            keys.put(&PutRequest { key: "a".into(), ..PutRequest::default() }).unwrap();
+            let before = keys.as_image().hash_kv(0).unwrap();
+            keys.compact(&CompactionRequest { revision: before.revision, physical: false })
+                .unwrap();
+            before
+        });
+        let task = hashes.begin(-1, keys.as_image()).unwrap();
+        hashes.finish(&task.run());
+        assert_eq!(ask(&keys, &hashes, before.revision), Ok(before));
     }
 
     /// As after a snapshot from the leader.

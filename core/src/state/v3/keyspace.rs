@@ -182,6 +182,8 @@ struct KeyspaceState {
     revision: i64,
     /// The oldest readable revision.
     compacted: i64,
+    /// What `compacted` was before the last compaction, if this process has applied it.
+    previous_compacted: Option<i64>,
     /// The sweep has physically removed compacted changes up to this revision, so the history is
     /// incomplete up to it. At most `compacted`.
     swept_revision: i64,
@@ -246,6 +248,7 @@ impl KeyspaceState {
             lease_clock: 0,
             revision: 1,
             compacted: -1,
+            previous_compacted: None,
             swept_revision: -1,
             purged_revision: -1,
             size: SizeStats::default(),

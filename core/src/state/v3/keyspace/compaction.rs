@@ -70,6 +70,7 @@ impl Keyspace {
             return Err(KeyspaceError::FutureRevision);
         }
         let state = self.image.state_mut();
+        state.previous_compacted = Some(state.compacted);
         state.compacted = request.revision;
         state.residue = Residue::of(state);
         Ok(CompactionResponse::default())
@@ -151,6 +152,11 @@ impl KeyspaceImage {
             self.state_mut().sweep_first(drop);
         }
         self
+    }
+
+    /// Returns the compacted revision before the last compaction, if this process has applied it.
+    pub(crate) fn previous_compacted(&self) -> Option<i64> {
+        self.state().previous_compacted
     }
 
     /// Returns this keyspace as if its last compaction had been to `revision`, or `None` if the

@@ -95,6 +95,7 @@ pub(super) fn decode(
         thresholds: Thresholds::DEFAULT,
         revision,
         compacted,
+        previous_compacted: None,
         swept_revision,
         purged_revision: revision,
         size,
