@@ -100,9 +100,6 @@ pub(crate) fn heal(world: &mut impl Liveness, healthy: &[usize]) {
 }
 
 fn exclude_host(world: &mut impl Liveness, host: usize) {
-    if world.parts().plan.liveness.down.contains(&host) {
-        world.kill_process(host, Crash::Kill);
-    }
     if world.parts().options.lasting_faults > 0
         && world.is_running(host)
         && world.parts().host_states[host].formed
@@ -110,6 +107,9 @@ fn exclude_host(world: &mut impl Liveness, host: usize) {
         world.parts().stats.lasting_faults = 1;
         world.resume_host(host);
         return world.stall(host, FOREVER_US);
+    }
+    if world.parts().plan.liveness.down.contains(&host) {
+        world.kill_process(host, Crash::Kill);
     }
     let WorldParts { host_states, network, .. } = world.parts();
     let cut = Fault::Isolate { host, length_us: 0 };
