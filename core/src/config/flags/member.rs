@@ -59,7 +59,7 @@ pub const MEMBER: &[Flag] = &[
         "URLS",
         Grammar::Urls,
         "",
-        "List of additional URLs that serve only /metrics and /health, separated by commas.",
+        "List of additional URLs that serve only /metrics and the health checks, separated by commas.",
     ),
     Flag::count(
         "max-request-bytes",
