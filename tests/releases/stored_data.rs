@@ -80,6 +80,11 @@ fn data_of_0_7_1_opens() {
     assert_opens("0.7.1");
 }
 
+#[test]
+fn data_of_0_7_2_opens() {
+    assert_opens("0.7.2");
+}
+
 fn assert_opens(release: &str) {
     let mut restarted = Cluster::new(1);
     let files = restarted.dir().to_owned();
