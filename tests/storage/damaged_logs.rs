@@ -5,7 +5,9 @@ use std::path::PathBuf;
 
 use crate::support::binary;
 use crate::support::cluster::{Cluster, clean_command, dir_contents};
-use crate::support::corruption::{assert_verified, await_repaired, files_in, overwrite};
+use crate::support::corruption::{
+    assert_verified, await_repaired, files_in, overwrite, written_len,
+};
 use crate::support::faulty_disk::fail_reads;
 use crate::support::refusal::run;
 use crate::support::wait::wait_until;
@@ -65,6 +67,39 @@ fn members_repair_the_gaps_in_each_others_logs() {
         assert_keys(&cluster, KEYS);
         assert_verified(&mut cluster);
     }
+}
+
+/// A rewritten log has its commit index only in the last batch. A member that loses this batch
+/// applies nothing without a leader, so only its roster has the nonce of the cluster.
+#[test]
+fn member_repairs_its_peers_after_losing_its_commit_index() {
+    let mut cluster = cluster_with_keys(3);
+    cluster.kill_all();
+    damage(&cluster, 0, 5, b"?");
+    // Member 1 has no quorum alone, so member 0 rewrites its log instead of discarding it.
+    (0..2).for_each(|member| cluster.start(member));
+    cluster.await_ready();
+    assert!(cluster.terminate(0).success());
+    cluster.kill_all();
+
+    let (rewritten, at) = find(&cluster, 0, 20);
+    overwrite(&rewritten, at, &vec![0; written_len(&rewritten) - at]);
+    // The header of a later segment repeats the commit index.
+    for file in files_in(&cluster, 0, "wal").into_iter().filter(|file| *file > rewritten) {
+        overwrite(&file, 0, &vec![0; written_len(&file)]);
+    }
+    // Only member 0 keeps an intact copy of this entry.
+    for member in [1, 2] {
+        damage(&cluster, member, 10, b"?");
+    }
+
+    // A member also offers its entries during its own repair, so the peers start after that.
+    cluster.start(0);
+    cluster.await_log(0, "this member has lost data");
+    cluster.await_log(0, "restarting member");
+    cluster.start_and_await_all();
+    assert_keys(&cluster, KEYS);
+    assert_verified(&mut cluster);
 }
 
 #[test]
