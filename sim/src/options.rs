@@ -488,6 +488,20 @@ impl Options {
         self
     }
 
+    /// Adapts the options to `lockstep`, which alone has aimed faults, and can afford more clients.
+    #[must_use]
+    pub(crate) const fn for_lockstep(mut self) -> Self {
+        // Such a cluster seldom has a leader, so it needs more writers for as many writes.
+        if self.inserters > 0 && (self.auto_joins() || self.election_ms >= 2000) {
+            self.inserters += 6;
+        }
+        // A wrong list would exclude the faults that are aimed at SRV records.
+        if self.aimed_triggers > 0 && self.srv > 0 && !self.auto_joins() {
+            self.wrong_list_mean_ms = 0;
+        }
+        self
+    }
+
     /// Adapts the options to `world`. It simulates a third of the time, because it costs many times
     /// as much as `lockstep`.
     #[must_use]

@@ -71,7 +71,7 @@ impl WorldKind {
     /// Draws the options of a seed for this world.
     pub fn options(self, seed: u64) -> Options {
         match self {
-            Self::Lockstep => Options::draw(seed),
+            Self::Lockstep => Options::draw(seed).for_lockstep(),
             #[cfg(feature = "world")]
             Self::Shell => {
                 Options::draw(seed).for_world().with_v3_transport(seed).with_routines(seed)

@@ -121,22 +121,30 @@ fn swarm_finds_no_violation_and_covers_all_counters() {
         };
         too_rare.extend((seen < min).then_some((name, seen)));
     }
-    assert_eq!(few_writes, None, "too few runs acknowledged 100 writes");
-    assert!(too_rare.is_empty(), "these happened in too few runs: {too_rare:?}");
-    assert!(too_frequent.is_empty(), "too many runs needed these excuses: {too_frequent:?}");
     let required = Branch::ALL.iter().filter(|branch| branch.exemption().is_none());
     let untested: Vec<_> = required
         .map(|branch| (branch, runs_with(&|s| s.branches.get(*branch) > 0)))
         .filter(|(_, seen)| *seen < percent(1))
         .collect();
-    assert!(untested.is_empty(), "too few runs took these branches: {untested:?}");
     let untaken: Vec<_> = Threshold::ALL
         .iter()
         .filter(|path| !WORLD_PATHS.contains(path) && !RARE_PATHS.contains(path))
         .map(|path| (path, runs_with(&|s| s.paths.get(*path) > 0)))
         .filter(|(_, seen)| *seen < percent(MIN_PERCENT))
         .collect();
-    assert!(untaken.is_empty(), "too few runs took the paths of these thresholds: {untaken:?}");
+    // The swarm takes minutes, so one failure must not hide the others.
+    assert!(
+        few_writes.is_none()
+            && too_rare.is_empty()
+            && too_frequent.is_empty()
+            && untested.is_empty()
+            && untaken.is_empty(),
+        "too few runs with 100 writes: {few_writes:?}\n\
+         counters in too few runs: {too_rare:?}\n\
+         excuses in too many runs: {too_frequent:?}\n\
+         branches in too few runs: {untested:?}\n\
+         paths of thresholds in too few runs: {untaken:?}"
+    );
     // About one run in 500 needs this excuse, so the search continues with the next seeds.
     let later = (RUNS..3 * RUNS).map(scenario).filter(|it| it.options.old_copy_mean_ms > 0);
     let mut later = later.map(|scenario| WorldKind::Lockstep.run(&scenario, false));
