@@ -64,7 +64,8 @@ excuses! {
     MissingName: 18,
     /// Distant members count as current, because corruption checks never let the log rest.
     ChecksInFlight: 2,
-    /// A member repairs a file without damage, after a lost directory or a damaged download.
+    /// A member repairs a file without damage, after a lost directory, a damaged download, or a crash
+    /// while it set its log aside.
     IndirectDamage: 5,
     /// A start is not compared with `verify`: it may misread, lack memory, or await a restore.
     UnverifiedStart: 55,

@@ -10,7 +10,7 @@ use super::system::{FileSystem, Inode};
 pub(super) const SET_ASIDE: &str = "set-aside";
 
 /// The files of a directory at some time, by their real paths.
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub(crate) struct FileList(BTreeMap<Arc<str>, Inode>);
 
 impl FileSystem {
@@ -35,6 +35,14 @@ impl FileSystem {
     /// Whether the directory has the log of a member.
     pub(crate) fn has_log(&self) -> bool {
         !FileKind::Log.inodes(&self.names).is_empty()
+    }
+
+    /// Whether some of the log files in `before` are still in place, and others are set aside.
+    pub(crate) fn has_part_of_log(&self, FileList(before): &FileList) -> bool {
+        let log = FileKind::Log.inodes(before);
+        let files = || self.names.iter().filter(|(_, inode)| log.contains(inode));
+        files().any(|(path, _)| path.contains(SET_ASIDE))
+            && files().any(|(path, _)| !path.contains(SET_ASIDE))
     }
 
     /// Describes a file of the member that is not in the copy, or one of an earlier copy that is.

@@ -20,7 +20,7 @@ use quorate_core::storage::disk_state::IDENTITY;
 use quorate_core::tools::salvage::DirHealth;
 
 use super::interface::{Hosts, WorldParts};
-use super::{DataLoss, damage, data};
+use super::{DataLoss, damage, data, successors};
 use crate::environment::disk::FileKind;
 use crate::environment::disk::NO_SPACE;
 use crate::environment::disk::damage::Damage;
@@ -242,7 +242,10 @@ fn check_cause(
     if has_fault {
         return Ok(());
     }
-    if is_download || world.parts().stats.directories_lost > 0 {
+    if is_download
+        || world.parts().stats.directories_lost > 0
+        || successors::has_partly_moved_log(world, host)
+    {
         world.parts().stats.excuse(Excuse::IndirectDamage);
         return Ok(());
     }

@@ -21,6 +21,8 @@ pub(super) struct ProcessNodes {
     /// The configuration of the successor that is about to start.
     next: Option<Box<Config>>,
     stage: SetAsideStage,
+    /// The files that a successor last began to move, in this process or an earlier one.
+    last_move: Option<FileList>,
 }
 
 #[derive(Debug, Default)]
@@ -58,7 +60,8 @@ impl HostState {
             return Config { entropy: config.entropy, ..*next };
         }
         let succession = Some(Succession::new(config.clone()));
-        self.nodes = ProcessNodes { succession, ..Default::default() };
+        let last_move = self.nodes.last_move.take();
+        self.nodes = ProcessNodes { succession, last_move, ..Default::default() };
         config
     }
 }
@@ -144,6 +147,12 @@ pub(super) fn on_output(world: &mut impl Hosts, host: usize, output: &Output) {
     }
 }
 
+/// Whether a crash has interrupted the move of the log, which now really has gaps.
+pub(super) fn has_partly_moved_log(world: &mut impl Hosts, host: usize) -> bool {
+    let before = world.parts().host_states[host].nodes.last_move.clone();
+    before.is_some_and(|before| world.files(host).has_part_of_log(&before))
+}
+
 /// Checks a successor that begins to move the files, and counts them as lost.
 fn begin_move(world: &mut impl Hosts, host: usize) {
     let before = world.files(host).file_list();
@@ -152,6 +161,7 @@ fn begin_move(world: &mut impl Hosts, host: usize) {
     let has_orchestrator = host_states.orchestrator.is_some();
     let state = &mut host_states[host];
     let objection = state.search.objection(state.nodes.follows_removal(), has_orchestrator);
+    state.nodes.last_move = Some(before.clone());
     state.nodes.stage = SetAsideStage::Moving(before);
     (state.permanent_loss, state.backup) = (Some(DataLoss::Wiped), None);
     oracles.on_set_aside(host);
