@@ -60,6 +60,8 @@ excuses! {
     RenewalsTimedOut: 2,
     /// A leader has stayed despite a slow disk, because the network made its commits slow too.
     SlowLeader: 1,
+    /// All disks have become slow while a handover by priority was due, which cost a second election.
+    SlowHandover: 1,
     /// A view lacks the name of a member that has not started, because etcd's snapshots omit it.
     MissingName: 18,
     /// Distant members count as current, because corruption checks never let the log rest.

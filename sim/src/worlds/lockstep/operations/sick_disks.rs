@@ -178,6 +178,14 @@ impl Operator<'_> {
         }
     }
 
+    /// Whether a voter has a higher priority than the leader.
+    fn has_preferred_follower(&self) -> bool {
+        let priority = |host: &usize| self.world.options.leader_priority(*host);
+        let voters = self.voters();
+        let leader = voters.iter().find(|host| self.world.is_leader(**host));
+        leader.is_some_and(|leader| voters.iter().any(|host| priority(host) > priority(leader)))
+    }
+
     fn run_clients(
         &mut self,
         via: usize,
@@ -188,6 +196,7 @@ impl Operator<'_> {
         let timeout = self.world.options.election_ms * MS;
         let round_trip = 2 * self.world.options.delay_mean_us * 1000;
         let (start, term) = (self.world.time, self.view(via)?.term);
+        let is_handover_due = self.has_preferred_follower();
         // A leader may try each full member before it finds a successor.
         let (value_bytes, attempts) =
             if fault == DiskFault::Full { (2000, sick.len()) } else { (1, 0) };
@@ -215,6 +224,12 @@ impl Operator<'_> {
             let has_sick_leader = sick.iter().any(|host| self.world.is_leader(*host));
             let problem = match fault {
                 _ if has_lease && view.keys.lease(LEASE).is_none() => "a renewed lease has expired",
+                // A transfer times out if one sync outlasts the election timeout. The leader then
+                // appends again, so its target loses the election that it has begun.
+                DiskFault::AllSlow if is_handover_due && view.term == term + 2 => {
+                    self.world.stats.excuse(Excuse::SlowHandover);
+                    continue;
+                }
                 // The leader cannot know that the first slow operation is slow everywhere.
                 DiskFault::AllSlow if view.term > term + 1 => "leadership circles",
                 DiskFault::AllSlow => continue,
