@@ -82,7 +82,7 @@ pub(super) async fn run_client(platform: SimPlatform, number: usize) {
 impl WorldState {
     /// Chooses a client's next request. Returns `None` once its work is done.
     fn next_request(&mut self, number: usize) -> Option<NextRequest> {
-        if !self.needs_requests() {
+        if !self.needs_v2_requests() {
             return None;
         }
         let called = self.now();

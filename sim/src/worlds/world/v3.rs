@@ -153,6 +153,13 @@ impl WorldState {
         self.healthy.is_none() || !self.write_acknowledged || self.needs_v3_write()
     }
 
+    /// Whether the v2 clients continue. Across sites, they would keep a low limit of waiting requests
+    /// filled, and starve the logins of v3. So there they stop as soon as they have their own write.
+    pub(super) fn needs_v2_requests(&self) -> bool {
+        let is_crowded = self.options().sites > 0 && self.options().waiting_requests > 0;
+        self.needs_requests() && !(is_crowded && self.healthy.is_some() && self.write_acknowledged)
+    }
+
     /// Whether v3 writes must still be acknowledged in the liveness phase. The cluster enables v3
     /// only once the leader has heard from all members.
     fn needs_v3_write(&self) -> bool {
