@@ -27,6 +27,7 @@ mod replay;
 pub(crate) mod salvage;
 mod segment;
 mod spare;
+mod tail_marker;
 pub(crate) mod unreadable;
 mod writer;
 
@@ -52,7 +53,7 @@ pub use writer::Wal;
 /// The directory of the log, relative to the data directory. The platform maps it to `-wal-dir`.
 pub const DIR: &str = "quorate/wal";
 
-/// The only temporary file in [`DIR`]. `-wal-dir` may also have files of the operator.
+/// The name of the next segment in [`DIR`]. `-wal-dir` may also have files of the operator.
 pub(crate) const SPARE_NAME: &str = "spare.tmp";
 
 /// The minimum length of a segment, in bytes.

@@ -7,7 +7,8 @@ use alloc::vec::Vec;
 
 use bytes::Bytes;
 
-use super::end_marker::EndMarker;
+use super::end_marker::{EndMarker, move_marker};
+use super::tail_marker::TailMarker;
 use super::writer::AppendPosition;
 use super::{DIR, Wal};
 use crate::base::disk::{DiskOps, Op};
@@ -99,8 +100,9 @@ impl RecoveredWal {
     ///
     /// # Panics
     /// If `segment_bytes` is below [`MIN_SEGMENT_BYTES`](super::MIN_SEGMENT_BYTES).
-    pub fn into_wal(self, entropy: u64, segment_bytes: u64, ops: &mut DiskOps) -> Wal {
-        let AppendPosition { temp_files, end, written, unsynced, .. } = &self.position;
+    pub fn into_wal(mut self, entropy: u64, segment_bytes: u64, ops: &mut DiskOps) -> Wal {
+        let tail_end = self.mark_tail(ops);
+        let AppendPosition { temp_files, end, unsynced, .. } = &self.position;
         for path in temp_files {
             ops.push(Op::Remove { path: path.clone() });
         }
@@ -113,10 +115,24 @@ impl RecoveredWal {
             writes.push((end - unsynced.len() as u64, unsynced.clone()));
         }
         // Zero the tail instead of shrinking the file, whose space a full disk would not give back.
-        let zeros = Bytes::from(alloc::vec![0; ZERO_CHUNK_BYTES.min(written - end) as usize]);
-        for at in (*end..*written).step_by(ZERO_CHUNK_BYTES as usize) {
-            writes.push((at, zeros.slice(..ZERO_CHUNK_BYTES.min(written - at) as usize)));
+        let zeros = Bytes::from(alloc::vec![0; ZERO_CHUNK_BYTES.min(tail_end - end) as usize]);
+        for at in (*end..tail_end).step_by(ZERO_CHUNK_BYTES as usize) {
+            writes.push((at, zeros.slice(..ZERO_CHUNK_BYTES.min(tail_end - at) as usize)));
         }
         Wal::reopen(self.owner, entropy, segment_bytes, self.position, writes, ops)
+    }
+
+    /// Creates the marker of a torn tail. Returns the offset after which the disk has only zeros.
+    fn mark_tail(&mut self, ops: &mut DiskOps) -> u64 {
+        let AppendPosition { sequence, end, written, len, .. } = self.position;
+        let markers = &mut self.position.tail_markers;
+        let own = markers.iter().filter(|marker| marker.sequence == sequence);
+        let marked = own.map(|marker| marker.end.min(len)).fold(end, u64::max);
+        if written > marked {
+            let marker = TailMarker { sequence, end: written };
+            move_marker(None, marker.path(), ops);
+            markers.push(marker);
+        }
+        written.max(marked)
     }
 }

@@ -12,6 +12,7 @@ use super::batch::{self, VerifiedBatch, WalRecord};
 use super::header::{HeaderError, PrevSegment, SegmentHeader, has_damaged_version};
 use super::log_state::LogState;
 use super::segment::{self, SegmentScan};
+use super::tail_marker::TailMarker;
 use super::writer::{AppendPosition, WalSegment};
 use super::{DIR, RecoveredWal, SnapshotMark, TornTail, name};
 use crate::base::disk::DirEntry;
@@ -32,6 +33,7 @@ pub struct WalReader {
     /// Segments that stay on disk but are not read.
     skipped: VecDeque<WalSegment>,
     temp_files: Vec<Arc<str>>,
+    tail_markers: Vec<TailMarker>,
     log: Option<ReplayedLog>,
     /// Whether the log may begin after damage.
     skips_damage: bool,
@@ -122,6 +124,7 @@ impl WalReader {
             unread: unread.into(),
             skipped: VecDeque::new(),
             temp_files,
+            tail_markers: files().filter_map(|entry| TailMarker::parse(&entry.name)).collect(),
             log: None,
             skips_damage,
             damage,
@@ -261,7 +264,7 @@ impl WalReader {
         let Some(mut log) = self.log else { return Ok(None) };
         self.skipped.append(&mut log.segments);
         log.segments = self.skipped;
-        log.finish(self.temp_files, self.damage).map(Some)
+        log.finish(self.temp_files, self.tail_markers, self.damage).map(Some)
     }
 }
 
@@ -379,6 +382,7 @@ impl ReplayedLog {
     fn finish(
         self,
         temp_files: Vec<Arc<str>>,
+        tail_markers: Vec<TailMarker>,
         damage: Vec<(Arc<str>, Failure)>,
     ) -> Result<RecoveredWal, Failure> {
         if self.gap.is_some_and(|gap| gap.lacks_position || gap.lacks_hard_state)
@@ -403,6 +407,7 @@ impl ReplayedLog {
             state: self.state.clone(),
             segments: self.segments,
             temp_files,
+            tail_markers,
             sequence,
             salt,
             end,

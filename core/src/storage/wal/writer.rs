@@ -19,6 +19,7 @@ use super::header::{self, PrevSegment, SegmentHeader};
 use super::log_state::LogState;
 use super::repair::SegmentRepair;
 use super::spare::SpareSegment;
+use super::tail_marker::TailMarker;
 use super::{DIR, MIN_SEGMENT_BYTES, SnapshotMark, WalBatch, WalEvent, name};
 use crate::base::disk::{DiskError, DiskOps, FileId, Op, OpResult, Ticket};
 use crate::base::failure::Failure;
@@ -54,6 +55,8 @@ pub struct Wal {
     failed: bool,
     writes_end_markers: bool,
     end_marker: Option<EndMarker>,
+    /// To be removed when the repair after a start is durable.
+    tail_markers: Vec<TailMarker>,
     /// Up to this offset, the first segment holds no state. A start discards such a log, so it gets
     /// no end marker.
     blank_until: u64,
@@ -65,6 +68,7 @@ pub(super) struct AppendPosition {
     pub(super) state: LogState,
     pub(super) segments: VecDeque<WalSegment>,
     pub(super) temp_files: Vec<Arc<str>>,
+    pub(super) tail_markers: Vec<TailMarker>,
     pub(super) sequence: u64,
     pub(super) salt: u64,
     /// The offset for the next batch.
@@ -191,6 +195,7 @@ impl Wal {
         let mut wal =
             Self::with_stage(owner, entropy, segment_bytes, state, WalStage::Repairing(repair));
         wal.segments = segments;
+        wal.tail_markers = position.tail_markers;
         wal.current =
             Some(ActiveSegment { file, sequence, salt, end, prev_crc, durable: end, limit: len });
         wal
@@ -224,6 +229,7 @@ impl Wal {
             failed: false,
             writes_end_markers: false,
             end_marker: None,
+            tail_markers: Vec::new(),
             blank_until: header::LEN,
         }
     }
@@ -369,7 +375,7 @@ impl Wal {
             return WalEvent::Fault(error.clone());
         }
         let event = if matches!(self.stage, WalStage::Repairing(_)) && !is_spare && !is_removal {
-            self.handle_repair_done(ticket)
+            self.handle_repair_done(ticket, ops)
         } else if let Some(at) = flight {
             self.handle_synced(at)
         } else if is_spare {
@@ -424,12 +430,13 @@ impl Wal {
         true
     }
 
-    fn handle_repair_done(&mut self, ticket: Ticket) -> WalEvent {
+    fn handle_repair_done(&mut self, ticket: Ticket, ops: &mut DiskOps) -> WalEvent {
         let WalStage::Repairing(repair) = &mut self.stage else { return WalEvent::Progress };
         if !repair.handle_done(ticket) {
             return WalEvent::Progress;
         }
         self.stage = WalStage::Open;
+        ops.extend(self.tail_markers.drain(..).map(|marker| Op::Remove { path: marker.path() }));
         self.durable_snapshot_index = self.state.newest_mark();
         // The repair may have waited for space, and no later write need show that this has ended.
         let Some(last) = self.inflight.pop_back() else { return WalEvent::RoomChanged };

@@ -86,6 +86,22 @@ pub(super) fn heal(world: &mut WalHarness) {
     world.run_until_idle();
 }
 
+#[test]
+fn torn_tail_is_zeroed_again_after_a_failed_sync() {
+    let torn_write =
+        [WalOp::Entries { count: 3, size: 1500, back: 0 }, WalOp::RunDisk(1), WalOp::Crash];
+    for seed in 0..200 {
+        let mut world = WalHarness::new(seed);
+        heal(&mut world);
+        run(&mut world, &torn_write);
+        run(&mut world, &[WalOp::BreakNextSync, WalOp::RunDisk(20), WalOp::Kill]);
+        heal(&mut world);
+        assert!(world.files().iter().all(|(name, _)| !name.ends_with(".torn")));
+        // The restart fails if it takes a sector of the first tail for damage.
+        run(&mut world, &torn_write);
+    }
+}
+
 proptest! {
     #![proptest_config(ProptestConfig { cases: 2000, failure_persistence: None, ..Default::default() })]
 
