@@ -26,8 +26,12 @@ impl WriteBacklog {
         }
     }
 
+    /// Results arrive in the order of the operations, which is not that of their tickets: a batch of
+    /// the log keeps its ticket while it waits for a new segment.
     pub(super) fn complete(&mut self, ticket: Ticket) {
-        while self.syncs.pop_front_if(|(sync, _)| *sync <= ticket).is_some() {}
+        if let Some(at) = self.syncs.iter().position(|(sync, _)| *sync == ticket) {
+            self.syncs.drain(..=at);
+        }
     }
 
     pub(super) fn syncing_bytes(&self) -> u64 {
@@ -42,14 +46,14 @@ mod tests {
     use crate::base::owner::Owner;
 
     #[test]
-    fn bytes_count_until_their_sync_completes() {
+    fn bytes_count_until_their_own_sync_completes() {
         let mut ops = DiskOps::default();
-        let [first, second] = ["abc", "defgh"].map(|text| {
-            let (file, ticket) = (ops.file(), ops.ticket());
+        let [second, first] = [ops.ticket(), ops.ticket()];
+        for (ticket, text) in [(first, "abc"), (second, "defgh")] {
+            let file = ops.file();
             let write = Op::Write { file, at: 0, bytes: text.into() };
             ops.with_owner(Owner::Log, |ops| ops.extend([write, Op::Sync { file, ticket }]));
-            ticket
-        });
+        }
         assert_eq!(ops.syncing_bytes(), 8);
         ops.take_owner(first);
         assert_eq!(ops.syncing_bytes(), 5);
