@@ -152,8 +152,13 @@ impl<P: Platform> ClientPort<P> {
                         len: command.value.len(),
                         work: 0,
                     };
-                    let write =
-                        pin!(self.write_in_turn(ready_at, Request::Keys(command), demand, trace));
+                    // Without the box, every idle connection would have room for this future.
+                    let write = Box::pin(self.write_in_turn(
+                        ready_at,
+                        Request::Keys(command),
+                        demand,
+                        trace,
+                    ));
                     self.while_client_waits(body, write).await
                 };
                 Ok(self.keys_response(&response, self.cluster_id(), no_value_on_success))

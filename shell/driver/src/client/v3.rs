@@ -82,6 +82,12 @@ trait ResponseStream: Send {
     /// Returns the next response, or `None` at the end. An error terminates the stream.
     fn poll_response(&mut self, cx: &mut Context<'_>) -> Poll<Option<Result<RpcResponse, Status>>>;
 
+    /// Whether the last response was probably the last for now, so that a batch can end without
+    /// another poll.
+    fn is_caught_up(&self) -> bool {
+        false
+    }
+
     /// Returns the read whose batches precede the responses.
     fn take_read(&mut self) -> Option<SlicedRead> {
         None

@@ -289,6 +289,7 @@ impl<P: Platform> BodyStream for GrpcStreamBody<P> {
             && !self.responses.thresholds().is_reached(Threshold::StreamBatchBytes, out.len())
         {
             self.outcome = match self.responses.poll_into(cx, room - out.len(), &mut out) {
+                Poll::Ready(Ok(true)) if !out.is_empty() && self.responses.is_caught_up() => break,
                 Poll::Ready(Ok(true)) => None,
                 Poll::Ready(end) => Some(end.map(drop)),
                 Poll::Pending if out.is_empty() => return Poll::Pending,

@@ -81,6 +81,11 @@ impl<P: Platform> Outbox<P> {
         self.unsent
     }
 
+    /// See [`ResponseStream::is_caught_up`].
+    pub(super) fn is_caught_up(&self) -> bool {
+        self.current.is_none() && self.responses.is_caught_up()
+    }
+
     /// Appends a message to `out`, or about `room` bytes of one. Returns false at the end.
     pub(super) fn poll_into(
         &mut self,

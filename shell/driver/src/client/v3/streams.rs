@@ -33,11 +33,13 @@ impl StreamCloser {
         Self(Box::pin(async move {
             let timeout = port.shared.options.v3.without_leader;
             let published = &port.shared.published;
+            // A stream polls this after each message, so all states of the member share one wait.
+            let must_close =
+                |view: &View| view.is_out_of_service() || !is_finite && view.phase().is_draining();
             tokio::select! {
                 biased;
-                () = port.stopping(), if !is_finite => RpcError::Stopped.into(),
-                () = port.tasks.draining(), if is_finite => RpcError::Stopped.into(),
-                view = published.wait_for(View::is_out_of_service) => {
+                () = port.tasks.draining() => RpcError::Stopped.into(),
+                view = published.wait_for(must_close) => {
                     check_in_service(&view).err().unwrap_or_else(|| RpcError::Stopped.into())
                 }
                 () = published.wait_leaderless(&port.platform, timeout), if needs_leader => {

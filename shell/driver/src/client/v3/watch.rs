@@ -174,6 +174,11 @@ impl<P: Platform> Drop for WatchCall<P> {
 }
 
 impl<P: Platform> ResponseStream for WatchCall<P> {
+    fn is_caught_up(&self) -> bool {
+        let has_sent_events = self.last_message.is_some_and(|(_, events, _)| events > 0);
+        has_sent_events && self.stream.unsynced() == 0
+    }
+
     fn take_deferred(&mut self) -> Option<DeferredEvents> {
         let events = self.stream.take_deferred()?;
         self.slow_watches.set(self.stream.unsynced().max(1));
