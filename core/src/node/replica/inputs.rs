@@ -4,8 +4,7 @@ use alloc::string::String;
 use alloc::vec::Vec;
 
 use super::Replica;
-use super::disk::durable_log::is_growing_entry;
-use super::disk::snapshots::{self, Backpressure};
+use super::disk::snapshots;
 use super::membership::migration;
 use super::membership::peers::Admission;
 use super::membership::promote;
@@ -124,10 +123,7 @@ impl Replica {
         }
         self.peers.record_peer_ack(&mut self.cx, &message);
         let backpressure = self.snapshots.backpressure(&self.cx);
-        if backpressure == Backpressure::Replication
-            && let Body::Append { entries, .. } = &message.body
-            && entries.iter().any(is_growing_entry)
-        {
+        if backpressure.drops(&message.body, &self.cx.raft) {
             // The leader sends these entries again, as after any loss.
             return;
         }

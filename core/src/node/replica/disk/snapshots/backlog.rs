@@ -12,7 +12,8 @@ use serde::{Deserialize, Serialize};
 use super::Snapshots;
 use crate::base::thresholds::Threshold;
 use crate::node::replica::context::Context;
-use crate::raft::Raft;
+use crate::node::replica::disk::durable_log::is_growing_entry;
+use crate::raft::{Body, Raft};
 
 /// Writes wait once the backlog takes the memory divided by this.
 const MEMORY_DIVISOR: u64 = 8;
@@ -26,6 +27,19 @@ pub(crate) enum Backpressure {
     /// The leader's entries too, so that this follower falls behind. That delays its linearizable
     /// reads, so it begins later: among members of the same speed, the leader pushes back first.
     Replication,
+}
+
+impl Backpressure {
+    /// Whether a follower ignores this message.
+    pub(crate) fn drops(self, body: &Body, raft: &Raft) -> bool {
+        let (Self::Replication, Body::Append { prev, entries, .. }) = (self, body) else {
+            return false;
+        };
+        // Raft would reject an append after a gap. The leader would then resend the dropped entries
+        // in vain, and its backoff would outlast the checkpoint.
+        let follows_gap = prev.index > raft.log().last().index;
+        follows_gap || entries.iter().any(is_growing_entry)
+    }
 }
 
 /// Both ends of the backlog, as totals of entries like [`Snapshots::applied_bytes`].

@@ -80,13 +80,28 @@ fn forwarded_writes_wait_for_the_checkpoint_until_their_timeout() {
     }
 }
 
+fn append(member: &mut Member) {
+    let prev = member.raft().log().last();
+    let entries = vec![put_entry(LAST.term, prev.index + 1)];
+    member.deliver(LAST.term, Body::Append { prev, entries, commit: prev.index + 1 });
+}
+
+#[test]
+fn follower_asks_for_dropped_entries_only_after_the_checkpoint() {
+    let rejects_probe = |member: &mut Member| {
+        let prev = LogId { term: LAST.term, index: member.raft().log().last().index + 1 };
+        member.deliver(LAST.term, Body::Append { prev, entries: Vec::new(), commit: 0 });
+        member.sent.drain(..).any(|sent| matches!(sent.body, Body::AppendRejected { .. }))
+    };
+    let mut member = follower();
+    (0..PUTS).for_each(|_| append(&mut member));
+    assert!(!rejects_probe(&mut member));
+    member.resume_checkpoints();
+    assert!(rejects_probe(&mut member));
+}
+
 #[test]
 fn follower_falls_behind_but_responds_to_heartbeats() {
-    let append = |member: &mut Member| {
-        let prev = member.raft().log().last();
-        let entries = vec![put_entry(LAST.term, prev.index + 1)];
-        member.deliver(LAST.term, Body::Append { prev, entries, commit: prev.index + 1 });
-    };
     let mut member = follower();
     (0..PUTS).for_each(|_| append(&mut member));
     let accepted = applied_puts(&member);
