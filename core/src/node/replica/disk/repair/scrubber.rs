@@ -79,6 +79,8 @@ impl Scrubber {
             let found = self.found.drain(..).filter(|file| needed.contains_key(file));
             found.for_each(|file| cx.damage.report(file));
         }
+        // A repair may write the file again under the same name, before this verdict arrives.
+        self.verifying.take_if(|(_, file, _)| cx.damage.files.contains(file));
         let interval = cx.flags.corruption_checks.interval.unwrap_or(DEFAULT_PASS_INTERVAL);
         let (listing_at, pass_at) = self.due.get_or_insert_with(|| {
             // The start has verified the files, so the first pass can wait. Its offset depends on
