@@ -73,7 +73,7 @@ pub(crate) fn verify(
     }
     // Only a directory that can serve has damage that is "not needed". So a bad download lacks these
     // words if an injected fault of another file has made the directory unusable.
-    let has_other_damage = files.corrupt_files().next().is_some();
+    let has_other_damage = files.corrupt_files().next().is_some() || files.has_lost_files();
     let is_true = |line: &&String| {
         let is_unused = line.starts_with("damaged, not needed") || has_other_damage;
         let is_unused_download = is_unused && names_download(line);
