@@ -240,3 +240,25 @@ impl Oracles {
         Ok(())
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::environment::disk::FileKind;
+    use crate::environment::disk::loss::FileLoss;
+
+    #[test]
+    fn bad_download_may_be_reported_beside_lost_files() {
+        let mut files = FileSystem::default();
+        DIRS.into_iter().for_each(|dir| files.make_dir(dir));
+        files.create("quorate/segments/0000000000000001.seg").unwrap();
+        files.create(&format!("{}/0000000000000000-0000000000000001.wal", wal::DIR)).unwrap();
+        assert!(files.take_files(FileLoss { file: FileKind::Log, age: None, kept_ppm: None }));
+        let health = |may_have_bad_downloads| {
+            let promises = Promises { is_whole: true, applied: 0, may_have_bad_downloads };
+            verify(0, &files, promises).map(|(_, health)| health)
+        };
+        assert_eq!(health(true), Ok(DirHealth::Unusable));
+        assert!(health(false).is_err());
+    }
+}

@@ -2,6 +2,7 @@
 
 mod backpressure;
 mod harness;
+mod repair;
 
 use alloc::format;
 use alloc::string::String;

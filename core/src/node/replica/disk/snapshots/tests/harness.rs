@@ -9,8 +9,9 @@ use core::mem;
 use bytes::Bytes;
 
 use crate::base::disk::mock::MockDisk;
+use crate::base::disk::{DiskError, DiskErrorKind, Op};
 use crate::base::http::CallResponse;
-use crate::base::id::{ClientId, LogId, MemberId};
+use crate::base::id::{CallId, ClientId, LogId, MemberId};
 use crate::base::time::{Duration, Instant, Now, WallTime};
 use crate::base::transfer::EtcdSnapshotOrder;
 use crate::config::{Config, Settings};
@@ -47,6 +48,9 @@ pub(super) struct Member {
     pub(super) disk_budget: usize,
     /// While checkpoints are paused, the results of their tasks.
     paused_results: Option<Vec<Input>>,
+    /// Whether the next segment that the scrubber reads is deleted just before.
+    loses_scrubbed_segment: bool,
+    late_verdict: Option<Input>,
     pub(super) view: Arc<View>,
     /// The introduction of the peer.
     pub(super) intro: Introduction,
@@ -91,6 +95,8 @@ impl Member {
             disk,
             disk_budget: usize::MAX,
             paused_results: None,
+            loses_scrubbed_segment: false,
+            late_verdict: None,
             view: Arc::new(View::new([])),
             intro: Introduction { server: Some(Version::new(3, 5, 30)), ..Default::default() },
             sent: Vec::new(),
@@ -129,6 +135,7 @@ impl Member {
     fn execute(&mut self, output: Output) {
         match output {
             Output::Disk(op) => self.disk.push(op),
+            Output::Compute { call, task } if self.loses_scrubbed_segment => self.scrub(call, task),
             Output::Compute { call, task } => {
                 let paused =
                     self.paused_results.as_mut().filter(|_| !matches!(task, NodeTask::Apply(_)));
@@ -157,6 +164,33 @@ impl Member {
             Output::Halt(exit) => self.exit = Some(exit),
             _ => {}
         }
+    }
+
+    fn scrub(&mut self, call: CallId, task: NodeTask) {
+        let result = task.run(|path, _| {
+            if !path.starts_with(SEGMENT_DIR) {
+                // This error says nothing about a file.
+                return Err(DiskError { kind: DiskErrorKind::NoFiles, message: String::new() });
+            }
+            self.loses_scrubbed_segment = false;
+            self.disk.push(Op::Remove { path: path.into() });
+            Err(DiskError { kind: DiskErrorKind::NotFound, message: String::new() })
+        });
+        if self.loses_scrubbed_segment {
+            self.inputs.push(Input::Computed { call, result });
+        } else {
+            self.late_verdict = Some(Input::Computed { call, result });
+        }
+    }
+
+    /// Deletes the next segment that the scrubber reads, and holds back the scrubber's verdict.
+    pub(super) fn lose_scrubbed_segment(&mut self) {
+        self.loses_scrubbed_segment = true;
+    }
+
+    pub(super) fn deliver_late_verdict(&mut self) {
+        self.inputs.push(self.late_verdict.take().expect("a segment was scrubbed"));
+        self.settle();
     }
 
     pub(super) fn pause_checkpoints(&mut self) {
