@@ -10,7 +10,7 @@
 //! a proxy. A client that retries from the same index misses no event.
 
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::thread;
+use std::thread::{self, ScopedJoinHandle};
 use std::time::{Duration, Instant};
 
 use crate::support::client::{Client, TestResponse, TransportError, WATCH_TIMEOUT, value};
@@ -29,7 +29,6 @@ struct Soak {
     proxy: Proxy,
     /// Odd from just before a member is killed until all members are healthy again.
     epoch: AtomicU64,
-    writers_done: AtomicU64,
     served: AtomicU64,
     failed: AtomicU64,
 }
@@ -64,20 +63,18 @@ fn proxy_gives_no_wrong_response_while_members_are_killed() {
     proxy.put("/v2/keys/end", "value=0").ok();
     let zero = || AtomicU64::new(0);
     let epoch = zero();
-    let writers_done = zero();
     let served = zero();
     let failed = zero();
-    let soak = Soak { proxy, epoch, writers_done, served, failed };
+    let soak = Soak { proxy, epoch, served, failed };
     let mut kills = 0;
     thread::scope(|scope| {
-        for writer in 0..WRITERS {
-            let soak = &soak;
-            scope.spawn(move || write(soak, writer, requests / WRITERS));
-        }
+        let soak = &soak;
+        let spawn = |writer| scope.spawn(move || write(soak, writer, requests / WRITERS));
+        let writers: Vec<_> = (0..WRITERS).map(spawn).collect();
         for _ in 0..requests / 20 {
-            scope.spawn(|| poll(&soak));
+            scope.spawn(|| poll(soak));
         }
-        while soak.writers_done.load(Ordering::SeqCst) < WRITERS {
+        while !writers.iter().all(ScopedJoinHandle::is_finished) {
             let member = kills % 3;
             soak.epoch.fetch_add(1, Ordering::SeqCst);
             cluster.kill(member);
@@ -128,7 +125,6 @@ fn write(soak: &Soak, writer: u64, requests: u64) {
             count.fetch_add(1, Ordering::SeqCst);
         }
     }
-    soak.writers_done.fetch_add(1, Ordering::SeqCst);
 }
 
 /// Checks an error response that is only allowed during an outage.

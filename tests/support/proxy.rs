@@ -1,13 +1,13 @@
 //! Runs `quorate` in proxy mode.
 
 use std::net::TcpListener;
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 use std::process::Command;
 
 use tempfile::TempDir;
 
-use super::QUORATE;
 use super::address::unique_address;
+use super::binary;
 use super::client::{Client, TestResponse};
 use super::cluster::clean_command;
 use super::process::Process;
@@ -39,7 +39,7 @@ impl Proxy {
 
     /// Returns its command line, without the flags that name the cluster.
     pub(crate) fn command(&self) -> Command {
-        let mut command = clean_command(Path::new(QUORATE));
+        let mut command = clean_command(binary());
         command.args(["-name", "proxy", "-data-dir"]).arg(self.data_dir());
         command.args(["-listen-client-urls", &self.url("")]);
         command
