@@ -85,6 +85,11 @@ fn data_of_0_7_2_opens() {
     assert_opens("0.7.2");
 }
 
+#[test]
+fn data_of_0_7_3_opens() {
+    assert_opens("0.7.3");
+}
+
 fn assert_opens(release: &str) {
     let mut restarted = Cluster::new(1);
     let files = restarted.dir().to_owned();
