@@ -11,6 +11,7 @@ pub(crate) mod timeline;
 
 mod output;
 mod progress;
+mod scenario_file;
 mod settings;
 mod source;
 

@@ -24,3 +24,19 @@ fn run_names_failed_seeds_last() {
         Command::new(env!("CARGO_BIN_EXE_sim")).args(arguments).output().expect("sim runs");
     assert!(output.stdout.ends_with(b"FAILED: lockstep seed 1, by liveness\n"), "{output:?}");
 }
+
+#[test]
+fn shrunk_file_replays_in_its_own_world() {
+    let sim = |arguments: &str| {
+        let mut command = Command::new(env!("CARGO_BIN_EXE_sim"));
+        command.current_dir(env!("CARGO_TARGET_TMPDIR")).args(arguments.split(' '));
+        command.output().expect("sim runs")
+    };
+    let failing = "--world migration 1 --set liveness_ms=1 --set safety_ms=1 --set auto_join=0";
+    let shrunk = sim(&format!("shrink {failing} --tries 2 -o shrunk.json"));
+    assert!(shrunk.status.success(), "{shrunk:?}");
+    let replayed = sim("replay shrunk.json");
+    assert_eq!(replayed.status.code(), Some(11));
+    assert_eq!(replayed, sim("replay --world migration shrunk.json"));
+    assert_eq!(sim("replay --world lockstep shrunk.json").status.code(), Some(2));
+}

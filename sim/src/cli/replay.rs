@@ -20,8 +20,7 @@ pub(crate) struct Replay {
 
 impl Replay {
     pub(crate) fn run(self) -> CommandResult {
-        let world = self.source.world;
-        let report = self.source.record()?;
+        let (world, report) = self.source.record()?;
         for recorded in &report.recording {
             print_line(TraceLine(recorded));
         }

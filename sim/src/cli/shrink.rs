@@ -4,7 +4,7 @@ use std::path::PathBuf;
 
 use super::output::print_line;
 use super::source::ScenarioArgs;
-use super::{CommandResult, write};
+use super::{CommandResult, scenario_file, write};
 
 /// Reduce a failing run: fewer faults, options and members, and less time.
 #[derive(clap::Args)]
@@ -21,8 +21,8 @@ pub(crate) struct Shrink {
 
 impl Shrink {
     pub(crate) fn run(self) -> CommandResult {
-        let scenario = self.source.scenario()?;
-        let run = |scenario: &_| self.source.world.run(scenario, false);
+        let (world, scenario) = self.source.scenario()?;
+        let run = |scenario: &_| world.run(scenario, false);
         // A member that panics does so in every run, and would fill the terminal.
         std::panic::set_hook(Box::new(|_| {}));
         let shrunk = sim::runner::shrink::shrink(&scenario, &run, self.tries, &mut |message| {
@@ -32,7 +32,7 @@ impl Shrink {
         let Some(shrunk) = shrunk else { return Err("this run has no violation".to_owned()) };
         let seed = shrunk.scenario.seed;
         eprintln!("after {} runs, {} still fires with seed {seed}", shrunk.runs, shrunk.oracle);
-        let json = shrunk.scenario.to_json();
+        let json = scenario_file::encode(world, &shrunk.scenario);
         match &self.output {
             None => print_line(json.trim_end()),
             Some(path) => write(path, &json)?,

@@ -17,8 +17,7 @@ pub(crate) struct Timeline {
 
 impl Timeline {
     pub(crate) fn run(self) -> CommandResult {
-        let world = self.source.world;
-        let report = self.source.record()?;
+        let (world, report) = self.source.record()?;
         let html = sim::runner::timeline::html(world.name(), &report);
         write(&self.output, &html)?;
         Ok(report.violation.map(|(_, violation)| violation.kind))
