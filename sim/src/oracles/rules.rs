@@ -114,7 +114,7 @@ impl Rules {
         time: u64,
     ) -> Result<(), Violation> {
         let Some(Process { observer, oracles }) = &mut self.processes[host] else { return Ok(()) };
-        observer.on_outputs(outputs);
+        observer.on_outputs(node, outputs);
         oracles.responses.check(observer, node, outputs)?;
         oracles.transfer.check_stop(observer, node, outputs, &oracles.responses)?;
         oracles.priorities.check(observer, node, outputs)?;

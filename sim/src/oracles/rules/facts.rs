@@ -122,7 +122,8 @@ pub(super) struct Received {
     /// The first such index, that of the entry before the append included.
     pub(super) first_difference: Option<u64>,
     /// Whether the message surely reaches Raft. It does not if its sender is refused or not on
-    /// record yet, or if its entries find no room in the WAL.
+    /// record yet, or if its entries find no room in the WAL. Under backpressure, neither does an
+    /// append after a gap.
     pub(super) is_certain: bool,
 }
 

@@ -10,9 +10,9 @@ use quorate_core::base::id::MemberId;
 use quorate_core::base::note::Note;
 use quorate_core::base::time::{Duration, Instant};
 use quorate_core::interface::{LinkEvent, View};
-use quorate_core::internal::{Input, Notice, Output};
+use quorate_core::internal::{Input, Notice, Output, Threshold, Thresholds};
 use quorate_core::node::Inspection;
-use quorate_core::raft::{Conf, Message};
+use quorate_core::raft::{Body, Conf, Message};
 use quorate_core::state::cluster::identity::Introduction;
 
 use super::facts::{Cause, RaftState, Received, Role, Settings, StepSummary};
@@ -158,7 +158,15 @@ impl Observer {
         !self.rebooted.contains(&peer)
     }
 
-    pub(super) fn on_outputs(&mut self, outputs: &[Output]) {
+    pub(super) fn on_outputs(&mut self, node: &Node, outputs: &[Output]) {
+        // Backpressure may begin in this very step, so the input does not show it.
+        if let Cause::Message(message) = &mut self.cause
+            && let Body::Append { prev, .. } = message.body
+            && self.state.is_some_and(|before| prev.index > before.last.index)
+            && Thresholds::of_node(node).marked().any(|it| it == Threshold::UnsavedBytes)
+        {
+            message.is_certain = false;
+        }
         for output in outputs {
             match output {
                 Output::Disk(op) => {
