@@ -37,7 +37,7 @@ const ROSTER: &str = "quorate/roster";
 const REPAIR_TIME_MS: u64 = 1_300_000;
 
 /// The damage of one member that has not been repaired yet.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, Default)]
 pub(super) struct Unrepaired {
     /// The records that the member has lost; `None` if they are not known.
     records: Option<BTreeSet<RecordId>>,
@@ -418,7 +418,12 @@ pub(super) fn end_faults(world: &mut impl Hosts) {
     forget_repaired(world);
     for host in 0..world.parts().host_states.count() {
         let (roster, has_damage) = (roster(world.files(host)), world.files(host).has_damage());
+        let may_be_misled = world.is_running(host) && world.files(host).misreads() > 0;
         let WorldParts { host_states, oracles, stats, .. } = world.parts();
+        // A start that has misread a file twice in a row cannot tell that from lasting damage.
+        if may_be_misled && host_states[host].repair.awaits_peers {
+            host_states[host].unrepaired.get_or_insert_default();
+        }
         let (state, configs) = (&host_states[host], oracles.committed_log().configurations());
         if state.permanent_loss.is_some() || state.was_removed(configs) {
             continue;

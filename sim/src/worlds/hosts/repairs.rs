@@ -45,6 +45,8 @@ pub(super) struct RepairWatch {
     /// The indexes of the snapshots that leaders have sent. The note of an installation may come too late.
     offered_snapshots: BTreeSet<u64>,
     has_loaded: bool,
+    /// Whether the start waits for its peers to repair it.
+    pub(super) awaits_peers: bool,
     /// Whether a peer has told the process that a quorum runs.
     has_seen_quorum: bool,
     /// Whether a running peer has reported its log to the process.
@@ -268,6 +270,7 @@ fn on_event(world: &mut impl Hosts, host: usize, event: &RepairEvent) -> Result<
     if matches!(event, RepairEvent::Waiting { cause } if cause.ends_with(NO_SPACE)) {
         return Ok(());
     }
+    watch.awaits_peers |= matches!(event, RepairEvent::Waiting { .. });
     if let Some(health @ (DirHealth::Intact | DirHealth::Degraded)) = watch.verdict.take() {
         return violation(host, format!("verify has found {health:?}, but the start: {event:?}"));
     }
@@ -287,6 +290,7 @@ fn on_event(world: &mut impl Hosts, host: usize, event: &RepairEvent) -> Result<
 fn on_loaded(world: &mut impl Hosts, host: usize) -> Result<(), Violation> {
     world.files(host).forget_missing_logs();
     let watch = &mut world.parts().host_states[host].repair;
+    watch.awaits_peers = false;
     if watch.verdict.take() == Some(DirHealth::Unusable) {
         return violation(host, "verify has found Unusable, but the member starts alone");
     }
