@@ -11,7 +11,6 @@ pub(crate) mod timeline;
 
 mod output;
 mod progress;
-mod scenario_file;
 mod settings;
 mod source;
 

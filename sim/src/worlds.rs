@@ -7,6 +7,7 @@ mod lease_calls;
 pub mod lockstep;
 pub mod migration;
 mod renewal_batch;
+pub mod scenario_file;
 pub mod script;
 #[cfg(feature = "world")]
 pub mod world;

@@ -3,7 +3,7 @@
 use sim::options::Options;
 use sim::scenario::Scenario;
 use sim::scenario::plan::Plan;
-use sim::worlds::WorldKind;
+use sim::worlds::{WorldKind, scenario_file};
 
 /// How long faults last, in milliseconds: short, so that many scenarios are tried.
 const SAFETY_MS: u64 = 5000;
@@ -29,7 +29,7 @@ pub fn run(input: &[u8]) {
     let record = false;
     let report = WorldKind::Lockstep.run(&scenario, record);
     if let Some((_, violation)) = report.violation {
-        panic!("{violation}\n{}", scenario.to_json());
+        panic!("{violation}\n{}", scenario_file::encode(WorldKind::Lockstep, &scenario));
     }
 }
 

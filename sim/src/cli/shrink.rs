@@ -2,9 +2,11 @@
 
 use std::path::PathBuf;
 
+use sim::worlds::scenario_file;
+
 use super::output::print_line;
 use super::source::ScenarioArgs;
-use super::{CommandResult, scenario_file, write};
+use super::{CommandResult, write};
 
 /// Reduce a failing run: fewer faults, options and members, and less time.
 #[derive(clap::Args)]

@@ -5,11 +5,11 @@ use std::path::Path;
 use sim::report::Report;
 use sim::rng::parse_seed;
 use sim::scenario::Scenario;
-use sim::worlds::WorldKind;
 use sim::worlds::script::Script;
+use sim::worlds::{WorldKind, scenario_file};
 
+use super::read;
 use super::settings::Overrides;
-use super::{read, scenario_file};
 
 /// A seed or a file, and the world.
 #[derive(clap::Args)]
