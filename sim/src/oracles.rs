@@ -190,6 +190,7 @@ impl Oracles {
             (Excuse::RepeatedTransferFailure, self.transfers.excused),
             (Excuse::ResentEntries, u64::from(self.repetition.is_excused.get())),
             (Excuse::OpaqueStep, self.rules.as_ref().map_or(0, |rules| rules.excused)),
+            (Excuse::IgnoredAppend, self.rules.as_ref().map_or(0, |rules| rules.ignored_appends)),
             (Excuse::UnknownLastChange, u64::from(self.events.is_excused.get())),
         ];
         for (excuse, _) in counts.into_iter().filter(|(_, count)| *count > 0) {

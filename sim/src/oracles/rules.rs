@@ -46,6 +46,8 @@ pub(super) struct Rules {
     disturbance: disturbance::Disturbance,
     /// How many steps have passed only because they were opaque.
     pub(super) excused: u64,
+    /// How many appends were ignored by members that may have been waiting for a checkpoint.
+    pub(super) ignored_appends: u64,
 }
 
 #[derive(Debug)]
@@ -69,7 +71,8 @@ struct ProcessOracles {
 impl Rules {
     pub(super) fn new(hosts: usize) -> Self {
         let processes = (0..hosts).map(|_| None).collect();
-        Self { processes, disturbance: disturbance::Disturbance::new(hosts), excused: 0 }
+        let disturbance = disturbance::Disturbance::new(hosts);
+        Self { processes, disturbance, excused: 0, ignored_appends: 0 }
     }
 
     /// Begins to observe a new process.
@@ -114,7 +117,8 @@ impl Rules {
         time: u64,
     ) -> Result<(), Violation> {
         let Some(Process { observer, oracles }) = &mut self.processes[host] else { return Ok(()) };
-        observer.on_outputs(node, outputs);
+        let may_ignore = observer.allow_ignored_append(node);
+        observer.on_outputs(outputs);
         oracles.responses.check(observer, node, outputs)?;
         oracles.transfer.check_stop(observer, node, outputs, &oracles.responses)?;
         oracles.priorities.check(observer, node, outputs)?;
@@ -124,6 +128,7 @@ impl Rules {
             oracles.check(&step)?;
         }
         self.excused += u64::from(step.is_excused.get());
+        self.ignored_appends += u64::from(may_ignore && !step.has_effect);
         let summary = step.summary();
         observer.finish_step(node, summary);
         Ok(())

@@ -158,15 +158,24 @@ impl Observer {
         !self.rebooted.contains(&peer)
     }
 
-    pub(super) fn on_outputs(&mut self, node: &Node, outputs: &[Output]) {
-        // Backpressure may begin in this very step, so the input does not show it.
+    /// Allows the member to ignore the input, if that is an empty append after a gap, and the member
+    /// may be waiting for a checkpoint. Returns whether that is so.
+    ///
+    /// Call it after the step, because backpressure may begin in it.
+    pub(super) fn allow_ignored_append(&mut self, node: &Node) -> bool {
         if let Cause::Message(message) = &mut self.cause
             && let Body::Append { prev, .. } = message.body
+            && message.is_certain
             && self.state.is_some_and(|before| prev.index > before.last.index)
             && Thresholds::of_node(node).marked().any(|it| it == Threshold::UnsavedBytes)
         {
             message.is_certain = false;
+            return true;
         }
+        false
+    }
+
+    pub(super) fn on_outputs(&mut self, outputs: &[Output]) {
         for output in outputs {
             match output {
                 Output::Disk(op) => {

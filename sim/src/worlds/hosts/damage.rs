@@ -421,8 +421,10 @@ pub(super) fn end_faults(world: &mut impl Hosts) {
         let may_be_misled = world.is_running(host) && world.files(host).misreads() > 0;
         let WorldParts { host_states, oracles, stats, .. } = world.parts();
         // A start that has misread a file twice in a row cannot tell that from lasting damage.
-        if may_be_misled && host_states[host].repair.awaits_peers {
-            host_states[host].unrepaired.get_or_insert_default();
+        let state = &mut host_states[host];
+        if may_be_misled && state.repair.awaits_peers && state.unrepaired.is_none() {
+            state.unrepaired = Some(Unrepaired::default());
+            stats.excuse(Excuse::MisledStart);
         }
         let (state, configs) = (&host_states[host], oracles.committed_log().configurations());
         if state.permanent_loss.is_some() || state.was_removed(configs) {
