@@ -34,8 +34,10 @@ impl FinishRequests {
         self.waiting.push((client, since));
     }
 
-    pub(crate) fn deadline(&self) -> Option<Instant> {
-        (!self.waiting.is_empty()).then_some(self.propose_at)
+    /// When a request next times out, or the nonce is proposed again.
+    pub(crate) fn deadline(&self, cx: &Context) -> Option<Instant> {
+        let oldest = self.waiting.iter().map(|(_, since)| *since).min()?;
+        Some(self.propose_at.min(oldest + cx.request_timeout()))
     }
 
     pub(crate) fn take_clients(&mut self) -> impl Iterator<Item = ClientId> {
@@ -58,7 +60,7 @@ impl FinishRequests {
         for (client, since) in self.waiting.extract_if(.., |(_, since)| *since + timeout <= now) {
             cx.time_out(client, since);
         }
-        if self.deadline().is_some_and(|due| due <= now) {
+        if !self.waiting.is_empty() && self.propose_at <= now {
             self.propose_at = now + cx.config.election_timeout / 2;
             let value = format!("{}", Nonce::new(&cx.config.entropy)).into();
             cx.propose(Command { value, ..Command::new(Verb::Quorate, NONCE_PATH) });

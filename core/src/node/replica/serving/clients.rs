@@ -2,7 +2,7 @@
 
 pub(crate) mod conf_changes;
 mod forwarded;
-mod promotions;
+pub(crate) mod promotions;
 pub(crate) mod proposals;
 mod quorum_probe;
 pub(crate) mod reads;
@@ -155,7 +155,7 @@ impl Clients {
             MembersRequest::PromoteWithToken { id, token } => {
                 self.promotions.add(cx, client, id, token);
             }
-            request => self.conf_changes.add(cx, now, client, request),
+            request => self.conf_changes.add(cx, now, client, request, now.mono),
         }
     }
 
@@ -209,7 +209,7 @@ impl Clients {
             self.conf_changes.deadline(),
             self.reads.deadline(cx),
             self.promotions.deadline(cx),
-            self.finishes.deadline(),
+            self.finishes.deadline(cx),
         ];
         queues.into_iter().flatten().min()
     }

@@ -13,11 +13,14 @@ use crate::base::member::Member;
 use crate::base::rng::{Rng, RngStream};
 use crate::base::time::{Duration, Now, WallTime};
 use crate::config::{Config, Settings};
+use crate::interface::request::ClientToken;
 use crate::internal::{Effects, Output};
 use crate::node::replica::context::InternalRequest as _;
 use crate::node::replica::membership::peers::KnownPeers;
 use crate::node::replica::membership::promote;
 use crate::node::replica::membership::versions::Versions;
+use crate::node::replica::serving::clients::conf_changes::ConfChanges;
+use crate::node::replica::serving::clients::promotions::Promotions;
 use crate::node::replica::serving::clients::reads::{LeaseRequest, ReadQueue};
 use crate::node::replica::ttl::leases::Leases;
 use crate::proto::lease::LeaseGrantRequest;
@@ -240,6 +243,47 @@ fn learner_is_neither_updated_nor_promoted_unasked() {
     let update = |node| ConfChange { id: 1, kind, node: MemberId(node), context: context.clone() };
     assert!(permits(update(2)) && !permits(update(3)));
     assert!(!permits(promote::promotion_request(1, MemberId(3))));
+}
+
+/// Advances the clock to just before the timeout of a request that arrives now. Returns that timeout.
+fn approach_timeout(cx: &mut Context) -> Instant {
+    let timeout = cx.now + cx.request_timeout();
+    cx.now = cx.now + cx.request_timeout().saturating_sub(Duration::from_millis(1));
+    timeout
+}
+
+#[test]
+fn retry_does_not_delay_the_timeout_of_a_finish() {
+    let mut cx = leader("3.5.0", &[QUORATE]);
+    let mut finishes = FinishRequests::default();
+    finishes.add(CLIENT, cx.now);
+    let timeout = approach_timeout(&mut cx);
+    finishes.advance(&mut cx);
+    assert_eq!(finishes.deadline(&cx), Some(timeout));
+}
+
+/// Tries a promotion just before its timeout. Returns that timeout, and both queues.
+fn promote_late(cx: &mut Context) -> (Instant, Promotions, ConfChanges) {
+    let (mut promotions, mut changes) = (Promotions::default(), ConfChanges::default());
+    promotions.add(cx, CLIENT, MemberId(2), ClientToken::default());
+    let timeout = approach_timeout(cx);
+    let now = Now { mono: cx.now, wall: WallTime::from_unix_nanos(0) };
+    let (mut ops, mut calls, mut out) = (DiskOps::default(), 0, Vec::new());
+    promotions.send(cx, now, &mut changes, &mut Effects::new(&mut ops, &mut calls, &mut out));
+    (timeout, promotions, changes)
+}
+
+#[test]
+fn retry_does_not_delay_the_timeout_of_a_promotion() {
+    let mut cx = joiner(Settings::new(), Version::parse("3.5.0"));
+    let (timeout, promotions, _) = promote_late(&mut cx);
+    assert_eq!(promotions.deadline(&cx), Some(timeout));
+}
+
+#[test]
+fn promotion_keeps_its_timeout_once_the_member_leads() {
+    let (timeout, _, changes) = promote_late(&mut leader("3.5.0", &[QUORATE]));
+    assert_eq!(changes.deadline(), Some(timeout));
 }
 
 #[test]

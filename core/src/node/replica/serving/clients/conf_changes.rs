@@ -195,27 +195,22 @@ impl ConfChanges {
         assert!(waiting.all(|queued| queued.proposed.is_none()), "one change is in flight");
     }
 
+    /// Queues a request that arrived at `since`, which is when its timeout began.
     pub(crate) fn add(
         &mut self,
         cx: &mut Context,
         now: Now,
         client: ClientId,
         request: MembersRequest,
+        since: Instant,
     ) {
         if self.queue.len() >= MAX_WAITING {
             return cx.fail(client, RequestFailure::TooManyRequests);
         }
         let (change, added) = build_change(cx, now, request);
-        let deadline = now.mono + cx.request_timeout();
-        let queued = QueuedChange {
-            client,
-            change,
-            added,
-            since: now.mono,
-            deadline,
-            proposed: None,
-            probe: None,
-        };
+        let deadline = since + cx.request_timeout();
+        let queued =
+            QueuedChange { client, change, added, since, deadline, proposed: None, probe: None };
         self.queue.push_back(queued);
     }
 

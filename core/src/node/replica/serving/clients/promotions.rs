@@ -63,10 +63,14 @@ impl Promotions {
         self.waiting.push(Promotion { client, learner, token, since: cx.now, stage });
     }
 
+    /// When a promotion next times out or becomes due.
     pub(crate) fn deadline(&self, cx: &Context) -> Option<Instant> {
-        let due = |promotion: &Promotion| match promotion.stage {
-            Stage::DueAt(at) => at,
-            Stage::Sent(_) | Stage::Accepted => promotion.since + cx.request_timeout(),
+        let due = |promotion: &Promotion| {
+            let timeout = promotion.since + cx.request_timeout();
+            match promotion.stage {
+                Stage::DueAt(at) => at.min(timeout),
+                Stage::Sent(_) | Stage::Accepted => timeout,
+            }
         };
         self.waiting.iter().map(due).min()
     }
@@ -94,7 +98,7 @@ impl Promotions {
             }
             if cx.raft.leads() || !cx.is_migrating() {
                 let request = MembersRequest::Promote { id: promotion.learner };
-                changes.add(cx, now, promotion.client, request);
+                changes.add(cx, now, promotion.client, request, promotion.since);
                 return false;
             }
             promotion.stage = match promotion.to_call(cx, url_index) {
