@@ -35,6 +35,15 @@ fn small_swarm_finds_no_violation() {
     assert_eq!(reports.len() as u64, FEW_RUNS);
 }
 
+/// Seeds that have found a fault of the product. They lose their meaning if the draws change.
+#[test]
+fn seeds_of_fixed_faults_pass() {
+    // A promotion timed out late. A continuous backup stayed without a base after many gaps.
+    let seeds = [1_285_505_721_369_589_623, 1_285_505_721_369_589_766];
+    run_checked(WorldKind::Lockstep, seeds.len() as u64, &|at| scenario(seeds[at as usize]))
+        .unwrap_or_else(|failure| panic!("{failure}"));
+}
+
 #[test]
 #[ignore = "slow"]
 fn swarm_finds_no_violation_and_covers_all_counters() {

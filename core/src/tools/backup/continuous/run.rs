@@ -2,6 +2,9 @@
 //!
 //! Its caller makes the requests. It polls in a loop, and downloads one base at a time beside that.
 
+#[cfg(test)]
+mod tests;
+
 use alloc::format;
 use alloc::string::String;
 
@@ -130,6 +133,10 @@ impl<B> FollowRun<B> {
         }
         delete(dir, &step.delete)?;
         step.notices.iter().for_each(|line| dir.print(line));
+        if step.needs_review {
+            // A new span needs its base at once, even if a download for the previous one fails first.
+            self.backoff = POLL_INTERVAL;
+        }
         self.name_base(dir, now.mono)?;
         let is_due = step.needs_review || !step.write.is_empty() && now.mono >= self.next_review;
         let download = if is_due { self.review(dir, now)? } else { None };
