@@ -90,6 +90,11 @@ fn data_of_0_7_3_opens() {
     assert_opens("0.7.3");
 }
 
+#[test]
+fn data_of_0_7_4_opens() {
+    assert_opens("0.7.4");
+}
+
 fn assert_opens(release: &str) {
     let mut restarted = Cluster::new(1);
     let files = restarted.dir().to_owned();
