@@ -24,6 +24,9 @@ const TEMP_SUFFIX: &str = ".tmp";
 pub(crate) struct SegmentFiles {
     /// The size of each file, in bytes.
     present: BTreeMap<SegmentId, u64>,
+    /// The present files that a download has failed to verify.
+    #[serde(default)]
+    suspects: BTreeSet<SegmentId>,
     /// The segments of the last checkpoint.
     newest: BTreeSet<SegmentId>,
     /// The segments of the previous checkpoint, which a restart can fall back to.
@@ -67,17 +70,22 @@ impl SegmentFiles {
         self.present.contains_key(&id)
     }
 
+    /// Whether a download may try the local file of a segment, instead of fetching it.
+    pub(crate) fn is_reusable(&self, id: SegmentId) -> bool {
+        self.contains(id) && !self.suspects.contains(&id)
+    }
+
     /// Returns the bytes that the next checkpoint will free.
     pub(crate) const fn obsolete_bytes(&self) -> u64 {
         self.obsolete
     }
 
-    /// Treats a damaged segment as missing, so that it is fetched again. If a local checkpoint
+    /// Makes the next download fetch a damaged segment again. If a local checkpoint
     /// lists it, the file stays until it is replaced, because the read error may have been
-    /// transient.
+    /// transient. The scrubber keeps checking it, because the download may never be retried.
     pub(crate) fn mark_suspect(&mut self, id: SegmentId, ops: &mut DiskOps) {
         if self.is_listed(id) {
-            self.present.remove(&id);
+            self.suspects.insert(id);
         } else {
             self.remove(id, ops);
         }
@@ -88,10 +96,12 @@ impl SegmentFiles {
         let StagedSegment { id, len } = staged;
         ops.push(Op::Rename { from: temp_path(id).into(), to: id.path().into() });
         self.present.insert(id, len);
+        self.suspects.remove(&id);
     }
 
     pub(super) fn remove(&mut self, id: SegmentId, ops: &mut DiskOps) {
         self.present.remove(&id);
+        self.suspects.remove(&id);
         ops.push(Op::Remove { path: id.path().into() });
     }
 
@@ -261,3 +271,6 @@ impl SegmentWriter {
 pub(super) fn temp_path(id: SegmentId) -> String {
     id.path() + TEMP_SUFFIX
 }
+
+#[cfg(test)]
+mod tests;

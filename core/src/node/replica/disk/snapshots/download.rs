@@ -124,7 +124,7 @@ impl Download {
             ..Default::default()
         };
         for (id, len) in offer.segments() {
-            if files.contains(id) {
+            if files.is_reusable(id) {
                 verifier.add([id], fx);
                 status.received += len;
             } else {

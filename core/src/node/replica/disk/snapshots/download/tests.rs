@@ -50,7 +50,7 @@ fn fetch_again(stored: &Bytes, served: &Bytes) -> (Bytes, Option<String>) {
     download.advance(now, fx);
 
     let error = settle(&mut download, &mut disk, &mut files, fx).err();
-    assert_eq!(files.contains(id), error.is_none());
+    assert_eq!(files.is_reusable(id), error.is_none());
     let report = error.and_then(|error| download.abandon(&error, &mut files, fx).damaged);
     fx.ops.push(Op::Read { path: id.path().into(), ticket: Ticket(0) });
     disk.submit(fx.ops);
