@@ -117,6 +117,9 @@ pub struct Oracles {
     restores: restores::Restores,
     pub(crate) backups: backups::BackupHistory,
     salvages: salvage::Salvages,
+    /// The seconds to which members may have raised a lease's TTL, once their cluster has migrated.
+    /// They do that by their own flags, so a tool that replays the log keeps the requested TTL.
+    raised_ttl: Option<i64>,
     etcd_snapshots: etcd_snapshots::EtcdSnapshots,
     v3: v3::V3Oracles,
     history: forced_start::History,
@@ -161,6 +164,7 @@ impl Oracles {
             restores: restores::Restores::default(),
             backups: backups::BackupHistory::default(),
             salvages: salvage::Salvages::default(),
+            raised_ttl: None,
             etcd_snapshots: etcd_snapshots::EtcdSnapshots::default(),
             v3: v3::V3Oracles::new(members),
             history: forced_start::History::default(),
@@ -595,6 +599,10 @@ impl Oracles {
     /// # Errors
     /// The violation that an oracle detected.
     pub fn on_publish(&mut self, node: usize, view: &View) -> Result<(), Violation> {
+        if view.store.is_migrating() {
+            let seconds = (self.election_timeout * 3 / 2).div_ceil(1_000_000_000);
+            self.raised_ttl = Some(seconds.cast_signed());
+        }
         self.quorum_check.on_publish(node, view, self.time);
         self.restarts.on_publish(node, view);
         self.lost_directories.on_publish(node, view)?;

@@ -44,6 +44,13 @@ fn seeds_of_fixed_faults_pass() {
         .unwrap_or_else(|failure| panic!("{failure}"));
 }
 
+/// The members of this migrating cluster raise a lease's TTL from 2 to 3 seconds.
+#[test]
+fn restore_may_keep_the_requested_ttl_of_a_migration() {
+    run_checked(WorldKind::Lockstep, 1, &|_| scenario(15_031_308_256_202_012_749))
+        .unwrap_or_else(|failure| panic!("{failure}"));
+}
+
 #[test]
 #[ignore = "slow"]
 fn swarm_finds_no_violation_and_covers_all_counters() {

@@ -22,7 +22,7 @@ use quorate_core::tools::backup;
 use quorate_core::tools::backup::continuous::internal::FeedLimits;
 
 use super::committed_log::CommittedLog;
-use super::replicated_state::compare_stores;
+use super::replicated_state::compare_with_min_ttl;
 use super::{Oracles, Violation};
 use crate::environment::archive::ARCHIVE_PATH;
 use crate::environment::clock::START_UNIX_NANOS;
@@ -137,6 +137,7 @@ pub(crate) struct Truth<'a> {
     now: i64,
     /// How far the wall clock of any member may have differed from that, in nanoseconds.
     clock_error: i64,
+    raised_ttl: Option<i64>,
 }
 
 impl Oracles {
@@ -144,7 +145,7 @@ impl Oracles {
     pub(crate) fn backup_truth(&mut self, now: u64) -> Truth<'_> {
         let clock_error = (self.ttl.wall_error() + CLOCK_SLACK).cast_signed();
         let (history, log) = (&mut self.backups, &self.committed_log);
-        Truth { history, log, now: wall_time(now), clock_error }
+        Truth { history, log, now: wall_time(now), clock_error, raised_ttl: self.raised_ttl }
     }
 }
 
@@ -157,7 +158,8 @@ impl Truth<'_> {
         let Some(expected) = self.history.states.get(&index) else { return Ok(false) };
         let in_cluster = |difference| format!("{difference} in the cluster, at entry {index}");
         let stores = [&state.store, &expected.store];
-        compare_stores(stores, [&keys_of(state), &keys_of(expected)]).map_err(in_cluster)?;
+        compare_with_min_ttl(stores, [&keys_of(state), &keys_of(expected)], self.raised_ttl)
+            .map_err(in_cluster)?;
         // Among etcd, each member times its sessions and leases by itself.
         if expected.store.is_migrating() {
             return Ok(true);

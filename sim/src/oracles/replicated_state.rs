@@ -202,7 +202,7 @@ impl ReplicatedState {
         store: &StoreImage,
         keys: &KeyspaceImage,
     ) -> Result<(), String> {
-        let leases: Vec<_> = keys.leases().map(|lease| lease_fields(keys, lease)).collect();
+        let leases: Vec<_> = keys.leases().map(|lease| lease_fields(keys, lease, None)).collect();
         let digests = (store.digest(), BuildHasherDefault::<DefaultHasher>::new().hash_one(leases));
         self.digests.check("digests of the v2 store and the leases", index, node, digests)?;
         let attached = keys.leases().flat_map(|it| it.raw_keys().map(move |key| (it.id(), key)));
@@ -303,13 +303,23 @@ pub(super) fn compare_v2(here: &StoreImage, there: &StoreImage) -> Result<(), St
 }
 
 pub(super) fn compare_stores(
+    stores: [&StoreImage; 2],
+    both: [&KeyspaceImage; 2],
+) -> Result<(), String> {
+    compare_with_min_ttl(stores, both, None)
+}
+
+/// Like [`compare_stores`], but raises the granted TTL of each lease to `min_ttl` seconds first.
+pub(super) fn compare_with_min_ttl(
     [here, there]: [&StoreImage; 2],
     both: [&KeyspaceImage; 2],
+    min_ttl: Option<i64>,
 ) -> Result<(), String> {
     compare_v2(here, there)?;
     let [one, other] = both;
     same("revisions", (one.revision(), one.compacted()), (other.revision(), other.compacted()))?;
-    same_elements("lease", both.map(|keys| keys.leases().map(move |it| lease_fields(keys, it))))?;
+    let leases = both.map(|keys| keys.leases().map(move |it| lease_fields(keys, it, min_ttl)));
+    same_elements("lease", leases)?;
     let compacted = one.compacted();
     for revision in [0, compacted.max(0)] {
         same_elements("v3 key", both.map(|keys| all_keys(keys, revision).into_iter()))?;
@@ -333,8 +343,13 @@ fn check_size_accounting(keys: &KeyspaceImage) -> Result<(), String> {
     same("size of an emptied keyspace and of a new one", left, empty)
 }
 
-fn lease_fields<'a>(keys: &KeyspaceImage, lease: &'a Lease) -> (i64, i64, i64, Vec<&'a [u8]>) {
-    (lease.id(), lease.granted_ttl(), keys.remaining_ttl(lease), lease.raw_keys().collect())
+fn lease_fields<'a>(
+    keys: &KeyspaceImage,
+    lease: &'a Lease,
+    min_ttl: Option<i64>,
+) -> (i64, i64, i64, Vec<&'a [u8]>) {
+    let granted = lease.granted_ttl().max(min_ttl.unwrap_or(i64::MIN));
+    (lease.id(), granted, keys.remaining_ttl(lease), lease.raw_keys().collect())
 }
 
 /// The total bytes and the index bytes after a full compaction. Before it, sizes may differ: each

@@ -16,7 +16,7 @@ use quorate_core::storage::wal;
 use quorate_core::tools::backup::{self, BackupReader};
 use quorate_core::tools::salvage::{DIRS, DirHealth, MemberFiles, Salvage};
 
-use super::replicated_state::{compare_stores, compare_v2};
+use super::replicated_state::{compare_v2, compare_with_min_ttl};
 use super::v3::all_keys;
 use super::{Oracles, Violation};
 use crate::environment::disk::FileSystem;
@@ -153,10 +153,11 @@ fn restore(node: usize, salvage: &Salvage) -> Result<Salvaged, String> {
 
 impl Salvaged {
     /// Compares the result with the state that a member has published at the same entry.
-    fn compare(&self, truth: &View) -> Result<(), String> {
+    fn compare(&self, truth: &View, raised_ttl: Option<i64>) -> Result<(), String> {
         let keys = match &self.state.v3 {
             Some(v3) if self.is_complete => {
-                return compare_stores([&self.state.store, &truth.store], [&v3.keys, &truth.keys]);
+                let stores = [&self.state.store, &truth.store];
+                return compare_with_min_ttl(stores, [&v3.keys, &truth.keys], raised_ttl);
             }
             Some(v3) => all_keys(&v3.keys, 0),
             None => Vec::new(),
@@ -232,7 +233,7 @@ impl Oracles {
             let Some(truth) = truth(&salvaged).filter(|_| is_committed) else { continue };
             *compared += 1;
             *compared_incomplete += u64::from(!salvaged.is_complete);
-            salvaged.compare(truth).map_err(|difference| {
+            salvaged.compare(truth, self.raised_ttl).map_err(|difference| {
                 let detail = format!("{difference}; the report is {report:?}");
                 Violation::safety("salvage", *node, detail).at(last.index)
             })?;
