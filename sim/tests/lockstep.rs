@@ -51,6 +51,14 @@ fn restore_may_keep_the_requested_ttl_of_a_migration() {
         .unwrap_or_else(|failure| panic!("{failure}"));
 }
 
+/// A founder is removed before it has formed. Auth then keeps it out, as it has no peer certificate.
+#[test]
+fn pod_that_is_locked_out_need_not_converge() {
+    let reports = run_checked(WorldKind::Lockstep, 1, &|_| scenario(3_601_928_260_312_648_930))
+        .unwrap_or_else(|failure| panic!("{failure}"));
+    assert!(reports[0].stats.has_excuse(Excuse::LateRemoval));
+}
+
 #[test]
 #[ignore = "slow"]
 fn swarm_finds_no_violation_and_covers_all_counters() {

@@ -43,7 +43,8 @@ excuses! {
     OutlivedPeers: 2,
     /// An interrupted reset of a log needs a quorum that is gone, so the operator takes over.
     ResetWithoutQuorum: 2,
-    /// A pending removal has cost the healthy members their quorum, so the operator takes over.
+    /// A pending removal has cost the healthy members their quorum, so the operator takes over. Or it has
+    /// locked a pod out, and the liveness phase begins again without it.
     LateRemoval: 2,
     /// A late effect of a fault has restarted a member or changed the term during a last phase. Or a
     /// pending removal has taken effect then, and the removed process may accept a stream from a clone.

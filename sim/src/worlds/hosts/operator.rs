@@ -109,10 +109,18 @@ pub(crate) fn end_faults(world: &mut impl Liveness) {
     }
 }
 
-/// Handles healthy members that have not converged in time. That is a violation, unless they are no
-/// quorum any more: a removal that was still pending has taken effect. Returns whether the run continues.
+/// Handles healthy members that have not converged in time. That is a violation, unless a pending
+/// removal has locked one of them out, or has cost their quorum. Returns whether the run continues.
 pub(crate) fn time_out(world: &mut impl Liveness, healthy: &[usize], why: &str) -> bool {
     let WorldParts { host_states, oracles, stats, network, .. } = world.parts();
+    let configs = oracles.committed_log().configurations();
+    let mut remaining = healthy.to_vec();
+    remaining.retain(|host| !host_states.is_locked_out(*host, configs));
+    if remaining.len() < healthy.len() {
+        stats.excuse(Excuse::LateRemoval);
+        liveness::begin(world, &remaining);
+        return true;
+    }
     if host_states.was_forced()
         || stats.recoveries >= MAX_RECOVERIES
         || host_states.is_current_quorum(healthy, oracles)
