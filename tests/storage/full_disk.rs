@@ -268,18 +268,42 @@ fn first_start_is_refused_until_the_disk_has_space() {
     cluster.put(0, "/a", "1");
 }
 
-/// The member's disk is an image in a file. If there is no room for that file to grow, writing back
-/// fails, and the member's fdatasync returns the error.
+#[test]
+#[ignore = "needs root"]
+fn member_exits_when_fsync_of_the_log_fails() {
+    if !sandbox::enter(&["--mount"], &["mount", "mkfs.ext4", "truncate", "losetup"]) {
+        return;
+    }
+    let cluster = Cluster::new(1);
+    let disk = cluster.dir().join("wal");
+    let cluster = cluster.with_flags(&[&format!("-wal-dir={}", disk.display())]);
+    let log = check_failing_disk(cluster, &disk);
+    assert!(log.contains("quorate: writing the log failed: "), "{log}");
+}
+
 #[test]
 #[ignore = "needs root"]
 fn member_exits_when_fsync_fails() {
     if !sandbox::enter(&["--mount"], &["mount", "mkfs.ext4", "truncate", "losetup"]) {
         return;
     }
-    let mut cluster = Cluster::new(1);
-    let backing = cluster.dir().join("below");
+    let cluster = Cluster::new(1);
     let disk = cluster.data_dir(0);
-    for dir in [&backing, &disk] {
+    let log = check_failing_disk(cluster, &disk);
+    // The device may first report a lack of space. The member then retries the log, and also saves a
+    // snapshot to free space. Either of the two gets the I/O error.
+    let has_cleanup_failed =
+        log.contains("the disk is full") && log.contains("quorate: writing a snapshot failed: ");
+    assert!(has_cleanup_failed || log.contains("quorate: writing the log failed: "), "{log}");
+}
+
+/// Checks that the member exits when `disk` fails, and loses nothing. Returns what it has logged.
+///
+/// The disk is an image in a file. If there is no room for that file to grow, writing back fails,
+/// and the member's fdatasync returns the error.
+fn check_failing_disk(mut cluster: Cluster, disk: &Path) -> String {
+    let backing = cluster.dir().join("below");
+    for dir in [&backing, disk] {
         fs::create_dir(dir).expect("a directory is created");
     }
     sandbox::sh(&format!(
@@ -298,7 +322,6 @@ fn member_exits_when_fsync_fails() {
     let last = write_until_exit(&cluster);
     assert_eq!(cluster.process(0).wait().code(), Some(70));
     let log = cluster.process(0).log();
-    assert!(log.contains("quorate: writing the log failed: "), "{log}");
     assert!(log.contains("  hint: "), "{log}");
     cluster.mark_exited(0);
 
@@ -318,6 +341,7 @@ fn member_exits_when_fsync_fails() {
     let found = if read.status == 404 { 0 } else { value_number(&read) };
     assert!(found >= last, "{last} was acknowledged, {found} is there");
     assert!(found <= last + 1, "{found} was never written");
+    log
 }
 
 /// Fills a file system with one file.
