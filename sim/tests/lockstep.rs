@@ -59,6 +59,13 @@ fn pod_that_is_locked_out_need_not_converge() {
     assert!(reports[0].stats.has_excuse(Excuse::LateRemoval));
 }
 
+/// A founder loses its first log, and starts late while another founder runs on an empty directory.
+#[test]
+fn late_founder_does_not_record_a_wiped_peer() {
+    run_checked(WorldKind::Lockstep, 1, &|_| scenario(10_111_456_630_814_259_506))
+        .unwrap_or_else(|failure| panic!("{failure}"));
+}
+
 #[test]
 #[ignore = "slow"]
 fn swarm_finds_no_violation_and_covers_all_counters() {

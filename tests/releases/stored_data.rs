@@ -95,6 +95,11 @@ fn data_of_0_7_4_opens() {
     assert_opens("0.7.4");
 }
 
+#[test]
+fn data_of_0_7_5_opens() {
+    assert_opens("0.7.5");
+}
+
 fn assert_opens(release: &str) {
     let mut restarted = Cluster::new(1);
     let files = restarted.dir().to_owned();

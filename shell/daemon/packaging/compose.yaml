@@ -2,7 +2,7 @@
 name: quorate
 
 x-member: &member
-  image: localhost/quorate:0.7.4
+  image: localhost/quorate:0.7.5
   pull_policy: never
   restart: unless-stopped
   read_only: true

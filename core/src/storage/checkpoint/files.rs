@@ -24,7 +24,7 @@ const TEMP_SUFFIX: &str = ".tmp";
 pub(crate) struct SegmentFiles {
     /// The size of each file, in bytes.
     present: BTreeMap<SegmentId, u64>,
-    /// The present files that a download has failed to verify.
+    /// The segments whose files a download has failed to verify.
     #[serde(default)]
     suspects: BTreeSet<SegmentId>,
     /// The segments of the last checkpoint.

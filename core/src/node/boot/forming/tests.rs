@@ -10,7 +10,8 @@ use bytes::Bytes;
 use super::*;
 use crate::base::url::Url;
 use crate::peer::members::{
-    LISTENING_HEADER, MEMBER_HEADER, STATE_FORMED, STATE_FORMING, STATE_HEADER, UNLISTED_HEADER,
+    KNOWN_HEADER, LISTENING_HEADER, MEMBER_HEADER, STATE_FORMED, STATE_FORMING, STATE_HEADER,
+    UNLISTED_HEADER,
 };
 use crate::state::cluster::json;
 use crate::state::cluster::list::InitialCluster;
@@ -101,6 +102,10 @@ impl Harness {
         responder: MemberId,
         members: &[Member],
     ) -> FormDecision {
+        self.respond(name, Instant::default(), self.formed_response(responder, members))
+    }
+
+    fn formed_response(&self, responder: MemberId, members: &[Member]) -> CallResponse {
         let header = |name: &str, value: String| (name.to_owned(), value);
         let headers = vec![
             header("x-etcd-cluster-id", self.forming.owner().cluster.to_string()),
@@ -108,7 +113,7 @@ impl Harness {
             header(MEMBER_HEADER, responder.to_string()),
         ];
         let body = Bytes::from(json::encode_members(members));
-        self.respond(name, Instant::default(), CallResponse { status: 200, headers, body })
+        CallResponse { status: 200, headers, body }
     }
 }
 
@@ -169,6 +174,19 @@ fn unlisted_contact_reported_by_peer_blocks_forming() {
         FormDecision::Form,
         "a has restarted and forgotten the contact"
     );
+}
+
+#[test]
+fn late_founder_prefers_the_incarnation_that_the_cluster_knows() {
+    let (known, empty) = (Incarnation::new(&[2; 32]), Incarnation::new(&[3; 32]));
+    for (records, expected) in [(format!("{}={known}", id("b")), known), (String::new(), empty)] {
+        let (mut harness, now) = (Harness::begin(), Instant::default());
+        harness.respond_empty_with("b", now, ("x-quorate-incarnation", &empty.to_string()));
+        let mut response = harness.formed_response(id("a"), &members());
+        response.headers.push((KNOWN_HEADER.to_owned(), records));
+        assert_eq!(harness.respond("a", now, response), FormDecision::Late);
+        assert_eq!(harness.forming.incarnations(), [(id("b"), expected)].into());
+    }
 }
 
 #[test]

@@ -184,12 +184,17 @@ impl Founder {
     pub(super) fn incarnations(&self, seen: &Observations) -> BTreeMap<MemberId, Incarnation> {
         plant!(ForgetFoundingPeers, return BTreeMap::new());
         let incarnation = |(url, report): (&Url, Option<&PeerReport>)| {
+            let id = self.peer(seen, url, report).id?;
             let incarnation = match report? {
-                PeerReport::Empty(peer) if self.has_id(peer.cluster) => peer.incarnation,
+                // The cluster's record wins: this process may only lack its volume, and must be
+                // accepted once it has it back.
+                PeerReport::Empty(peer) if self.has_id(peer.cluster) => {
+                    self.lists(seen).find_map(|info| info.incarnation_of(id)).or(peer.incarnation)
+                }
                 PeerReport::Running(info) if self.place(info).is_free() => info.incarnation,
                 _ => None,
             };
-            self.peer(seen, url, report).id.zip(incarnation)
+            Some((id, incarnation?))
         };
         seen.rows(Query::Members).filter_map(incarnation).collect()
     }
