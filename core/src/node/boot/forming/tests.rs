@@ -179,13 +179,24 @@ fn unlisted_contact_reported_by_peer_blocks_forming() {
 #[test]
 fn late_founder_prefers_the_incarnation_that_the_cluster_knows() {
     let (known, empty) = (Incarnation::new(&[2; 32]), Incarnation::new(&[3; 32]));
-    for (records, expected) in [(format!("{}={known}", id("b")), known), (String::new(), empty)] {
+    let recorded = |records: &str, has_formed_unasked: bool| {
         let (mut harness, now) = (Harness::begin(), Instant::default());
-        harness.respond_empty_with("b", now, ("x-quorate-incarnation", &empty.to_string()));
+        let claim = ("x-quorate-incarnation".to_owned(), empty.to_string());
+        if has_formed_unasked {
+            let mut response = harness.formed_response(id("b"), &members());
+            response.headers.push(claim);
+            harness.respond("b", now, response);
+        } else {
+            harness.respond_empty_with("b", now, (&claim.0, &claim.1));
+        }
         let mut response = harness.formed_response(id("a"), &members());
-        response.headers.push((KNOWN_HEADER.to_owned(), records));
+        response.headers.push((KNOWN_HEADER.to_owned(), records.to_owned()));
         assert_eq!(harness.respond("a", now, response), FormDecision::Late);
-        assert_eq!(harness.forming.incarnations(), [(id("b"), expected)].into());
+        harness.forming.incarnations()[&id("b")]
+    };
+    for has_formed_unasked in [false, true] {
+        assert_eq!(recorded(&format!("{}={known}", id("b")), has_formed_unasked), known);
+        assert_eq!(recorded("", has_formed_unasked), empty);
     }
 }
 

@@ -185,16 +185,17 @@ impl Founder {
         plant!(ForgetFoundingPeers, return BTreeMap::new());
         let incarnation = |(url, report): (&Url, Option<&PeerReport>)| {
             let id = self.peer(seen, url, report).id?;
-            let incarnation = match report? {
-                // The cluster's record wins: this process may only lack its volume, and must be
-                // accepted once it has it back.
-                PeerReport::Empty(peer) if self.has_id(peer.cluster) => {
-                    self.lists(seen).find_map(|info| info.incarnation_of(id)).or(peer.incarnation)
-                }
-                PeerReport::Running(info) if self.place(info).is_free() => info.incarnation,
-                _ => None,
+            let claimed = match report? {
+                PeerReport::Empty(peer) if self.has_id(peer.cluster) => peer.incarnation?,
+                PeerReport::Running(info) if self.place(info).is_free() => info.incarnation?,
+                _ => return None,
             };
-            Some((id, incarnation?))
+            // The process may lack its volume, so the records of the running peers come first.
+            let known: Vec<_> = self.lists(seen).filter_map(|it| it.incarnation_of(id)).collect();
+            match known.first() {
+                Some(other) if !known.contains(&claimed) => Some((id, *other)),
+                _ => Some((id, claimed)),
+            }
         };
         seen.rows(Query::Members).filter_map(incarnation).collect()
     }
