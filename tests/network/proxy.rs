@@ -5,11 +5,13 @@ use std::io::{BufRead as _, BufReader, Read as _, Write as _};
 use std::net::{TcpListener, TcpStream};
 use std::sync::mpsc;
 use std::thread;
+use std::time::Duration;
 
 use crate::support::client::Client;
 use crate::support::cluster::{Cluster, dir_contents};
 use crate::support::etcd;
 use crate::support::layout::member_dir;
+use crate::support::process::Signal;
 use crate::support::proxy::{Proxy, listener};
 use crate::support::refusal::run;
 use crate::support::token::{create_token, discovery_command, registrations};
@@ -24,6 +26,33 @@ fn start_proxy(cluster: &Cluster) -> Proxy {
     let mut proxy = Proxy::started(&flags.each_ref().map(String::as_str));
     proxy.await_endpoints(cluster.size());
     proxy
+}
+
+#[test]
+fn proxy_leaves_a_hung_member_after_a_poll_or_when_a_client_gives_up() {
+    let mut cluster = Cluster::started(3);
+    for (interval, has_client) in [("200", false), ("3600000", true)] {
+        let list = cluster.initial_cluster();
+        let mut proxy = Proxy::started(&[
+            "-proxy",
+            "on",
+            "-initial-cluster",
+            &list,
+            "-proxy-refresh-interval",
+            interval,
+        ]);
+        let first = proxy.await_endpoints(3).remove(0);
+        let hung = cluster.client_urls().iter().position(|url| *url == first).unwrap();
+        cluster.process(hung).signal(Signal::STOP);
+        wait_until("the proxy prefers another member", || {
+            if has_client {
+                drop(Client::with_timeout(Duration::from_secs(1)).get(&proxy.url("/v2/keys/")));
+            }
+            proxy.await_endpoints(2)[0] != first
+        });
+        proxy.get("/v2/keys/").ok();
+        cluster.process(hung).signal(Signal::CONT);
+    }
 }
 
 #[test]

@@ -67,6 +67,8 @@ enum AttemptResult {
     Lost,
     /// The client aborted its request, so the member is not at fault.
     Truncated,
+    /// The client has given up waiting for the member, which may hang.
+    Abandoned,
 }
 
 impl<P: Platform> Forwarder<P> {
@@ -107,6 +109,10 @@ impl<P: Platform> Forwarder<P> {
             match self.attempt(routes, url, &outgoing, &mut request, &mut replay).await {
                 AttemptResult::Responded(response) => return response,
                 AttemptResult::Truncated => return limits::body_truncated().into(),
+                AttemptResult::Abandoned => {
+                    report_failure(&self.mailbox, url);
+                    return routes.bad_gateway(attempts).into();
+                }
                 AttemptResult::Refused(response) => refusal = Some(response),
                 AttemptResult::NotSent => {}
                 AttemptResult::Lost => sent = true,
@@ -165,10 +171,12 @@ impl<P: Platform> Forwarder<P> {
             if request.body.is_end_stream() {
                 let sent_at = self.platform.mono();
                 request.body.closed().await;
-                // The member must see the hang-up too, or it would repeat a write at the next leader.
-                let has_hung_up = self.platform.mono().since(sent_at) > MAX_HALF_CLOSE_DELAY;
-                if outgoing.plan.waits || has_hung_up && !request.head.method.is_safe() {
+                if outgoing.plan.waits {
                     return ForwardError::ClientAborted;
+                }
+                // The member must see the hang-up too, or it would repeat a write at the next leader.
+                if self.platform.mono().since(sent_at) > MAX_HALF_CLOSE_DELAY {
+                    return ForwardError::ClientGaveUp;
                 }
             }
             std::future::pending().await
@@ -184,6 +192,7 @@ impl<P: Platform> Forwarder<P> {
             result = connection.send(upstream) => result.map_err(String::from),
             stopped = forwarding => match stopped {
                 ForwardError::ClientAborted => return AttemptResult::Truncated,
+                ForwardError::ClientGaveUp => return AttemptResult::Abandoned,
                 _ => Err("timed out sending the upstream request".to_owned()),
             },
             () = timeout => Err("upstream request timed out".to_owned()),

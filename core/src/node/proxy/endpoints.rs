@@ -36,8 +36,20 @@ impl ProxyEndpoints {
         changed
     }
 
-    /// Marks an endpoint as down for the time `wait`. Returns true if it was up before.
+    /// Moves the endpoints of a member that has just responded to the front.
+    pub(super) fn prefer(&mut self, urls: &[Url]) {
+        self.all.sort_by_key(|endpoint| !urls.contains(&endpoint.url));
+    }
+
+    /// The endpoint that gets new requests, unless all are down.
+    pub(super) fn in_use(&self) -> Option<&Url> {
+        self.all.iter().find(|endpoint| endpoint.down_until.is_none()).map(|it| &it.url)
+    }
+
+    /// Marks an endpoint as down for the time `wait`. It also moves to the end, so requests stay with
+    /// the member that has taken over. Returns true if it was up before.
     pub(super) fn mark_down(&mut self, url: &Url, now: Instant, wait: Duration) -> bool {
+        self.all.sort_by_key(|endpoint| endpoint.url == *url);
         let found = self.all.iter_mut().find(|endpoint| endpoint.url == *url);
         found.is_some_and(|endpoint| endpoint.down_until.replace(now + wait).is_none())
     }
@@ -106,7 +118,7 @@ mod tests {
     }
 
     #[test]
-    fn endpoints_keep_order_and_state_across_updates() {
+    fn failed_endpoint_stays_last_until_it_is_preferred() {
         let mut rng = Rng::new([1; 32], RngStream::Boot);
         let mut endpoints = ProxyEndpoints::default();
         assert!(endpoints.all_down());
@@ -120,6 +132,8 @@ mod tests {
         assert!(!endpoints.clear_expired(at(5)));
         assert_eq!(endpoints.deadline(), Some(at(6)));
         assert!(endpoints.clear_expired(at(6)));
+        assert_eq!(endpoints.up_and_down().0, [&first[1..], &first[..1]].concat());
+        endpoints.prefer(&first[..1]);
         assert_eq!(endpoints.up_and_down().0, first);
         assert!(endpoints.set(first[1..].to_vec(), &mut rng));
         assert_eq!(endpoints.up_and_down().0, first[1..]);

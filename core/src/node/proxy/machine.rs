@@ -43,6 +43,8 @@ pub(crate) struct Proxy {
     proxy_file: ProxyFile,
     source: PeerSource,
     poller: Option<MemberPoller>,
+    /// The result of the last successful poll.
+    members: Vec<Member>,
     endpoints: ProxyEndpoints,
     /// The routes that were published last.
     routes: Routes,
@@ -87,6 +89,7 @@ impl Proxy {
             proxy_file: ProxyFile::Absent,
             source: PeerSource::Unusable,
             poller: None,
+            members: Vec::new(),
             endpoints: ProxyEndpoints::default(),
             why: routes.why.clone(),
             routes,
@@ -113,6 +116,11 @@ impl Proxy {
     pub(crate) fn wake(&mut self, now: Instant, fx: &mut Effects<'_>) {
         self.source.wake(now, fx);
         let searching = self.endpoints.all_down();
+        if let (Some(poller), Some(url)) = (&mut self.poller, self.endpoints.in_use())
+            && let Some(member) = self.members.iter().find(|it| client_urls_of(it).contains(url))
+        {
+            poller.begin_with(&member.peer_urls);
+        }
         let polls =
             self.poller.as_mut().map(|poller| poller.poll(now, searching, || fx.next_call()));
         let search = self.source.poll(now, || fx.next_call());
@@ -221,9 +229,11 @@ impl Proxy {
         result: Result<CallResponse, String>,
         fx: &mut Effects<'_>,
     ) {
-        if let Some(poller) = self.poller.as_mut().filter(|poller| poller.owns(call)) {
+        if let Some(poller) = &mut self.poller
+            && let Some(peer) = poller.target(call).cloned()
+        {
             let polled = poller.handle_response(now, call, result);
-            return self.handle_members(now, polled, fx);
+            return self.handle_members(now, &peer, polled, fx);
         }
         let mut notes = Vec::new();
         let search = self.source.handle_response(now, call, result, &mut notes);
@@ -264,15 +274,26 @@ impl Proxy {
         }
     }
 
-    fn handle_members(&mut self, now: Instant, polled: PollResult, fx: &mut Effects<'_>) {
+    fn handle_members(
+        &mut self,
+        now: Instant,
+        peer: &Url,
+        polled: PollResult,
+        fx: &mut Effects<'_>,
+    ) {
         match polled {
             PollResult::Pending => {}
             PollResult::Members(members) => {
+                // New endpoints follow in random order, which spreads the proxies over the members.
+                if let Some(responder) = members.iter().find(|it| it.peer_urls.contains(peer)) {
+                    self.endpoints.prefer(&client_urls_of(responder));
+                }
                 let found = self.client_urls(&members);
                 if self.endpoints.set(found.clone(), &mut self.rng) {
                     fx.log(Note::ProxyEndpoints { found });
                 }
                 self.why = reasons::unusable_members(&members, &self.config.listen_client_urls);
+                self.members = members;
                 self.publish(fx);
                 if self.endpoints.is_empty() {
                     self.handle_no_endpoint(now, fx);
@@ -321,9 +342,8 @@ impl Proxy {
     fn client_urls(&self, members: &[Member]) -> Vec<Url> {
         // A learner refuses most calls of the v3 API.
         let voters = members.iter().filter(|member| !member.learner);
-        let texts = voters.flat_map(|member| &member.client_urls);
-        texts
-            .filter_map(|text| Url::parse(text).ok())
+        voters
+            .flat_map(client_urls_of)
             .filter(|url| !is_own_address(url, &self.config.listen_client_urls))
             .collect()
     }
@@ -347,6 +367,10 @@ impl Proxy {
             fx.out.push(Output::Route(Arc::new(self.routes.clone())));
         }
     }
+}
+
+fn client_urls_of(member: &Member) -> Vec<Url> {
+    member.client_urls.iter().filter_map(|text| Url::parse(text).ok()).collect()
 }
 
 fn sorted(urls: &[Url]) -> Vec<&Url> {

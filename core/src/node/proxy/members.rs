@@ -22,12 +22,12 @@ const FAST_INTERVAL: Duration = Duration::from_secs(1);
 
 /// Polls the known members for the member list.
 ///
-/// While requests can be forwarded, only the last responder is polled at each interval; the other
+/// While requests can be forwarded, only the member that gets them is polled at each interval; the other
 /// members are polled if it fails. Otherwise all members are polled every second, so that an
 /// unresponsive host does not delay the others.
 #[derive(Debug)]
 pub(super) struct MemberPoller {
-    /// The peer URLs, with the last responder first.
+    /// The peer URLs, with the one that is polled first at the front.
     peers: Vec<Url>,
     interval: Duration,
     /// Always scheduled. It backs off while some members have published no client URL.
@@ -75,6 +75,14 @@ impl MemberPoller {
         self.poll_soon(now);
     }
 
+    /// Lets the next round begin with the member that has these peer URLs, so that it shows if that
+    /// member hangs.
+    pub(super) fn begin_with(&mut self, urls: &[Url]) {
+        if !self.first_only {
+            self.peers.sort_by_key(|url| !urls.contains(url));
+        }
+    }
+
     /// Brings the next poll forward, because there is no endpoint to forward to.
     pub(super) fn poll_soon(&mut self, now: Instant) {
         self.poll_by(now + FAST_INTERVAL);
@@ -86,9 +94,9 @@ impl MemberPoller {
         }
     }
 
-    /// Whether `call` is a request of this poller.
-    pub(super) fn owns(&self, call: CallId) -> bool {
-        self.calls.contains_key(&call)
+    /// The peer URL that `call` has gone to, if it is a request of this poller.
+    pub(super) fn target(&self, call: CallId) -> Option<&Url> {
+        self.calls.get(&call)
     }
 
     pub(super) fn deadline(&self) -> Option<Instant> {

@@ -43,6 +43,8 @@ impl<P: Platform> BodyStream for ProxyBody<P> {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum ForwardError {
     ClientAborted,
+    /// The client has sent its whole request, and has hung up before the response.
+    ClientGaveUp,
     Stalled,
     /// The member stopped reading the body.
     MemberClosed,
