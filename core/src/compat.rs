@@ -705,8 +705,9 @@ pub mod interface {
 pub mod internal {
     pub use crate::api::health::verdict::serving_status;
     pub use crate::api::not_serving::{is_unapplied_reply, not_serving_cause};
-    pub use crate::api::v3::unapplied::{GrpcRefusal, handshake_delay, is_unapplied_call, mark_unapplied};
-    pub use crate::api::readiness::{CallNeeds, CallVerdict, LastReport, has_started};
+    pub use crate::api::v3::unapplied::{is_unapplied_call, mark_unapplied};
+    pub use crate::api::readiness::{CallNeeds, Handshake, LastReport, Patience, handshake_delay, has_started, is_go_away};
+    pub use crate::base::http::prefer::PREFER_NO_WAIT;
     pub use crate::api::peer::refusal::{refusal_event, refusal_inputs};
     pub use crate::api::diagnosis::remedy::{NamedMember, QuorumRemedy, Survivor};
     pub use crate::api::diagnosis::survey::{

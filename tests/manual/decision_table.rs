@@ -137,7 +137,7 @@ fn founders() -> Situations {
 
 fn joiners() -> Situations {
     use Confirmation::{None, Quorum, Unsupported};
-    let join = |states| Facts::Join { peers: peers(states), was_listed: false };
+    let join = |states| Facts::Join { peers: peers(states), was_listed: false, may_be_slow: false };
     let listed = |place, confirmation| join([running(place, confirmation), SILENT]);
     vec![
         ("A quorum lists it as a learner that has never started", listed(Place::Learner, Quorum)),
@@ -151,6 +151,10 @@ fn joiners() -> Situations {
         ("A peer lists it as started", listed(Place::Taken, None)),
         ("No member list matches its flags", listed(Place::Absent, Quorum)),
         ("No peer responds", join([SILENT; 2])),
+        (
+            "The same, but a call has timed out in the first minute",
+            Facts::Join { peers: peers([SILENT; 2]), was_listed: false, may_be_slow: true },
+        ),
     ]
 }
 

@@ -1,8 +1,11 @@
 //! A starting member sends clients elsewhere, and a draining member finishes their calls, over every
 //! transport. `routines.rs` tests whole operations.
 
+use std::io::Write as _;
+use std::net::{Shutdown, TcpListener};
 use std::process::Command;
 use std::thread;
+use std::time::Duration;
 
 use quorate_core::api::v3::{RpcMethod, RpcRequest};
 use serde_json::json;
@@ -14,6 +17,7 @@ use crate::support::cluster::{Cluster, clean_command};
 use crate::support::grpc::GrpcClient;
 use crate::support::membership::{add, join};
 use crate::support::process::{Process, Signal};
+use crate::support::raw;
 use crate::support::service_manager::MockSystemd;
 use crate::support::wait::{wait_for, wait_until};
 
@@ -70,23 +74,43 @@ fn unlucky_proxy(cluster: &Cluster) -> (Process, String) {
     })
 }
 
+fn request(method: RpcMethod, json: &str) -> RpcRequest {
+    RpcRequest::from_json(method, json.as_bytes()).expect("a valid request")
+}
+
 async fn grpc_put(url: &str, json: &str) -> Result<(), String> {
-    let request = RpcRequest::from_json(RpcMethod::Put, json.as_bytes()).expect("a valid request");
-    GrpcClient::connect(url, "").await?.call(&request).await.map(drop)
+    GrpcClient::connect_like_grpc(url).await?.call(&request(RpcMethod::Put, json)).await.map(drop)
+}
+
+/// Whether a call has been excluded by a GOAWAY.
+fn is_sent_away(error: &str) -> bool {
+    error.contains("connection error received: not a result of an error")
 }
 
 #[tokio::test]
 async fn cut_off_member_sends_clients_to_the_others() {
     let cluster = cluster_with_cut_off_member();
     let (client, url) = (&cluster.client, cluster.url(CUT_OFF, ""));
-    let json = client.post_json(&format!("{url}/v3/kv/put"), PUT).unwrap();
-    let v2 = client.put(&format!("{url}/v2/keys/k"), "value=v").unwrap();
-    for (response, status) in [(json, 503), (v2, 500)] {
+    let hasty = client.with_other_timeout(Duration::from_millis(700));
+    assert!(hasty.get(&format!("{url}/version")).is_err(), "a balancer's check fails");
+    assert!(hasty.put(&format!("{url}/v2/keys/k"), "value=v").is_err(), "the timeout moves it on");
+    let ask = |path, body: &str| {
+        client
+            .post_bytes(
+                &format!("{url}{path}"),
+                &[("Prefer".into(), "wait=0".into())].into(),
+                body.as_bytes(),
+            )
+            .unwrap()
+    };
+    for (response, status) in [(ask("/v3/kv/put", PUT), 503), (ask("/v2/keys/k", ""), 500)] {
         assert_eq!((response.status, response.header("retry-after")), (status, Some("1")));
         assert!(response.body.contains("has not yet reached a quorum"), "{response:?}");
     }
-    let refusal = grpc_put(&url, PUT).await.unwrap_err();
-    assert!(refusal.contains("refused stream"), "{refusal}");
+    let grpc = GrpcClient::connect_and_ping(&url).await.unwrap();
+    grpc.call(&request(RpcMethod::Status, "{}")).await.unwrap();
+    let refusal = grpc.call(&request(RpcMethod::Put, PUT)).await.unwrap_err();
+    assert!(is_sent_away(&refusal) && refusal.contains("not yet reached a quorum"), "{refusal}");
     let statuses = ["/livez", "/metrics", "/health"].map(|it| cluster.get(CUT_OFF, it).status);
     assert_eq!(statuses, [200, 200, 503]);
 
@@ -95,7 +119,7 @@ async fn cut_off_member_sends_clients_to_the_others() {
     let mut gateway = Process::start(command, &cluster.dir().join("gateway.log"));
     gateway.await_log("ready to proxy client requests");
     let reset = grpc_put(&url, PUT).await.unwrap_err();
-    assert!(reset.contains("refused stream"), "{reset}");
+    assert!(is_sent_away(&reset), "{reset}");
     grpc_put(&url, PUT).await.unwrap();
 
     // These bodies span many frames and reads.
@@ -111,6 +135,71 @@ async fn cut_off_member_sends_clients_to_the_others() {
     let stored = cluster.post_v3(0, "kv/range", &json!({"key": "aw=="})).at("/kvs/0");
     assert!(stored["value"] == value, "the proxy has changed the value");
     assert_eq!(stored["version"], "3", "only the acknowledged puts are applied");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn calls_wait_at_a_founder_until_their_clients_give_up() {
+    let mut cluster = Cluster::new(2).with_flags(&["-election-timeout=20000"]);
+    cluster.start(0);
+    cluster.await_log(0, "onnection refused");
+    let (url, put) = (cluster.url(0, ""), request(RpcMethod::Put, PUT));
+    let mut abandoned = raw::connect(&url);
+    abandoned.write_all(b"PUT /v2/keys/stale?value=v HTTP/1.1\r\nHost: h\r\n\r\n").unwrap();
+    let client = GrpcClient::connect_like_grpc(&url).await.unwrap();
+    let mut patient = client.start(&put).await.unwrap();
+    patient.send_bytes(bytes::Bytes::new(), true);
+
+    let error = client.with_metadata(&[("grpc-timeout", "1S")]).call(&put).await.unwrap_err();
+    assert!(error.contains("is still waiting to form a cluster"), "{error}");
+    abandoned.shutdown(Shutdown::Write).unwrap();
+
+    cluster.start(1);
+    patient.next().await.unwrap();
+    assert_eq!(raw::status(&raw::read_to_end(abandoned)), Some(500));
+    assert_eq!(cluster.get_quorum(0, "/stale").status, 404);
+    assert_eq!(cluster.post_v3(0, "kv/range", &json!({"key": "aw=="})).at("/kvs/0/version"), "1");
+}
+
+#[test]
+fn silent_peer_allows_readiness_only_in_a_cluster_that_is_declared_new() {
+    for (flag, is_ready) in [
+        ("-initial-cluster-state=new", true),
+        ("-initial-cluster-state=auto", false),
+        ("-auto-join", false),
+    ] {
+        let mut cluster = Cluster::new(2);
+        let silent = TcpListener::bind(cluster.peer_address(1)).unwrap();
+        let systemd = MockSystemd::bind(&cluster.dir().join("notify"));
+        let mut command = cluster.command(0);
+        systemd.attach(command.args(["-initial-cluster", &cluster.initial_cluster(), flag]));
+        cluster.start_with(0, command);
+        let mut messages = String::new();
+        while !messages.contains("no response") {
+            messages += &systemd.recv();
+        }
+        assert_eq!(messages.contains("READY=1"), is_ready, "{flag}: {messages}");
+        if !is_ready {
+            drop(silent);
+            systemd.recv_containing("READY=1");
+        }
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn drain_waits_for_a_call_beyond_the_election_timeout() {
+    let mut cluster =
+        Cluster::new(1).with_flags(&["-election-timeout=100", "-heartbeat-interval=10"]).launch();
+    let client = GrpcClient::connect(&cluster.url(0, ""), "").await.unwrap();
+    let (mut slow, put) =
+        (client.open(RpcMethod::Put).await.unwrap(), request(RpcMethod::Put, PUT));
+    // The response to a later call shows that the member has accepted the first.
+    client.call(&put).await.unwrap();
+    cluster.process(0).signal(Signal::TERM);
+    tokio::time::sleep(Duration::from_millis(500)).await;
+    slow.send(&put);
+    slow.send_bytes(bytes::Bytes::new(), true);
+    slow.next().await.unwrap();
+    assert!(cluster.process(0).wait().success());
 }
 
 #[test]

@@ -55,21 +55,31 @@ pub(crate) fn frame(message: &[u8]) -> Bytes {
 impl GrpcClient {
     /// Connects to an `http` URL. `token` is empty for a client without a login.
     pub(crate) async fn connect(url: &str, token: &str) -> Result<Self, String> {
-        Ok(Self::handshake(url, token).await?.0)
+        Ok(Self::handshake(url, token, Builder::new()).await?.0)
     }
 
     /// Connects without a login, and waits until the server has accepted the connection.
     pub(crate) async fn connect_and_ping(url: &str) -> Result<Self, String> {
-        let (client, mut pings) = Self::handshake(url, "").await?;
+        let (client, mut pings) = Self::handshake(url, "", Builder::new()).await?;
         pings.ping(Ping::opaque()).await.map_err(to_message)?;
         Ok(client)
     }
 
-    async fn handshake(url: &str, token: &str) -> Result<(Self, PingPong), String> {
+    /// Connects without a login. As in gRPC's own libraries, calls wait for the server's handshake.
+    pub(crate) async fn connect_like_grpc(url: &str) -> Result<Self, String> {
+        let mut builder = Builder::new();
+        builder.initial_max_send_streams(0);
+        Ok(Self::handshake(url, "", builder).await?.0)
+    }
+
+    async fn handshake(
+        url: &str,
+        token: &str,
+        mut builder: Builder,
+    ) -> Result<(Self, PingPong), String> {
         let stream =
             TcpStream::connect(url.trim_start_matches("http://")).await.map_err(to_message)?;
         stream.set_nodelay(true).map_err(to_message)?;
-        let mut builder = Builder::new();
         builder.initial_connection_window_size(1 << 30).data_frame_budget(1 << 30);
         let (sender, mut connection) = builder.handshake(stream).await.map_err(to_message)?;
         let pings = connection.ping_pong().expect("the connection is new");

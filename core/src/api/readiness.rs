@@ -1,11 +1,22 @@
-//! What a member's [phase](crate::base::phase) means for a call, and for the service manager.
+//! What a member's [phase](crate::base::phase) means for a client, and for the service manager.
+//!
+//! etcd's client port is silent until the member serves, and all clients are built for that. This port
+//! must respond earlier, with the status, the probes and the backup of a survivor. So a starting member
+//! is *slow*, which makes clients leave it as well:
+//!
+//! | | no other member can be serving | others may be serving |
+//! |---|---|---|
+//! | HTTP/2 handshake | at once | once this member serves, or after [`handshake_delay`] |
+//! | a gRPC call that it cannot serve | waits, and gets the cause before its deadline | GOAWAY |
+//! | an HTTP request that it cannot serve | waits for the request timeout | the same, and `/version` too |
 
 use super::v2::error::{V2Code, V2Error};
 use super::v3::admission::{check_in_service, is_always_served, is_v3_support_undecided};
+use super::v3::method::Streaming;
 use super::v3::{RpcError, RpcMethod, Status, unapplied};
 use super::{lacks_leader, not_serving};
-use crate::base::fitness::Impairment;
-use crate::base::http::Reply;
+use crate::base::http::prefer::PREFER_NO_WAIT;
+use crate::base::http::{PROXY_HEADER, Reply, RequestHead};
 use crate::base::phase::Phase;
 use crate::base::time::Duration;
 use crate::interface::View;
@@ -13,16 +24,77 @@ use crate::interface::View;
 #[cfg(test)]
 mod tests;
 
-/// How long a call waits although the start has stalled, if no other member serves either. A script
-/// may just have started the missing member. And etcd's Go client gives up after 100 refusals, so
-/// instant ones would end its call long before its deadline.
-const BRIEF_WAIT: Duration = Duration::from_secs(2);
+/// How long a call waits if its client should soon try another member. An ordinary restart is faster.
+const BRIEF_WAIT: Duration = Duration::from_millis(500);
 
-/// The least time that a refusal leaves a client for trying another member.
-const MIN_RETRY_TIME: Duration = Duration::from_millis(500);
+/// The range of the time that a refusal has for reaching its client before the deadline.
+const MIN_REFUSAL_TIME: Duration = Duration::from_millis(50);
+const MAX_REFUSAL_TIME: Duration = Duration::from_millis(500);
 
-/// How long a renewal waits for a start. Its lease is running out, and another member could renew it.
-const MAX_RENEWAL_WAIT: Duration = Duration::from_millis(500);
+/// How a client gets to another member.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Patience {
+    /// Only its own timeout moves it on, and it would take any earlier error for the cluster's. That
+    /// holds for HTTP clients, and for gRPC clients that call before the handshake is complete.
+    UntilTimeout,
+    /// It uses only connections with a complete handshake, and repeats the calls that a GOAWAY excludes.
+    UntilGoAway,
+    /// It has asked for a refusal with the cause, and then tries the next member.
+    UntilRefusal,
+}
+
+impl Patience {
+    /// The patience of an HTTP client.
+    pub fn of_http(head: &RequestHead) -> Self {
+        Self::UntilTimeout
+            .unless_asked(head.header(PREFER_NO_WAIT.0), head.header(PROXY_HEADER).is_some())
+    }
+
+    /// Applies the request's header `Prefer`. The proxies of all releases fail over after a refusal, so
+    /// their mark means the same.
+    #[must_use]
+    pub fn unless_asked(self, prefer: Option<&str>, is_proxied: bool) -> Self {
+        let mut preferences = prefer.into_iter().flat_map(|list| list.split(','));
+        let has_asked = preferences.any(|it| it.trim().eq_ignore_ascii_case(PREFER_NO_WAIT.1));
+        if has_asked || is_proxied { Self::UntilRefusal } else { self }
+    }
+}
+
+/// When a member completes the handshake of a new HTTP/2 connection.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Handshake {
+    /// At once.
+    Now,
+    /// After [`handshake_delay`], because the client may want this very member's status or backup.
+    Late,
+    /// Not in this state, in which the member has nothing to offer.
+    Withheld,
+}
+
+impl Handshake {
+    /// Decides from the current view. A waiting connection asks again after each change.
+    pub fn of(view: &View) -> Self {
+        match view.phase() {
+            // Until it has loaded its data, it does not even know whether there is another member.
+            Phase::Starting { others_may_serve: true, is_stalled: false, .. }
+                if !view.knows_users() =>
+            {
+                Self::Withheld
+            }
+            Phase::Starting { others_may_serve: true, .. } => Self::Late,
+            Phase::Draining { .. } if !view.ready => Self::Withheld,
+            Phase::Starting { .. } | Phase::Serving | Phase::Draining { .. } => Self::Now,
+        }
+    }
+}
+
+/// The delay of a [late](Handshake::Late) handshake. One fits into the 5 s of `etcdctl`, and two do not.
+///
+/// gRPC repeats a call only once. So the delay varies, or two starting members would offer their
+/// connections at the same moment.
+pub const fn handshake_delay(random: u64) -> Duration {
+    Duration::from_millis(2500 + random % 500)
+}
 
 /// What a call needs from the member.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -38,6 +110,8 @@ pub struct CallNeeds {
 enum Source {
     /// The process. It always responds.
     Process,
+    /// The process, but load balancers take the response for a sign that the member serves.
+    Version,
     /// The member's own status. It must know its users to authorize that.
     Status,
     /// A backup of its state, which a survivor serves without a quorum.
@@ -48,26 +122,15 @@ enum Source {
     Cluster,
 }
 
-/// What happens to a call now.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum CallVerdict {
-    /// It may begin.
-    Serve,
-    /// It waits for another verdict, at most for [`CallNeeds::max_wait`].
-    Wait,
-    /// It waits, unless another call does. A script checks a new member with one call. But a balancer
-    /// would send each worker of an application here in turn, and hold them all until the start ends.
-    WaitAlone,
-    /// It is refused, unless the verdict changes within this time.
-    RefuseAfter(Duration),
-}
-
 impl CallNeeds {
     /// A read of the v2 API without a quorum.
     pub const V2_STATE: Self = Self { source: Source::State, method: None, needs_leader: false };
 
     /// A write, a quorum read or a watch of the v2 API.
     pub const V2_CLUSTER: Self = Self { source: Source::Cluster, ..Self::V2_STATE };
+
+    /// `GET /version`. It succeeds after its wait in any case.
+    pub const VERSION: Self = Self { source: Source::Version, ..Self::V2_STATE };
 
     /// The needs of a v3 call. `is_local` marks one that only reads this member's state.
     /// `needs_leader` means that the client prefers an error to a member without a leader.
@@ -85,33 +148,21 @@ impl CallNeeds {
         Self { source, method: Some(method), needs_leader }
     }
 
-    /// Decides about the call.
-    pub fn verdict(self, view: &View) -> CallVerdict {
-        let refuse = CallVerdict::RefuseAfter(Duration::ZERO);
-        if self.has_source(view) {
-            // An election is a delay. Once it is overdue, the call begins, and fails with `no leader`.
-            let awaits_leader = self.needs_leader && view.leader.is_none() && !lacks_leader(view);
-            let awaits_v3 = self.method.is_some_and(|it| is_v3_support_undecided(it, view));
-            return if awaits_leader || awaits_v3 { CallVerdict::Wait } else { CallVerdict::Serve };
-        }
-        let is_long = view.fitness().has(Impairment::LongCatchUp);
-        match view.phase() {
-            // A stalled member may yet turn out to be a survivor.
-            Phase::Starting { .. } if self.source == Source::Backup => CallVerdict::Wait,
-            Phase::Starting { is_stalled: false, .. } if is_long => CallVerdict::WaitAlone,
-            Phase::Starting { is_stalled: false, .. } => CallVerdict::Wait,
-            Phase::Starting { awaits_other_starts: true, .. } => {
-                CallVerdict::RefuseAfter(BRIEF_WAIT)
-            }
-            // The start has stalled, or has been interrupted, or the member is out of service.
-            Phase::Starting { .. } | Phase::Draining { .. } | Phase::Serving => refuse,
-        }
+    /// Whether the call may begin.
+    pub fn are_met(self, view: &View) -> bool {
+        // An election is a delay. Once it is overdue, the call begins, and fails with `no leader`.
+        let awaits_leader = self.needs_leader && view.leader.is_none() && !lacks_leader(view);
+        let awaits_v3 = self.method.is_some_and(|it| is_v3_support_undecided(it, view));
+        self.has_source(view) && !awaits_leader && !awaits_v3
     }
 
     /// A draining member serves the calls that still arrive, because they have crossed its GOAWAY.
     fn has_source(self, view: &View) -> bool {
         match self.source {
             Source::Process => true,
+            Source::Version => {
+                !matches!(view.phase(), Phase::Starting { others_may_serve: true, .. })
+            }
             Source::Status => view.knows_users(),
             Source::Backup => view.serves_local_backup(),
             Source::State => view.ready,
@@ -119,21 +170,39 @@ impl CallNeeds {
         }
     }
 
-    /// How long the call may wait at a member in this `phase`, if its client has `time_left`. A start
-    /// can make progress for minutes, so the refusal must come while the client can still use it.
+    /// How long a call may wait in all, while its needs are not met. `None` is no limit. `time_left` is
+    /// the time from the start of the wait until the client's deadline.
     pub fn max_wait(
         self,
-        phase: Option<Phase>,
+        view: &View,
+        patience: Patience,
         time_left: Option<Duration>,
         request_timeout: Duration,
-    ) -> Duration {
-        if phase.is_some_and(|phase| !phase.is_starting()) {
-            return request_timeout;
+    ) -> Option<Duration> {
+        let Phase::Starting { is_stalled, others_may_serve, .. } = view.phase() else {
+            // Without the source, the start has been interrupted, or the member is out of service.
+            return Some(if self.has_source(view) { request_timeout } else { Duration::ZERO });
+        };
+        let until_deadline = time_left
+            .map(|left| left.saturating_sub((left / 20).clamp(MIN_REFUSAL_TIME, MAX_REFUSAL_TIME)));
+        let usual = until_deadline.unwrap_or(request_timeout);
+        match patience {
+            // The member may yet turn out to be a survivor.
+            _ if self.source == Source::Backup => Some(usual),
+            Patience::UntilRefusal if is_stalled || self.source == Source::Version => {
+                Some(Duration::ZERO)
+            }
+            Patience::UntilRefusal if others_may_serve => Some(usual.min(BRIEF_WAIT)),
+            Patience::UntilRefusal | Patience::UntilTimeout => Some(usual),
+            Patience::UntilGoAway if others_may_serve => Some(Duration::ZERO),
+            // A firewall that rejects connections makes running peers look stopped. So the streams,
+            // which have no deadline, end after a while, and their clients resume them at any member.
+            Patience::UntilGoAway => until_deadline.or(match self.method {
+                Some(RpcMethod::LeaseKeepAlive) => Some(BRIEF_WAIT),
+                Some(method) if method.streams() != Streaming::None => Some(request_timeout),
+                _ => None,
+            }),
         }
-        if self.method == Some(RpcMethod::LeaseKeepAlive) {
-            return MAX_RENEWAL_WAIT;
-        }
-        time_left.map_or(request_timeout, |left| left.saturating_sub(MIN_RETRY_TIME.max(left / 5)))
     }
 
     /// The error for a v3 call that is not served.
@@ -150,6 +219,16 @@ impl CallNeeds {
         let error = V2Error::new(V2Code::RaftInternal, &*self.refusal(view).message);
         not_serving::with_headers(error.reply(view.cluster_id))
     }
+}
+
+/// Whether a gRPC call that has failed with `status` gets a GOAWAY instead, so that gRPC repeats it. The
+/// member may have begun to serve since the refusal, and the second attempt then succeeds there too.
+pub fn is_go_away(status: &Status, method: RpcMethod, patience: Patience, view: &View) -> bool {
+    status.is_not_serving()
+        && patience == Patience::UntilGoAway
+        && !matches!(view.phase(), Phase::Starting { others_may_serve: false, .. })
+        // A backup is asked of one particular member.
+        && method != RpcMethod::Snapshot
 }
 
 /// What a node has last logged about its readiness.
@@ -171,7 +250,7 @@ pub enum LastReport {
 pub fn has_started(view: &View, report: LastReport) -> bool {
     match view.phase() {
         _ if report == LastReport::Proxy => true,
-        Phase::Starting { is_stalled, awaits_other_starts } => {
+        Phase::Starting { is_stalled, awaits_other_starts, .. } => {
             awaits_other_starts && (is_stalled || report == LastReport::Member)
         }
         Phase::Serving => view.ready,

@@ -42,9 +42,10 @@ pub(crate) enum Impairment {
     AwaitingPromotion,
     /// The start has stopped making progress.
     StartStalled,
-    /// The member has followed a leader for some seconds, and has not caught up yet.
-    LongCatchUp,
-    /// A new cluster is forming, or the peers have shown that no majority can be running.
+    /// The starting member is alone, or its peers have shown that they do not serve either.
+    NoPeerServes,
+    /// The member waits for peers that have not been started. The peers have shown that, or an
+    /// operator has declared the cluster new.
     ClusterNotStarted,
     /// The member was asked to stop, or was removed.
     Stopping,
@@ -89,7 +90,7 @@ impl Impairment {
         Self::DamagedFiles,
         Self::AwaitingPromotion,
         Self::StartStalled,
-        Self::LongCatchUp,
+        Self::NoPeerServes,
         Self::ClusterNotStarted,
         Self::Stopping,
         Self::PortClosing,
@@ -127,7 +128,7 @@ impl Impairment {
             // These only decide the phase, and how long calls wait in it.
             Self::AwaitingPromotion
             | Self::StartStalled
-            | Self::LongCatchUp
+            | Self::NoPeerServes
             | Self::ClusterNotStarted
             | Self::Stopping
             | Self::PortClosing => &[],
@@ -152,7 +153,7 @@ impl Fitness {
         .with(Impairment::DamagedFiles, true)
         .with(Impairment::AwaitingPromotion, true)
         .with(Impairment::StartStalled, true)
-        .with(Impairment::LongCatchUp, true)
+        .with(Impairment::NoPeerServes, true)
         .with(Impairment::ClusterNotStarted, true)
         .with(Impairment::Stopping, true)
         .with(Impairment::PortClosing, true);
@@ -190,6 +191,7 @@ impl Fitness {
         } else if self.has(Impairment::CatchingUp) || self.has(Impairment::AwaitingPromotion) {
             Phase::Starting {
                 is_stalled: self.has(Impairment::StartStalled),
+                others_may_serve: !self.has(Impairment::NoPeerServes),
                 awaits_other_starts: self.has(Impairment::ClusterNotStarted),
             }
         } else {

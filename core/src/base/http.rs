@@ -9,6 +9,7 @@ pub mod framing;
 pub mod gate;
 pub mod head;
 pub mod malformed;
+pub(crate) mod prefer;
 pub(crate) mod reply;
 pub mod websocket;
 

@@ -2,7 +2,7 @@
 //!
 //! | phase | calls that need the cluster | `/health`, `/readyz` | service manager |
 //! |---|---|---|---|
-//! | starting | wait, or are refused unapplied | fail | not ready |
+//! | starting | wait, or are sent to another member | fail | not ready |
 //! | serving | are served | test the member | ready |
 //! | draining | are finished, while their clients are sent away | fail | stopping |
 //!
@@ -13,9 +13,8 @@ use serde::{Deserialize, Serialize};
 use super::time::{Duration, Instant};
 
 /// How long a start may show no progress before it counts as stalled. Scripts write as soon as the
-/// port opens, so their first call must outlast an election. But a refusal is useful only before the
-/// client's timeout, which is 5 s for `etcdctl`.
-pub(crate) const STALL_TIMEOUT: Duration = Duration::from_secs(3);
+/// port opens, so their first call must outlast an election.
+const STALL_TIMEOUT: Duration = Duration::from_secs(3);
 
 /// Where a member is between its start and its exit.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -24,7 +23,9 @@ pub enum Phase {
     Starting {
         /// Whether it has stopped making progress, so that calls would wait in vain.
         is_stalled: bool,
-        /// Whether no member can serve until more are started.
+        /// Whether another member may be serving, so that clients should leave this one.
+        others_may_serve: bool,
+        /// Whether a script must start more members before this one can serve.
         awaits_other_starts: bool,
     },
     /// The member serves clients. An election only delays them.
@@ -92,9 +93,59 @@ impl StallTimer {
     }
 }
 
+/// Remembers for a few seconds that no other member could be serving.
+///
+/// That evidence ends when the peers come up, which is just before this member serves too. The calls
+/// that have waited for so long must not be sent away at that moment.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) enum OutageEvidence {
+    #[default]
+    None,
+    Current,
+    ExpiresAt(Instant),
+}
+
+impl OutageEvidence {
+    pub(crate) fn advance(&mut self, now: Instant, is_current: bool, peer_slack: Duration) {
+        *self = match *self {
+            _ if is_current => Self::Current,
+            Self::Current => Self::ExpiresAt(now + STALL_TIMEOUT + peer_slack),
+            Self::ExpiresAt(at) if now < at => Self::ExpiresAt(at),
+            Self::ExpiresAt(_) | Self::None => Self::None,
+        };
+    }
+
+    pub(crate) const fn holds(self) -> bool {
+        !matches!(self, Self::None)
+    }
+
+    pub(crate) const fn deadline(self) -> Option<Instant> {
+        if let Self::ExpiresAt(at) = self { Some(at) } else { None }
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn evidence_of_an_outage_outlasts_the_election_that_ends_it() {
+        let mut evidence = OutageEvidence::default();
+        for (seconds, is_current, holds) in [
+            (0, false, false),
+            (1, true, true),
+            (20, false, true),
+            (22, false, true),
+            (23, false, false),
+        ] {
+            evidence.advance(
+                Instant::default() + Duration::from_secs(seconds),
+                is_current,
+                Duration::ZERO,
+            );
+            assert_eq!(evidence.holds(), holds, "after {seconds} s");
+        }
+    }
 
     #[test]
     fn start_stalls_without_progress_and_resumes_when_a_peer_comes_up() {

@@ -16,7 +16,6 @@ use super::log_summary::LogSummary;
 use super::migration::MigrationStatus;
 use super::repair::{OfferedEntries, StoredRecords};
 use super::transfer::{EtcdSnapshotOrder, Transfers};
-use super::url::Url;
 
 /// What a member reports about itself. `View` has an accessor for each field.
 #[derive(Clone, Default)]
@@ -39,8 +38,6 @@ pub(crate) struct MemberStatus {
     pub(crate) is_electing: bool,
     /// `-leader-priority`; `None` until the member runs.
     pub(crate) leader_priority: Option<u64>,
-    /// `-advertise-client-urls`, while the member is starting and may not have published them.
-    pub(crate) client_urls: Vec<Url>,
     /// `-learner-serves`
     pub(crate) learner_serves: bool,
     /// `-election-timeout`; 0 until the member runs.

@@ -182,6 +182,11 @@ impl DiscoveryClient {
         self.may_register && self.local.as_ref().is_some_and(|local| !local.may_own_key)
     }
 
+    /// Whether the service has listed fewer members than the cluster needs.
+    pub(crate) const fn awaits_registrations(&self) -> bool {
+        matches!(self.step, NextCall::Watch { .. })
+    }
+
     /// When [`DiscoveryClient::ask`] is due.
     pub const fn deadline(&self) -> Option<Instant> {
         self.due

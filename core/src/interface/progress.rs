@@ -46,7 +46,9 @@ impl PromotionBlocker {
     pub const fn description(self) -> &'static str {
         match self {
             Self::Mixed => "the leader must confirm that all members run Quorate",
-            Self::NotStarted => "it must be started, and reachable at its peer URLs",
+            Self::NotStarted => {
+                "it must be started, and reachable at its peer URLs, whose names must resolve before it is healthy"
+            }
             Self::Lags(LagReason::Silent) => "it must be reachable from the leader",
             Self::Lags(LagReason::Uncounted) => "it must recover its lost log entries",
             Self::Lags(LagReason::Snapshot) => "it must install a snapshot",

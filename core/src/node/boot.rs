@@ -262,6 +262,11 @@ impl Boot {
         self.survey.as_ref().and_then(|survey| survey.wait_cause()) == Some(WaitCause::Listening)
     }
 
+    /// Whether the discovery service has said that some founders have yet to register.
+    pub(crate) fn awaits_registrations(&self) -> bool {
+        matches!(&self.stage, BootStage::Discovering(discovery) if discovery.awaits_registrations())
+    }
+
     /// Whether this member waits for the other founders, and has seen no sign of an existing cluster.
     pub(crate) fn awaits_founders(&self) -> bool {
         let survey = self.survey.as_deref();

@@ -1,9 +1,9 @@
 //! The facts that decide the [phase](crate::base::phase) of a node while it boots.
 
 use crate::base::fitness::{Fitness, Impairment};
-use crate::base::phase::StallTimer;
+use crate::base::phase::{OutageEvidence, StallTimer};
 use crate::base::time::Instant;
-use crate::config::Config;
+use crate::config::{ClusterState, Config, MemberSource};
 use crate::internal::{Input, Output};
 use crate::node::boot::Boot;
 use crate::node::peer_activity::AskedPeers;
@@ -12,6 +12,9 @@ use crate::node::peer_activity::AskedPeers;
 pub(super) struct BootProgress {
     timer: StallTimer,
     peers: AskedPeers,
+    /// The replica continues with this.
+    pub(super) outage: OutageEvidence,
+    is_declared_new: bool,
     /// Whether the last input was a result of the disk or of a task.
     is_working: bool,
     /// The replica will need to know this when it drains.
@@ -21,7 +24,14 @@ pub(super) struct BootProgress {
 impl BootProgress {
     pub(super) fn new(config: &Config, now: Instant) -> Self {
         let timer = StallTimer::new(now, config.peer_slack());
-        Self { timer, peers: AskedPeers::default(), is_working: false, is_port_open: false }
+        Self {
+            timer,
+            peers: AskedPeers::default(),
+            outage: OutageEvidence::None,
+            is_declared_new: is_declared_new(config),
+            is_working: false,
+            is_port_open: false,
+        }
     }
 
     pub(super) fn record_input(&mut self, input: &Input) {
@@ -37,21 +47,51 @@ impl BootProgress {
     /// ends by itself. Polling other servers is not.
     pub(super) fn advance(&mut self, now: Instant, boot: &Boot, outputs: &[Output]) {
         self.peers.record_calls(outputs);
-        let awaits_other_starts = self.fitness(boot).has(Impairment::ClusterNotStarted);
+        let awaits_other_starts = self.awaits_other_starts(boot);
         self.timer.advance(now, self.is_working || boot.is_about_to_form(), awaits_other_starts);
+        self.outage.advance(now, self.are_peers_idle(boot), boot.config().peer_slack());
+    }
+
+    /// Whether the peers, or the discovery service, have shown that no other member can be serving.
+    fn are_peers_idle(&self, boot: &Boot) -> bool {
+        boot.is_about_to_form()
+            || boot.awaits_registrations()
+            || self.peers.are_all_idle() && boot.unlisted_contacts().is_empty()
+    }
+
+    /// Whether a script may start the next member.
+    ///
+    /// A rollout takes the same signal as its permission to erase the next machine. To a rebuilt member
+    /// behind a firewall, a running cluster looks like founders whose machines are still off. So
+    /// silence counts only if an operator has declared the cluster new, and a peer that rejects this
+    /// member's certificate overrules that.
+    fn awaits_other_starts(&self, boot: &Boot) -> bool {
+        if boot.awaits_founders() {
+            self.are_peers_idle(boot) || self.is_declared_new && !self.peers.has_failed_handshake()
+        } else {
+            // Members that are started together get the time to be truly ready.
+            self.timer.is_stalled() && self.are_peers_idle(boot)
+        }
     }
 
     pub(super) fn fitness(&self, boot: &Boot) -> Fitness {
-        // Before the stall, the slower peers may not have responded yet.
-        let are_peers_idle = self.timer.is_stalled() && self.peers.are_all_idle();
-        // A rebuilt member with a bad certificate cannot learn that its cluster exists.
-        let is_new_cluster = boot.awaits_founders() && !self.peers.has_failed_handshake();
         Fitness::default()
             .with(Impairment::StartStalled, self.timer.is_stalled())
-            .with(Impairment::ClusterNotStarted, is_new_cluster || are_peers_idle)
+            .with(Impairment::NoPeerServes, self.outage.holds())
+            .with(Impairment::ClusterNotStarted, self.awaits_other_starts(boot))
     }
 
-    pub(super) const fn deadline(&self) -> Option<Instant> {
-        self.timer.deadline()
+    pub(super) fn deadline(&self) -> Option<Instant> {
+        self.timer.deadline().into_iter().chain(self.outage.deadline()).min()
     }
+}
+
+/// Whether the flags can only mean a new cluster. `auto` and `-auto-join` also fit a rebuilt member.
+fn is_declared_new(config: &Config) -> bool {
+    config.auto_join_token().is_none()
+        && config.bootstrap().is_ok_and(|bootstrap| match bootstrap.members {
+            MemberSource::New(_) | MemberSource::Discovery(_) => true,
+            MemberSource::Srv(srv) => srv.state == ClusterState::New,
+            MemberSource::Auto(_) | MemberSource::Existing(_) => false,
+        })
 }

@@ -161,7 +161,6 @@ fn view_before_start(boot: &Boot, fitness: Fitness) -> View {
         forcing: boot.forcing(),
         is_listening: boot.is_listening(),
         boot_wait: boot.wait().map(BootWait::report),
-        client_urls: boot.config().advertise_client_urls.clone(),
         fitness,
         ..MemberStatus::default()
     })

@@ -1,7 +1,8 @@
 //! Tells from the responses to `GET /members` whether a majority can be running.
 //!
-//! If none can, this member reports its start as complete, so that a script starts the next one. A
-//! mistake would let a rollout stop the next member, so only positive evidence counts.
+//! If none can, this member keeps its clients, and reports its start as complete, so that a script
+//! starts the next one. A mistake would let a rollout erase the next member, so only positive evidence
+//! counts.
 
 use alloc::collections::BTreeMap;
 use alloc::string::String;
@@ -11,23 +12,28 @@ use serde::{Deserialize, Serialize};
 use crate::base::http::CallResponse;
 use crate::base::id::CallId;
 use crate::internal::{CallError, CallErrorKind, Output};
+use crate::peer::members::OWN_URL_QUERY;
 use crate::peer::members::report::PeerReport;
 use crate::raft::quorum::majority;
 
 /// What a call has shown about a peer. Among the URLs of one peer, the greatest value counts.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub(crate) enum PeerActivity {
     /// It refuses the connection, or says that it waits too.
     Idle,
     /// It serves, or has not said otherwise. A timeout also comes from a firewall.
+    #[default]
     MayServe,
     /// It runs, but one side rejects the other's certificate.
     HandshakeFailed,
 }
 
 impl PeerActivity {
-    pub(crate) fn of(report: &PeerReport) -> Self {
-        match report {
+    pub(crate) fn update(&mut self, report: &PeerReport) {
+        *self = match report {
+            // A peer that was down may load its data for a long time. But a proxy in front of a running
+            // peer can give the same response, so that is no evidence by itself.
+            PeerReport::Starting | PeerReport::Forcing(_) => (*self).min(Self::MayServe),
             PeerReport::Silent(CallError { kind: CallErrorKind::Certificate, .. }) => {
                 Self::HandshakeFailed
             }
@@ -41,7 +47,7 @@ impl PeerActivity {
                 Self::Idle
             }
             _ => Self::MayServe,
-        }
+        };
     }
 }
 
@@ -68,8 +74,10 @@ impl AskedPeers {
     pub(crate) fn record_calls(&mut self, outputs: &[Output]) {
         for output in outputs {
             if let Output::Http { call, request } = output
-                && let Some((url, _query)) = request.url.rsplit_once("/members")
+                && let Some((url, query)) = request.url.rsplit_once("/members")
+                && !query.ends_with(OWN_URL_QUERY)
             {
+                self.by_url.entry(url.into()).or_default();
                 self.calls.insert(*call, url.into());
             }
         }
@@ -77,11 +85,7 @@ impl AskedPeers {
 
     pub(crate) fn record_result(&mut self, call: CallId, result: &Result<CallResponse, CallError>) {
         let Some(url) = self.calls.remove(&call) else { return };
-        match PeerReport::of(result) {
-            // Such a process says nothing about a majority, and may be this one.
-            PeerReport::Starting | PeerReport::Forcing(_) => self.by_url.remove(&url),
-            report => self.by_url.insert(url, PeerActivity::of(&report)),
-        };
+        self.by_url.entry(url).or_default().update(&PeerReport::of(result));
     }
 
     /// Whether a peer runs, but cannot be asked because of a certificate.
@@ -99,6 +103,30 @@ impl AskedPeers {
 mod tests {
     use super::PeerActivity::*;
     use super::*;
+    use crate::base::http::Call;
+    use crate::base::time::Duration;
+    use crate::base::tls::TlsRole;
+
+    fn ask(peers: &mut AskedPeers, call: u64, url: &str) {
+        let request = Call::get(url.into(), TlsRole::Peer, Duration::ZERO);
+        peers.record_calls(&[Output::Http { call: CallId(call), request }]);
+    }
+
+    #[test]
+    fn neither_silence_nor_the_own_url_shows_that_peers_are_idle() {
+        let refused = Err(CallError::new(CallErrorKind::Refused, "connection refused"));
+        let mut peers = AskedPeers::default();
+        ask(&mut peers, 1, "http://a:1/members?own-url");
+        peers.record_result(CallId(1), &refused);
+        assert!(!peers.are_all_idle());
+        ask(&mut peers, 2, "http://b:1/members");
+        ask(&mut peers, 3, "http://c:1/members");
+        peers.record_result(CallId(2), &refused);
+        assert!(!peers.are_all_idle(), "c has not responded yet");
+        peers.record_result(CallId(3), &refused);
+        ask(&mut peers, 4, "http://c:1/members");
+        assert!(peers.are_all_idle());
+    }
 
     #[test]
     fn only_idle_peers_rule_out_a_majority() {

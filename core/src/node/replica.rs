@@ -52,6 +52,7 @@ use crate::base::fitness::{Impairment, Restriction};
 use crate::base::id::CallId;
 use crate::base::note::Note;
 use crate::base::owner::{Owner, PendingResults};
+use crate::base::phase::OutageEvidence;
 use crate::base::rng::{Rng, RngStream};
 use crate::base::status::MemberStatus;
 use crate::base::time::{Duration, Instant, Now};
@@ -280,8 +281,8 @@ impl Replica {
 
     /// Records the progress of a start, or takes the next step of a drain.
     fn advance_phase(&mut self) {
-        let Self { cx, lifecycle, clients, .. } = self;
-        lifecycle.start.advance(cx);
+        let Self { cx, lifecycle, clients, log_comparison, .. } = self;
+        lifecycle.start.advance(cx, log_comparison.rules_out_majority(cx));
         if lifecycle.stop.is_stopping() {
             clients.watches.close_all(cx);
             lifecycle.stop.drain(cx, clients.proposals.oldest());
@@ -540,7 +541,6 @@ impl Replica {
             rejected_by: self.peers.rejected_by(cx),
             is_new_leader: cx.is_new_leader(),
             is_electing: cx.leadership.is_electing,
-            client_urls: if ready { Vec::new() } else { cx.config.advertise_client_urls.clone() },
             leader_priority: Some(cx.flags.leader_priority),
             learner_serves: cx.flags.learner_serves,
             election_timeout_ms: cx.config.election_timeout.as_millis() as u64,
@@ -658,6 +658,11 @@ impl Replica {
     /// Records that peers could connect while this member was starting.
     pub(crate) const fn expect_early_handshakes(&mut self) {
         self.data_loss.expect_early_handshakes();
+    }
+
+    /// Takes over what the boot sequence has learned about the peers.
+    pub(crate) const fn set_outage_evidence(&mut self, evidence: OutageEvidence) {
+        self.lifecycle.start.outage = evidence;
     }
 
     /// Records whether the client port is open.

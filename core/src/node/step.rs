@@ -215,6 +215,7 @@ fn handle_booting(
                 replica.expect_early_handshakes();
             }
             replica.set_port_open(early.progress.is_port_open);
+            replica.set_outage_evidence(early.progress.outage);
             for (id, request) in early.drain() {
                 replica.handle_request(now, id, request);
             }

@@ -22,6 +22,9 @@ pub(crate) const UNKNOWN_MEMBER: &str = "membership: ID not found";
 /// The query string that asks for a quorum to confirm the response. etcd ignores it.
 pub const CONFIRM_QUERY: &str = "quorum=true";
 
+/// Marks a request that a process sends to its own peer URL. The responder ignores it.
+pub(crate) const OWN_URL_QUERY: &str = "own-url";
+
 /// Whether a quorum has confirmed the response: one of the two values below, or why it has not.
 pub const CONFIRMED_HEADER: &str = "x-quorate-confirmed";
 

@@ -9,10 +9,11 @@ pub(crate) use cluster::{ClusterClient, Member};
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use bytes::Bytes;
-use hyper::header::{AUTHORIZATION, CONTENT_TYPE, HOST, HeaderValue};
+use hyper::header::{AUTHORIZATION, CONTENT_TYPE, HOST, HeaderName, HeaderValue};
 use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
 use quorate_core::base::server_url::ServerUrl;
 use quorate_core::base::tls::TlsRole;
+use quorate_core::internal::PREFER_NO_WAIT;
 use quorate_shell::Endpoint;
 use serde::de::DeserializeOwned;
 
@@ -69,6 +70,7 @@ impl Request {
             (HOST, Some(server.host_header())),
             (CONTENT_TYPE, self.content_type),
             (AUTHORIZATION, credentials),
+            (HeaderName::from_static(PREFER_NO_WAIT.0), Some(PREFER_NO_WAIT.1)),
         ] {
             let Some(value) = value.map(HeaderValue::try_from) else { continue };
             let value = value.map_err(|_| "a header cannot have line breaks")?;

@@ -28,7 +28,6 @@ use std::ops::Deref;
 use std::pin::{Pin, pin};
 use std::sync::Arc;
 use std::task::Poll;
-use std::time::Duration;
 
 use bytes::Bytes;
 use hyper::Response;
@@ -49,7 +48,7 @@ use quorate_core::base::id::ClusterId;
 use quorate_core::base::time::{Instant, WallTime};
 use quorate_core::config::{ClientLimits, Resources};
 use quorate_core::interface::{self, Request, Task, TaskResult, View};
-use quorate_core::internal::{PeerReport, RELAY_PATH, Threshold, Thresholds, handshake_delay};
+use quorate_core::internal::{Handshake, PeerReport, RELAY_PATH, Threshold, Thresholds};
 use quorate_core::tools::backup::continuous::ChangesRequest;
 use tokio::sync::{Semaphore, oneshot};
 
@@ -57,7 +56,7 @@ use self::turns::Turns;
 use crate::audit::AuditGuard;
 use crate::http::{
     ConnectionState, Http2Request, Incoming, PortLimits, ResponseBody, ServerRequest,
-    ServerResponse, Service,
+    ServerResponse, Service, StreamId,
 };
 use crate::node_client::NodeClient;
 use crate::outbound::HttpClient;
@@ -114,8 +113,6 @@ pub(crate) struct PortState<P: Platform> {
     snapshots: Arc<Semaphore>,
     computations: Arc<Semaphore>,
     peer_surveys: Semaphore,
-    /// Held by the one call that waits for a long start.
-    long_wait: Semaphore,
     http: Arc<HttpClient<P>>,
     writes: Turns,
     costly_writes: Turns,
@@ -180,23 +177,28 @@ impl<P: Platform> Service for ClientPort<P> {
         Some(response)
     }
 
-    fn handshake_delay(&self) -> Option<Duration> {
-        // A proxy keeps the last view of its boot.
-        let published = &self.shared.published;
-        published.with_view(handshake_delay)?.filter(|_| published.routes().is_none())
+    async fn handshake_due(&self) -> Handshake {
+        match self.audience {
+            Audience::Clients | Audience::Grpc => self.await_handshake().await,
+            Audience::Http | Audience::Metrics => Handshake::Now,
+        }
     }
 
     async fn handle_grpc(
         &self,
         call: Http2Request,
+        stream: StreamId,
         caller: &ConnectInfo,
         connection: &ConnectionState,
-    ) -> Response<ResponseBody> {
+    ) -> Option<Response<ResponseBody>> {
         match (self.shared.published.routes(), self.audience) {
             (Some(routes), Audience::Clients | Audience::Grpc) => {
-                Box::pin(self.forward_grpc(&routes, call, caller, connection.get())).await
+                if !connection.go_away.begin(stream) {
+                    return None;
+                }
+                Some(Box::pin(self.forward_grpc(&routes, call, caller, connection.get())).await)
             }
-            _ => self.handle_grpc(call, caller, connection, self.audience).await,
+            _ => self.serve_grpc(call, stream, caller, connection).await,
         }
     }
 }
@@ -231,7 +233,6 @@ impl<P: Platform> ClientPort<P> {
             snapshots: Arc::new(Semaphore::new(MAX_SNAPSHOTS)),
             computations: Arc::new(Semaphore::new(MAX_COMPUTATIONS)),
             peer_surveys: Semaphore::new(reports::MAX_PEER_SURVEYS),
-            long_wait: Semaphore::new(1),
             http,
             tasks,
             rng,
@@ -260,6 +261,9 @@ impl<P: Platform> ClientPort<P> {
         caller: &ConnectInfo,
         body: &mut Incoming<'_>,
     ) -> Option<ServerResponse> {
+        if !self.is_serving() {
+            body.held_since = Some(self.platform.mono());
+        }
         let mut route = self.shared.exposure.filter(route(head));
         if let Some(view) = self.shared.published.view_if(|view| view.migration().is_some()) {
             route = quorate_core::api::exposure::filter_during_migration(route, head.method, &view);
@@ -282,7 +286,7 @@ impl<P: Platform> ClientPort<P> {
                 Box::pin(async move { self.handle_auth(head, caller, &target, body).await })
             }
             Route::Page(resource) => Box::pin(self.handle_status_page(resource, head, caller)),
-            Route::Resource(resource) => Box::pin(self.handle_resource(resource)),
+            Route::Resource(resource) => Box::pin(self.handle_resource(resource, head)),
             Route::Stats(resource) => Box::pin(self.handle_stats(resource)),
             Route::Progress => Box::pin(self.handle_progress()),
             Route::Metrics => Box::pin(self.handle_metrics()),
@@ -329,7 +333,14 @@ impl<P: Platform> ClientPort<P> {
         Ok((resource, view))
     }
 
-    async fn handle_resource(&self, resource: ViewResource) -> Result<Reply, Reply> {
+    async fn handle_resource(
+        &self,
+        resource: ViewResource,
+        head: &RequestHead,
+    ) -> Result<Reply, Reply> {
+        if resource == ViewResource::Version {
+            self.delay_version(head).await;
+        }
         let (resource, view) = self.resolve_resource(resource).await?;
         let reply = resource.reply(&view);
         let metrics = &self.shared.metrics.registry;

@@ -39,10 +39,12 @@ pub struct ChannelOptions {
     /// a connection that pings more often than its `--grpc-keepalive-min-time`, 5 s by default.
     pub keepalive: Option<(Duration, Duration)>,
     /// Whether connecting waits until the server has acknowledged a ping. The system accepts
-    /// connections even for a process that hangs.
+    /// connections even for a process that hangs. A starting member of Quorate acknowledges it at once.
     pub confirms: bool,
     /// The flow-control window of a stream, in bytes. It bounds the memory of a stalled reader.
     pub stream_window: u32,
+    /// Whether calls are sent only after the server's SETTINGS frame.
+    pub(crate) awaits_handshake: bool,
 }
 
 impl ChannelOptions {
@@ -54,6 +56,7 @@ impl ChannelOptions {
             keepalive: None,
             confirms: false,
             stream_window: STREAM_WINDOW,
+            awaits_handshake: false,
         }
     }
 }
@@ -93,6 +96,9 @@ impl GrpcChannel {
             .initial_connection_window_size(CONNECTION_WINDOW)
             // A watch may fill its window with small frames, which h2 would take for an attack.
             .data_frame_budget(usize::MAX / 2);
+        if options.awaits_handshake {
+            builder.initial_max_send_streams(0);
+        }
         let handshake = with_timeout(platform, options.timeout, builder.handshake(stream)).await;
         let handshake = handshake.ok_or(io::ErrorKind::TimedOut)?;
         let (requests, mut connection) = handshake.map_err(io::Error::other)?;

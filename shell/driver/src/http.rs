@@ -31,6 +31,7 @@ use quorate_core::base::http::Reply;
 use quorate_core::base::time::Instant;
 use quorate_core::base::tls::HandshakeError;
 use quorate_core::config::Resources;
+use quorate_core::internal::Handshake;
 use tokio::sync::{Notify, OwnedSemaphorePermit, Semaphore};
 use tracing::{debug, warn};
 
@@ -50,7 +51,7 @@ pub(crate) use forwarded::MAX_URI_BYTES;
 pub(crate) use http1::SMALL_BODY_BYTES;
 #[cfg(feature = "fuzzing")]
 pub(crate) use http2::rewrite_authorities;
-pub(crate) use http2::{GoAway, Http2Request, RefusedStream, RequestBody, ResponseBody};
+pub(crate) use http2::{GoAway, Http2Request, RequestBody, ResponseBody, StreamId};
 pub(crate) use incoming::{Incoming, ServerRequest};
 pub use io::Io;
 pub(crate) use response::{BodyStream, ServerResponse, StreamedBody};
@@ -75,21 +76,23 @@ pub(crate) trait Service: Clone + Send + Sync + 'static {
         caller: &ConnectInfo,
     ) -> impl Future<Output = Option<ServerResponse>> + Send;
 
-    /// How long a new HTTP/2 connection waits for its handshake.
-    fn handshake_delay(&self) -> Option<Duration> {
-        None
+    /// Resolves when a new HTTP/2 connection may have its handshake.
+    fn handshake_due(&self) -> impl Future<Output = Handshake> + Send {
+        std::future::ready(Handshake::Now)
     }
 
-    /// Handles one gRPC call. The default refuses it.
+    /// Handles one gRPC call, which must [begin](GoAway::begin) before it has any effect. Returns
+    /// `None` if a GOAWAY sends the call elsewhere. The default refuses it.
     fn handle_grpc(
         &self,
         _call: Http2Request,
+        _stream: StreamId,
         _caller: &ConnectInfo,
         _connection: &ConnectionState,
-    ) -> impl Future<Output = Response<ResponseBody>> + Send {
+    ) -> impl Future<Output = Option<Response<ResponseBody>>> + Send {
         let mut refusal = Response::new(ResponseBody::EMPTY);
         *refusal.status_mut() = StatusCode::UNSUPPORTED_MEDIA_TYPE;
-        std::future::ready(refusal)
+        std::future::ready(Some(refusal))
     }
 }
 
@@ -98,6 +101,8 @@ pub(crate) trait Service: Clone + Send + Sync + 'static {
 pub(crate) struct ConnectionState {
     value: OnceLock<Box<dyn Any + Send + Sync>>,
     pub(crate) go_away: GoAway,
+    /// Whether the client has sent a request while the handshake was held back.
+    pub(crate) ignores_handshake: bool,
 }
 
 impl ConnectionState {

@@ -8,3 +8,8 @@ pub use crate::grpc_client::call::is_not_http2;
 pub use crate::http::client::client_error_kind;
 pub use crate::readiness::{ServiceListener, ServiceStatus};
 pub use crate::run::driver::{Machine, NodeDriver};
+
+/// Makes a channel send no call before the server's handshake, as gRPC's own libraries do.
+pub const fn await_handshake(options: &mut crate::grpc_client::ChannelOptions) {
+    options.awaits_handshake = true;
+}

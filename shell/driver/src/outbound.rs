@@ -16,7 +16,7 @@ use quorate_core::base::tls::TlsRole;
 use quorate_core::base::url::{
     Scheme, is_socket_path, socket_path, split_escaped_host, split_socket_url,
 };
-use quorate_core::internal::CallError;
+use quorate_core::internal::{CallError, CallErrorKind, PREFER_NO_WAIT};
 use quorate_core::proto::call::GrpcCall;
 
 use crate::http::checksum::{report_mismatch, seal_request, verify_response};
@@ -53,7 +53,7 @@ pub(crate) async fn call<P: Platform>(
 }
 
 fn no_response(timeout: Duration) -> CallError {
-    format!("no response within {timeout:?}").into()
+    CallError::new(CallErrorKind::TimedOut, format!("no response within {timeout:?}"))
 }
 
 /// A response whose head has arrived.
@@ -128,7 +128,8 @@ pub(crate) async fn get_all<P: Platform>(
         let to = RequestTarget::parse(url, role)?.endpoint;
         let client = HttpClient::in_group(platform.clone(), tasks.clone());
         for path in paths {
-            let call = Call::get([url, path].concat(), role, timeout);
+            let mut call = Call::get([url, path].concat(), role, timeout);
+            call.headers.push((PREFER_NO_WAIT.0.into(), PREFER_NO_WAIT.1.into()));
             let request = build_request(&RequestTarget::parse(&call.url, role)?, &call, true)?;
             let mut pending = client.send(&to, request, timeout).await?;
             responses.push(Ok(pending.collect().await?));

@@ -12,7 +12,7 @@ use quorate_core::api::v3::RpcMethod;
 use quorate_core::api::v3::caller::AuthVersion;
 use quorate_core::api::v3::compaction_hashes::CompactionHashes;
 use quorate_core::interface::{Routes, Task, TaskResult, View};
-use quorate_core::internal::{CallNeeds, CallVerdict, Phase, is_defragmented};
+use quorate_core::internal::{CallNeeds, Phase, is_defragmented};
 use tokio::sync::Semaphore;
 
 use crate::platform::Platform;
@@ -47,8 +47,8 @@ struct MemberState {
     health: HealthVerdict,
     has_leader: bool,
     term: u64,
-    /// The verdicts on a few calls. No other verdict changes without one of these.
-    verdicts: [Option<CallVerdict>; 4],
+    /// Whether a few calls may begin. That changes for no other call, unless one of these or the phase does.
+    served: [bool; 4],
     is_proxy: bool,
     /// The compacted revision, and whether the history before it has been freed.
     compaction: (i64, bool),
@@ -78,13 +78,13 @@ impl PublishedView {
             health: HealthVerdict::of(&view),
             has_leader,
             term: view.term,
-            verdicts: [
+            served: [
                 CallNeeds::v3(RpcMethod::Status, true, false),
                 CallNeeds::v3(RpcMethod::Snapshot, true, false),
                 CallNeeds::v3(RpcMethod::Range, true, false),
                 CallNeeds::v3(RpcMethod::Range, true, true),
             ]
-            .map(|needs| Some(needs.verdict(&view))),
+            .map(|needs| needs.are_met(&view)),
             is_proxy,
             compaction: (view.keys.compacted(), is_defragmented(&view, view.keys.compacted())),
         };

@@ -348,6 +348,8 @@ counters! {
     routines,
     /// v3 calls that a member refused because of its phase, or as a learner.
     not_serving,
+    /// gRPC calls that a starting member excluded with a GOAWAY.
+    sent_away,
     /// Runs in which a majority had to serve beside a lasting disk fault.
     lasting_faults,
     /// Completed v3 requests that went through the log.
@@ -528,6 +530,7 @@ pub const WORLD_COUNTERS: &[&str] = &[
     "floods",
     "routines",
     "not_serving",
+    "sent_away",
     "watch_cancels",
     "progress_responses",
     "watcher_stalls",

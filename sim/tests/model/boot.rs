@@ -210,7 +210,7 @@ impl Bootstrap {
                 let peers = self.peers(at).map(peer).collect();
                 let is_dialled = is_dialled && !self.has(Fault::IgnoresCaller);
                 match at {
-                    CALLER => Facts::Join { peers, was_listed: false },
+                    CALLER => Facts::Join { peers, was_listed: false, may_be_slow: false },
                     _ => Facts::Found(Founding {
                         others: voters(false).filter(|id| *id != member_id(at)).collect(),
                         peers,

@@ -164,7 +164,7 @@ pub(super) const fn tls_remedy(kind: CallErrorKind) -> Option<&'static str> {
             "the server is running, but the URL has the wrong scheme. Use https:// and --cacert \
              for a port with TLS, and http:// for one without",
         ),
-        CallErrorKind::Refused | CallErrorKind::Other => None,
+        CallErrorKind::Refused | CallErrorKind::TimedOut | CallErrorKind::Other => None,
     }
 }
 

@@ -91,7 +91,8 @@ impl Backend {
         let address = &self.members[member % self.members.len()];
         let path = path.strip_prefix(KEYS_DIR).unwrap_or(path);
         let mut call =
-            Call::get(format!("{address}/v2/keys{path}{query}"), TlsRole::Public, timeout);
+            Call::get(format!("{address}/v2/keys{path}{query}"), TlsRole::Public, timeout)
+                .without_wait();
         let credentials = address.credentials.iter();
         call.headers.extend(credentials.map(|value| ("Authorization".into(), value.clone())));
         call

@@ -182,7 +182,7 @@ impl HealthVerdict {
 /// a start fails it only once it has stalled beside a cluster that may be running.
 pub fn serving_status(view: &View) -> ServingStatus {
     match view.phase() {
-        Phase::Starting { is_stalled: true, awaits_other_starts: false }
+        Phase::Starting { is_stalled: true, awaits_other_starts: false, .. }
         | Phase::Draining { .. } => ServingStatus::NotServing,
         Phase::Starting { .. } | Phase::Serving => HealthVerdict::of(view).serving_status(),
     }

@@ -1,23 +1,18 @@
 //! Tests what each phase means for calls, probes and the service manager.
 
-use super::CallVerdict::{RefuseAfter, Serve, Wait, WaitAlone};
+use super::Patience::{UntilGoAway, UntilRefusal, UntilTimeout};
 use super::*;
 use crate::api::health::{HealthQuery, Probe};
 use crate::api::v2::fixture::{self, with_cluster};
-use crate::api::v3::client_version::ClientApiVersion;
-use crate::api::v3::unapplied::{GrpcRefusal, is_unapplied_call};
+use crate::api::v3::unapplied::is_unapplied_call;
 use crate::base::fitness::Impairment::{self, *};
-use crate::base::url::Url;
 use crate::state::cluster::identity::Nonce;
-
-const REFUSE: CallVerdict = RefuseAfter(Duration::ZERO);
 
 fn view(causes: &[Impairment]) -> View {
     let mut view = with_cluster(&fixture::view(), |it| it.nonce = Some(Nonce::new(&[1; 32])));
     view.ready = !causes.contains(&CatchingUp);
     let status = view.status_mut();
     status.fitness = causes.iter().fold(status.fitness, |all, cause| all.with(*cause, true));
-    status.client_urls = Url::parse_list("https://10.0.0.1:2379").unwrap();
     view
 }
 
@@ -27,27 +22,25 @@ fn put() -> CallNeeds {
 
 #[test]
 fn calls_and_signals_follow_the_phase() {
-    let brief = RefuseAfter(BRIEF_WAIT);
     for (causes, write, local_read, is_healthy, is_started) in [
-        (&[CatchingUp][..], Wait, Wait, false, false),
-        (&[CatchingUp, LongCatchUp], WaitAlone, WaitAlone, false, false),
-        (&[CatchingUp, StartStalled], REFUSE, REFUSE, false, false),
-        (&[CatchingUp, StartStalled, ClusterNotStarted], brief, brief, false, true),
-        (&[AwaitingPromotion], Wait, Serve, false, false),
-        (&[AwaitingPromotion, StartStalled], REFUSE, Serve, false, false),
-        (&[], Serve, Serve, true, true),
-        (&[Stopping], Serve, Serve, false, false),
-        (&[Stopping, CatchingUp], REFUSE, REFUSE, false, false),
+        (&[CatchingUp][..], false, false, false, false),
+        (&[CatchingUp, StartStalled], false, false, false, false),
+        (&[CatchingUp, StartStalled, NoPeerServes], false, false, false, false),
+        (&[CatchingUp, StartStalled, ClusterNotStarted], false, false, false, true),
+        (&[AwaitingPromotion], false, true, false, false),
+        (&[], true, true, true, true),
+        (&[Stopping], true, true, false, false),
+        (&[Stopping, CatchingUp], false, false, false, false),
     ] {
         let view = view(causes);
-        for (needs, verdict) in [
+        for (needs, are_met) in [
             (put(), write),
             (CallNeeds::V2_CLUSTER, write),
             (CallNeeds::v3(RpcMethod::Range, true, false), local_read),
             (CallNeeds::V2_STATE, local_read),
-            (CallNeeds::v3(RpcMethod::Status, false, true), Serve),
+            (CallNeeds::v3(RpcMethod::Status, false, true), true),
         ] {
-            assert_eq!(needs.verdict(&view), verdict, "{causes:?}, {needs:?}");
+            assert_eq!(needs.are_met(&view), are_met, "{causes:?}, {needs:?}");
         }
         let probe = |path: &[u8]| Probe::find(path, "").unwrap().reply(&view).status == 200;
         let health = |query| HealthQuery::new(query).reply(&view).status == 200;
@@ -61,38 +54,72 @@ fn calls_and_signals_follow_the_phase() {
 fn call_that_requires_a_leader_waits_until_the_election_is_overdue() {
     let watch = CallNeeds::v3(RpcMethod::Watch, false, true);
     let mut view = View { leader: None, ..view(&[]) };
-    assert_eq!(watch.verdict(&view), Serve);
+    assert!(watch.are_met(&view));
     view.status_mut().is_electing = true;
-    assert_eq!([watch.verdict(&view), put().verdict(&view)], [Wait, Serve]);
+    assert_eq!([watch.are_met(&view), put().are_met(&view)], [false, true]);
+}
+
+fn gets_go_away(view: &View, patience: Patience) -> bool {
+    assert!(
+        !is_go_away(&RpcError::TimedOut.into(), RpcMethod::Put, patience, view),
+        "it may be applied"
+    );
+    is_go_away(&put().refusal(view), RpcMethod::Put, patience, view)
+}
+
+/// The longest wait in milliseconds, with a request timeout of 7 s.
+fn wait(needs: CallNeeds, view: &View, patience: Patience, time_left: Option<u64>) -> Option<u128> {
+    let time_left = time_left.map(Duration::from_millis);
+    needs.max_wait(view, patience, time_left, Duration::from_secs(7)).map(|it| it.as_millis())
 }
 
 #[test]
-fn refusal_leaves_the_client_time_for_another_member() {
-    let (phase, ms) = (Some(view(&[CatchingUp]).phase()), Duration::from_millis);
-    for (time_left, wait) in [(None, 7000), (Some(5000), 4000), (Some(1000), 500), (Some(400), 0)] {
-        assert_eq!(put().max_wait(phase, time_left.map(ms), ms(7000)), ms(wait));
+fn member_is_slow_while_others_may_serve() {
+    for causes in
+        [&[CatchingUp][..], &[CatchingUp, StartStalled, ClusterNotStarted], &[AwaitingPromotion]]
+    {
+        let view = view(causes);
+        assert_eq!(Handshake::of(&view), Handshake::Late, "{causes:?}");
+        assert!(gets_go_away(&view, UntilGoAway));
+        assert_eq!(wait(put(), &view, UntilGoAway, Some(60_000)), Some(0));
+        for needs in [put(), CallNeeds::V2_CLUSTER, CallNeeds::VERSION] {
+            assert!(!needs.are_met(&view) && !gets_go_away(&view, UntilTimeout));
+            assert_eq!(wait(needs, &view, UntilTimeout, None), Some(7000));
+        }
+        let backup = CallNeeds::v3(RpcMethod::Snapshot, false, false);
+        assert_eq!(wait(backup, &view, UntilGoAway, None), Some(7000));
     }
 }
 
 #[test]
-fn grpc_refusal_has_the_form_that_the_client_retries() {
-    let view = view(&[CatchingUp, StartStalled]);
-    let cause = put().refusal(&view);
-    let learner = Status::from(RpcError::NotForLearners);
-    let [old, new] = [b"3.4", b"3.5"].map(|it| ClientApiVersion::parse(Some(it)).unwrap());
-    for (method, client, authority, status, goes_away) in [
-        (RpcMethod::Put, new, "10.0.0.1:2379", Some(&learner), false),
-        (RpcMethod::Put, new, "etcd-endpoints", Some(&learner), false),
-        (RpcMethod::Watch, new, "10.0.0.1:2379", Some(&cause), false),
-        (RpcMethod::Put, old, "10.0.0.1:2379", None, true),
-        (RpcMethod::Put, new, "127.0.0.1:23790", None, true),
-        (RpcMethod::Range, new, "127.0.0.1:23790", Some(&cause), true),
+fn call_waits_until_shortly_before_its_deadline_if_no_peer_serves() {
+    let view = view(&[CatchingUp, StartStalled, NoPeerServes]);
+    assert_eq!(Handshake::of(&view), Handshake::Now);
+    assert!(CallNeeds::VERSION.are_met(&view) && !gets_go_away(&view, UntilGoAway));
+    for (time_left, expected) in
+        [(None, None), (Some(60_000), Some(59_500)), (Some(5000), Some(4750)), (Some(20), Some(0))]
+    {
+        assert_eq!(wait(put(), &view, UntilGoAway, time_left), expected);
+    }
+    let stream = |method| wait(CallNeeds::v3(method, false, false), &view, UntilGoAway, None);
+    assert_eq!([RpcMethod::Watch, RpcMethod::LeaseKeepAlive].map(stream), [Some(7000), Some(500)]);
+}
+
+#[test]
+fn client_that_asks_for_a_refusal_waits_only_for_a_start_that_makes_progress() {
+    assert_eq!(UntilGoAway.unless_asked(Some("respond-async, Wait=0"), false), UntilRefusal);
+    assert_eq!(UntilTimeout.unless_asked(None, true), UntilRefusal);
+    assert_eq!(UntilTimeout.unless_asked(Some("wait=10"), false), UntilTimeout);
+    for (causes, expected) in [
+        (&[CatchingUp][..], 500),
+        (&[CatchingUp, NoPeerServes], 7000),
+        (&[CatchingUp, StartStalled], 0),
+        (&[CatchingUp, StartStalled, NoPeerServes], 0),
+        (&[CatchingUp, Stopping], 0),
     ] {
-        let expected = GrpcRefusal { status: status.cloned(), goes_away };
-        assert_eq!(GrpcRefusal::of(&cause, method, client, authority, &view), Some(expected));
+        let view = view(causes);
+        assert_eq!(wait(put(), &view, UntilRefusal, None), Some(expected), "{causes:?}");
+        assert!(is_unapplied_call(put().refusal(&view).message.as_bytes()));
     }
-    let timeout = Status::from(RpcError::TimedOut);
-    assert_eq!(GrpcRefusal::of(&timeout, RpcMethod::Put, new, "", &view), None);
-    let is_unapplied = |status: Status| is_unapplied_call(status.message.as_bytes());
-    assert_eq!([cause, learner, timeout].map(is_unapplied), [true, true, false]);
+    assert!(!is_unapplied_call(RpcError::TimedOut.text().as_bytes()));
 }

@@ -35,11 +35,6 @@ impl ClientApiVersion {
         self.minor.map_or(0, |minor| usize::from(minor) + 1)
     }
 
-    /// Whether the client sends any call that a learner has refused to its next endpoint.
-    pub(crate) fn retries_after_learner(self) -> bool {
-        self.minor.is_some_and(|minor| minor >= 5)
-    }
-
     /// Whether the client may predate etcd 3.6. Early clients announce no version.
     pub(super) fn is_before_3_6(self) -> bool {
         self.minor.is_none_or(|minor| minor < 6)

@@ -28,6 +28,8 @@ pub enum CallErrorKind {
     Refused,
     /// The server responds, but only one side uses TLS.
     WrongScheme,
+    /// The connection or the response has taken too long. The server may only be slow.
+    TimedOut,
 }
 
 impl CallError {

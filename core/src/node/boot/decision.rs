@@ -45,7 +45,7 @@ pub fn decide(facts: &Facts) -> Decision {
         Facts::Found(founding) => object(&founding.peers).unwrap_or_else(|| found(founding)),
         // `-initial-cluster-form majority` asks for etcd's rule, and gives up both promises.
         Facts::FoundUnasked => Decision::Form,
-        Facts::Join { peers, was_listed } => join(peers, *was_listed),
+        Facts::Join { peers, was_listed, may_be_slow } => join(peers, *was_listed, *may_be_slow),
         Facts::AutoJoin { search, founding } => auto_join(search, founding.as_ref()),
 
         // The directory has data that this member cannot use any more.
@@ -174,7 +174,7 @@ fn start_late(Founding { others, peers, .. }: &Founding) -> Decision {
 }
 
 /// `-initial-cluster-state existing`: an operator has added this member.
-fn join(peers: &[Peer], was_listed: bool) -> Decision {
+fn join(peers: &[Peer], was_listed: bool, may_be_slow: bool) -> Decision {
     // Promise 2.
     if let Some(peer) = find_place(peers, Place::Taken) {
         return Refuse(RefusalCause::DataLost(peer));
@@ -192,6 +192,8 @@ fn join(peers: &[Peer], was_listed: bool) -> Decision {
         (None, Some(peer)) => Refuse(RefusalCause::NotListed(peer)),
         // The flags have proved right, so the cluster is only down.
         (None, None) if was_listed => Wait(WaitCause::QuorumMissing),
+        // A busy peer or a lost packet does not show that the flags are wrong.
+        (None, None) if may_be_slow => Wait(WaitCause::QuorumMissing),
         (None, None) => Refuse(RefusalCause::NoCluster),
     }
 }

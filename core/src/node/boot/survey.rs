@@ -48,6 +48,10 @@ const TICK: Duration = Duration::from_millis(500);
 /// How often a forced start asks its peers. It counts ticks, so that a paused process still asks.
 const FORCE_TICKS: u32 = 5;
 
+/// How long an added member retries calls that time out: a minute. A wrong address times out too, so
+/// the member then exits, as etcd does after its first call.
+const JOIN_TICKS: u32 = 120;
+
 /// The shortest time between two log events about a wait.
 const LOG_INTERVAL: Duration = Duration::from_secs(5);
 
@@ -291,7 +295,7 @@ impl Survey {
             Role::Forcer(forcer) => forcer.facts(seen, self.forced_ticks_left() == 0),
             Role::Founder(_) => Facts::Found(self.founding(now).expect("the role is a founder's")),
             Role::HastyFounder => Facts::FoundUnasked,
-            Role::Joiner(joiner) => joiner.facts(seen),
+            Role::Joiner(joiner) => joiner.facts(seen, self.ticks < JOIN_TICKS),
             Role::Applicant(applicant, _) => applicant.facts(now, seen, self.founding(now)),
         }
     }

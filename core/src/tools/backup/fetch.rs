@@ -89,7 +89,7 @@ impl BackupSources {
         let Some(address) = self.addresses.get(self.causes.len()) else {
             return Err(refusals::all_members_failed(self.causes.iter().cloned()));
         };
-        let mut call = Call::get(address.join(path), TlsRole::Client, timeout);
+        let mut call = Call::get(address.join(path), TlsRole::Client, timeout).without_wait();
         let credentials = address.credentials.iter();
         call.headers.extend(credentials.map(|value| ("Authorization".into(), value.clone())));
         Ok(call)

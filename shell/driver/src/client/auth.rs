@@ -11,7 +11,7 @@ use quorate_core::api::v2::auth::{self, AuthAction, AuthTarget};
 use quorate_core::api::v2::read::admit;
 use quorate_core::base::http::{Reply, RequestHead};
 use quorate_core::interface::{Request, Task, TaskResult, View};
-use quorate_core::internal::{CallNeeds, CallVerdict};
+use quorate_core::internal::CallNeeds;
 use quorate_core::state::v2::auth::{
     Access, AuthVerdict, PasswordCache, PasswordClaim, authorize_both_apis, authorize_v3_root,
 };
@@ -93,7 +93,7 @@ impl<P: Platform> ClientPort<P> {
     ) -> bool {
         let granted = |view: &View| {
             let access = self.shared.exposure.required_access(view, access);
-            needs.verdict(view) == CallVerdict::Serve
+            needs.are_met(view)
                 && authorize_both_apis(&view.auth, &view.users, head, common_name(caller), access)
                     == AuthVerdict::Granted
         };
@@ -260,7 +260,7 @@ impl<P: Platform> ClientPort<P> {
         target: &AuthTarget,
         body: &mut Incoming<'_>,
     ) -> Result<Reply, Reply> {
-        self.await_v2(CallNeeds::V2_STATE).await?;
+        self.await_v2(CallNeeds::V2_STATE, head).await?;
         if target.access(head.method) == Some(Access::Root) {
             self.require_root(head, caller, admit).await?;
         }

@@ -67,7 +67,7 @@ impl<P: Platform> ClientPort<P> {
         head: &RequestHead,
         caller: &ConnectInfo,
     ) -> Result<Reply, Reply> {
-        self.await_v2(CallNeeds::V2_STATE).await?;
+        self.await_v2(CallNeeds::V2_STATE, head).await?;
         self.require_root(head, caller, admit).await?;
         let started = self.platform.wall();
         let is_confirmed = self.confirm_state().await;

@@ -93,7 +93,7 @@ impl<P: Platform> ClientPort<P> {
         // The fast path needs no password, and avoids cloning the shared view.
         if !self.is_allowed_without_password(head, caller, access, needs) {
             trace.update(|record| record.begin_wait(ready_at));
-            let view = self.await_v2(needs).await?;
+            let view = self.await_v2(needs, head).await?;
             trace.stamp(RequestRecord::end_wait);
             let needed = self.shared.exposure.required_access(&view, access);
             if !self.has_access(head, caller, &view, needed).await? {
@@ -128,7 +128,7 @@ impl<P: Platform> ClientPort<P> {
                     self.shared.published.with_view(|view| admit(view).then(|| read_from(view)));
                 let (found, cluster) = match found.flatten() {
                     Some(found) => found,
-                    None => read_from(&*self.await_v2(needs).await?),
+                    None => read_from(&*self.await_v2(needs, head).await?),
                 }?;
                 let no_value_on_success = false;
                 Ok(self.keys_response(&found, cluster, no_value_on_success))
@@ -203,7 +203,7 @@ impl<P: Platform> ClientPort<P> {
         target: &change::MemberTarget,
         body: &mut Incoming<'_>,
     ) -> Result<Reply, Reply> {
-        self.await_v2(CallNeeds::V2_STATE).await?;
+        self.await_v2(CallNeeds::V2_STATE, head).await?;
         self.require_root(head, caller, admit).await?;
         let text = if target.reads_body() {
             self.read_body(body, change::BODY_LIMIT).await?

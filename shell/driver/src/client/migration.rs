@@ -18,7 +18,7 @@ impl<P: Platform> ClientPort<P> {
         body: &mut Incoming<'_>,
     ) -> Result<Reply, Reply> {
         migration::admit_finish(head)?;
-        let view = self.await_v2(CallNeeds::V2_STATE).await?;
+        let view = self.await_v2(CallNeeds::V2_STATE, head).await?;
         if !self.has_access(head, caller, &view, Access::Root).await?
             || !self.is_v3_root(head, caller, &view).await?
         {

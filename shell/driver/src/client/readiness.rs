@@ -1,85 +1,111 @@
-//! Holds a call until the member can serve it, or refuses it, as the core decides.
+//! Holds a handshake or a call until the member can serve it, or refuses the call, as the core decides.
 
 use std::sync::Arc;
 
 use quorate_core::api::v2::read::not_ready;
 use quorate_core::api::v3::{RpcError, Status};
-use quorate_core::base::http::Reply;
+use quorate_core::base::http::{Reply, RequestHead};
 use quorate_core::base::time::Instant;
 use quorate_core::interface::View;
-use quorate_core::internal::{CallNeeds, CallVerdict};
+use quorate_core::internal::{CallNeeds, Handshake, Patience, Phase, handshake_delay};
 
 use super::ClientPort;
 use crate::platform::Platform;
 use crate::timer::with_timeout;
 
 impl<P: Platform> ClientPort<P> {
+    pub(super) fn is_serving(&self) -> bool {
+        self.shared.published.with_view(View::phase) == Some(Phase::Serving)
+    }
+
     pub(super) fn can_serve(&self, needs: CallNeeds) -> bool {
-        self.shared.published.with_view(|view| needs.verdict(view)) == Some(CallVerdict::Serve)
+        self.shared.published.with_view(|view| needs.are_met(view)) == Some(true)
+    }
+
+    /// Waits until a new HTTP/2 connection may have its handshake.
+    pub(super) async fn await_handshake(&self) -> Handshake {
+        let published = &self.shared.published;
+        let late = async {
+            self.platform.sleep(handshake_delay(self.rng.next_u64())).await;
+            published.wait_for(|view| Handshake::of(view) == Handshake::Late).await;
+        };
+        tokio::select! {
+            biased;
+            _ = published.wait_for(|view| Handshake::of(view) == Handshake::Now) => Handshake::Now,
+            // A proxy keeps the last view of its boot.
+            () = published.wait_for_proxy() => Handshake::Now,
+            () = late => Handshake::Late,
+        }
     }
 
     /// Waits until this member can serve a v3 call, whose client gives up at `deadline`.
     pub(super) async fn await_v3(
         &self,
         needs: CallNeeds,
+        patience: Patience,
         deadline: Option<Instant>,
     ) -> Result<(), Status> {
         if self.can_serve(needs) {
             return Ok(());
         }
-        let view = Box::pin(self.deciding_view(needs, deadline)).await.ok_or(RpcError::TimedOut)?;
-        if needs.verdict(&view) == CallVerdict::Serve { Ok(()) } else { Err(needs.refusal(&view)) }
+        let view = Box::pin(self.deciding_view(needs, patience, deadline)).await;
+        let view = view.ok_or(RpcError::TimedOut)?;
+        if needs.are_met(&view) { Ok(()) } else { Err(needs.refusal(&view)) }
     }
 
     /// Waits until this member can serve a v2 request. Returns the view that can.
-    pub(crate) async fn await_v2(&self, needs: CallNeeds) -> Result<Arc<View>, Reply> {
-        let view =
-            Box::pin(self.deciding_view(needs, None)).await.ok_or_else(|| not_ready(None))?;
-        if needs.verdict(&view) == CallVerdict::Serve {
-            Ok(view)
-        } else {
-            Err(needs.v2_refusal(&view))
-        }
+    pub(crate) async fn await_v2(
+        &self,
+        needs: CallNeeds,
+        head: &RequestHead,
+    ) -> Result<Arc<View>, Reply> {
+        let view = Box::pin(self.deciding_view(needs, Patience::of_http(head), None)).await;
+        let view = view.ok_or_else(|| not_ready(None))?;
+        if needs.are_met(&view) { Ok(view) } else { Err(needs.v2_refusal(&view)) }
+    }
+
+    pub(super) async fn delay_version(&self, head: &RequestHead) {
+        self.deciding_view(CallNeeds::VERSION, Patience::of_http(head), None).await;
     }
 
     /// Returns the view with which a call is served or refused. `None` if none has been published.
     async fn deciding_view(
         &self,
         needs: CallNeeds,
+        patience: Patience,
         deadline: Option<Instant>,
     ) -> Option<Arc<View>> {
         let (platform, published) = (&self.platform, &self.shared.published);
-        let time_left = deadline.map(|deadline| deadline.since(platform.mono()));
-        let phase = published.with_view(View::phase);
-        let max_wait = needs.max_wait(phase, time_left, self.shared.options.request_timeout);
-        let deciding = async {
-            let mut last = CallVerdict::Wait;
-            let mut only_waiter = None;
-            loop {
-                let view = published.wait_for(|it| needs.verdict(it) != last).await;
-                last = needs.verdict(&view);
-                match last {
-                    CallVerdict::Wait => {}
-                    CallVerdict::WaitAlone => {
-                        only_waiter = only_waiter.or_else(|| self.long_wait.try_acquire().ok());
-                        if only_waiter.is_none() {
-                            return view;
-                        }
-                    }
-                    CallVerdict::RefuseAfter(pause) if !pause.is_zero() => {
-                        let changed = published.wait_for(|it| needs.verdict(it) != last);
-                        if with_timeout(platform, pause, changed).await.is_none() {
-                            return view;
-                        }
-                    }
-                    CallVerdict::RefuseAfter(_) | CallVerdict::Serve => return view,
+        let request_timeout = self.shared.options.request_timeout;
+        let waiting = async {
+            let mut since = platform.mono();
+            let mut view =
+                with_timeout(platform, request_timeout, published.wait_for(|_| true)).await?;
+            while !needs.are_met(&view) {
+                let time_left = deadline.map(|deadline| deadline.since(since));
+                let max_wait =
+                    |view: &View| needs.max_wait(view, patience, time_left, request_timeout);
+                let (limit, was_starting) = (max_wait(&view), view.phase().is_starting());
+                let rest = limit.map(|limit| limit.saturating_sub(platform.mono().since(since)));
+                if rest.is_some_and(|rest| rest.is_zero()) {
+                    break;
+                }
+                // A view that is held during the wait would pin its version of the store.
+                drop(view);
+                let changed = published.wait_for(|it| needs.are_met(it) || max_wait(it) != limit);
+                with_timeout(platform, rest, changed).await;
+                view = published.view()?;
+                // A call that has outlasted the start has the time of a new call for any further wait.
+                if was_starting && !view.phase().is_starting() {
+                    since = platform.mono();
                 }
             }
+            Some(view)
         };
         tokio::select! {
             biased;
-            view = deciding => Some(view),
-            () = platform.sleep(max_wait) => published.view(),
+            view = waiting => view,
+            () = published.wait_for_proxy() => published.view(),
             () = self.tasks.draining() => published.view(),
         }
     }

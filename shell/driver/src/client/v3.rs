@@ -38,11 +38,12 @@ use quorate_core::api::v3::{
     Caller, GrpcCode, RpcMethod, RpcRequest, RpcResponse, Status, timeout,
 };
 use quorate_core::base::time::Instant;
-use quorate_core::internal::{CallNeeds, MessageFormat, SlicedRead};
+use quorate_core::internal::{CallNeeds, MessageFormat, Patience, SlicedRead};
 use quorate_core::state::v3::keyspace::watch::DeferredEvents;
 
 use super::trace::RequestTrace;
 use super::{ClientPort, with_body_timeout};
+use crate::http::{GoAway, StreamId};
 use crate::platform::Platform;
 use crate::timer::DeadlineTimer;
 pub(super) use caller::{ActiveSessions, TokenCache};
@@ -57,7 +58,7 @@ use unary::UnaryResponse;
 use watch::WatchCall;
 
 /// The client's identity and the options of one call.
-#[derive(Clone, Debug)]
+#[derive(Clone)]
 struct CallMetadata {
     /// Whether the client wants an error if there is no leader.
     needs_leader: bool,
@@ -65,6 +66,9 @@ struct CallMetadata {
     caller: Caller,
     /// Set if the client has sent `grpc-timeout`.
     deadline: Option<Instant>,
+    patience: Patience,
+    /// The stream of a gRPC call that may have to wait. A GOAWAY can exclude it until it begins.
+    stream: Option<(GoAway, StreamId)>,
     /// The budget account that the call's requests are charged to.
     account: Account,
     /// Whose turn the call takes.
@@ -75,6 +79,18 @@ struct CallMetadata {
     is_limited: bool,
     /// Random, for the ID of a lease that the call may grant.
     lease_seed: u64,
+}
+
+impl CallMetadata {
+    /// Precedes the first effect of the call. Fails if its client has been told to repeat it.
+    fn begin(&self) -> Result<(), Status> {
+        match &self.stream {
+            Some((go_away, stream)) if !go_away.begin(*stream) => {
+                Err(Status::new(GrpcCode::Unavailable, "the connection is draining"))
+            }
+            _ => Ok(()),
+        }
+    }
 }
 
 /// The responses of a streaming call.
@@ -128,7 +144,8 @@ impl<P: Platform> ClientPort<P> {
             self.trace_call(method, metadata, now).finish(now, RequestOutcome::Success, 0);
         }
         let needs = CallNeeds::v3(method, false, metadata.needs_leader);
-        self.await_v3(needs, metadata.deadline).await?;
+        self.await_v3(needs, metadata.patience, metadata.deadline).await?;
+        metadata.begin()?;
         self.with_context(metadata, |context| {
             admit(method, false, context.view, context.needs_leader)
         })??;

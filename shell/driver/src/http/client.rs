@@ -58,6 +58,9 @@ pub fn client_error_kind(error: &HttpClientError) -> CallErrorKind {
         HttpClientError::Connect(error) if error.kind() == io::ErrorKind::ConnectionRefused => {
             CallErrorKind::Refused
         }
+        HttpClientError::Connect(error) if error.kind() == io::ErrorKind::TimedOut => {
+            CallErrorKind::TimedOut
+        }
         HttpClientError::Connect(error) => error_kind(error),
         HttpClientError::Http(error) => error_kind(error),
     }

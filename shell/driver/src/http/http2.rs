@@ -10,6 +10,7 @@ mod authority;
 mod coalesce;
 mod frame;
 mod go_away;
+mod handshake;
 mod huffman;
 mod liveness;
 mod metered;
@@ -24,8 +25,10 @@ use std::pin::pin;
 use std::sync::Arc;
 use std::task::{Context, Poll, ready};
 
+use futures_util::FutureExt as _;
 use h2::server::{Builder, Connection};
 use quorate_core::api::budget::{Account, Reservation};
+use quorate_core::internal::Handshake;
 use tracing::debug;
 
 use super::{BodyError, ConnectionState, PortLimits, Server, Service};
@@ -35,7 +38,9 @@ use authority::AuthorityRewriter;
 #[cfg(feature = "fuzzing")]
 pub(crate) use authority::rewrite_authorities;
 use coalesce::CoalescingStream;
-pub(crate) use go_away::{GoAway, RefusedStream};
+use go_away::GoAwayWriter;
+pub(crate) use go_away::{GoAway, StreamId};
+use handshake::{WaitEnd, read_early_frames};
 use liveness::{Liveness, TimeoutAction};
 use metered::{Meter, MeteredStream, Traffic};
 use outgoing::ReservedChunk;
@@ -77,7 +82,8 @@ const QUEUED_STREAM_BYTES: usize = 1024;
 /// Estimate of how many written bytes complete one such stream.
 const WRITTEN_BYTES_PER_STREAM: usize = 256;
 
-type Socket<P> = CoalescingStream<AuthorityRewriter<MeteredStream<<P as Platform>::Stream>>>;
+type Socket<P> =
+    GoAwayWriter<CoalescingStream<AuthorityRewriter<MeteredStream<<P as Platform>::Stream>>>>;
 
 /// The server, the client and the state that the streams of one connection share.
 type SharedConnection<P, S> = Arc<(Arc<Server<P, S>>, ConnectInfo, ConnectionState)>;
@@ -85,17 +91,27 @@ type SharedConnection<P, S> = Arc<(Arc<Server<P, S>>, ConnectInfo, ConnectionSta
 /// Serves a connection until it closes. `buffered` holds the bytes already read from it.
 pub(super) async fn serve_http2<P: Platform, S: Service>(
     server: Arc<Server<P, S>>,
-    stream: P::Stream,
-    buffered: Vec<u8>,
+    mut stream: P::Stream,
+    mut buffered: Vec<u8>,
     caller: ConnectInfo,
     account: Account,
 ) {
     let Server { platform, tasks, admission, .. } = &*server;
-    if let Some(delay) = server.service.handshake_delay() {
-        platform.sleep(delay).await;
+    let wait_end = tokio::select! {
+        biased;
+        handshake = server.service.handshake_due() => WaitEnd::Due(handshake),
+        end = read_early_frames(&mut stream, &mut buffered) => end,
+        () = tasks.closing() => WaitEnd::Closed,
+    };
+    if wait_end == WaitEnd::Closed {
+        return;
     }
+    let state =
+        ConnectionState { ignores_handshake: wait_end == WaitEnd::Request, ..Default::default() };
+    let go_away = state.go_away.clone();
     let (stream, meter) = MeteredStream::new(stream, &buffered);
     let socket = CoalescingStream::new(AuthorityRewriter::new(stream, &buffered));
+    let socket = GoAwayWriter::new(socket, go_away.clone());
     drop(buffered);
     let handshake = tokio::select! {
         biased;
@@ -108,7 +124,7 @@ pub(super) async fn serve_http2<P: Platform, S: Service>(
             pings: connection.ping_pong(),
             connection,
             streams: InlineStreams::default(),
-            client: Arc::new((Arc::clone(&server), caller, ConnectionState::default())),
+            client: Arc::new((Arc::clone(&server), caller, state)),
             meter,
             window: usual_window(&admission.limits),
             liveness: Liveness::new(admission.limits, platform.mono()),
@@ -117,22 +133,20 @@ pub(super) async fn serve_http2<P: Platform, S: Service>(
             queued: account.responses().charge(0),
             account,
         };
-        let client = Arc::clone(&conn.client);
-        let (.., ConnectionState { go_away, .. }) = &*client;
-        let mut ending = pin!(async {
-            tokio::select! {
-                biased;
-                () = tasks.ending_connection() => {}
-                () = go_away.requested() => {}
-            }
-        });
-        let mut is_ending = false;
+        if wait_end == WaitEnd::Due(Handshake::Late) {
+            conn.liveness.expect_call(platform.mono());
+        }
+        let mut excluding = pin!(go_away.requested().fuse());
+        let mut ending = pin!(tasks.ending_connection().fuse());
         poll_fn(|cx| {
-            if !is_ending && ending.as_mut().poll(cx).is_ready() {
-                is_ending = true;
+            if excluding.as_mut().poll(cx).is_ready() {
+                conn.liveness.record_go_away(platform.mono());
+            }
+            // A later GOAWAY must not name a higher stream than an earlier one.
+            if ending.as_mut().poll(cx).is_ready() && !conn.liveness.is_going_away() {
+                conn.meter.linger();
                 conn.connection.graceful_shutdown();
                 conn.liveness.record_go_away(platform.mono());
-                go_away.record_queued();
             }
             conn.poll(cx)
         })
@@ -229,6 +243,10 @@ impl<P: Platform, S: Service> Http2Connection<P, S> {
                     self.connection.graceful_shutdown();
                     self.liveness.record_go_away(platform.mono());
                 }
+                Some(TimeoutAction::Withdraw) => {
+                    self.client.2.go_away.announce();
+                    self.liveness.record_go_away(platform.mono());
+                }
                 Some(TimeoutAction::Close) | None => {
                     return Poll::Ready(Err(BodyError::timed_out()));
                 }
@@ -252,9 +270,9 @@ impl<P: Platform, S: Service> Http2Connection<P, S> {
         }
     }
 
-    /// Each stream holds one reference to `client`. This struct and [`serve_http2`] hold the other two.
+    /// Each stream holds one reference to `client`. This struct holds the only other one.
     fn open_streams(&self) -> usize {
-        Arc::strong_count(&self.client).saturating_sub(2)
+        Arc::strong_count(&self.client).saturating_sub(1)
     }
 
     /// Reserves the memory that h2 holds outside of any stream's task.

@@ -10,6 +10,7 @@ use hyper::http::request::Parts;
 use quorate_core::api::budget::Account;
 use quorate_core::api::budget::{BudgetExhausted, Reservation};
 use quorate_core::base::http::RequestHead;
+use quorate_core::base::time::Instant;
 use quorate_core::internal::BodyCheck;
 
 use super::body::BodyError;
@@ -30,6 +31,8 @@ pub(crate) struct Incoming<'a> {
     pub(crate) prepaid: Option<Reservation>,
     /// Makes the body end with an error, unless it matches its checksum.
     pub(crate) check: Option<Box<BodyCheck>>,
+    /// When the request has arrived, if it may have to wait for the member's start.
+    pub(crate) held_since: Option<Instant>,
 }
 
 /// The HTTP/1 connection or HTTP/2 stream that a request is read from.
@@ -67,7 +70,7 @@ pub(super) trait RequestSource: Send {
 
 impl<'a> Incoming<'a> {
     pub(super) const fn new(source: &'a mut dyn RequestSource, reservation: Reservation) -> Self {
-        Self { source, reservation, prepaid: None, check: None }
+        Self { source, reservation, prepaid: None, check: None, held_since: None }
     }
 
     /// Moves the request into the budget share of anonymous clients or of logins.

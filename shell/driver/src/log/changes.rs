@@ -31,7 +31,7 @@ pub(crate) fn view_changes(before: &View, after: &View) {
     }
     // Without a leader, a note names the missing members.
     if after.phase().is_stalled() && !before.phase().is_stalled() && after.leader.is_some() {
-        warn!(event = "start_stalled", "refusing calls: {}", not_serving_cause(after));
+        warn!(event = "start_stalled", "not serving: {}", not_serving_cause(after));
     }
     // A start loads the membership, which is no change.
     if before.applied > 0 && !Arc::ptr_eq(&before.cluster, &after.cluster) {

@@ -3,7 +3,7 @@
 use bytes::Bytes;
 use quorate_core::base::http::CallResponse;
 use quorate_core::base::url::Scheme;
-use quorate_core::internal::CallError;
+use quorate_core::internal::{CallError, PREFER_NO_WAIT};
 use quorate_core::proto::call::{GrpcCall, GrpcFailure, encode_result};
 
 use crate::grpc_client::{ChannelOptions, GrpcChannel, GrpcError};
@@ -38,7 +38,8 @@ async fn exchange(channel: &GrpcChannel, call: &GrpcCall) -> Result<Bytes, GrpcE
     // A v2 login has HTTP's form, and no v3 token has a blank.
     let header = |token: &str| if token.starts_with("Basic ") { "authorization" } else { "token" };
     let token = call.token.as_deref().map(|token| (header(token), token));
-    let (mut sender, mut receiver) = channel.call(call.method, token.as_slice()).await?;
+    let metadata = Vec::from_iter(token.into_iter().chain([PREFER_NO_WAIT]));
+    let (mut sender, mut receiver) = channel.call(call.method, &metadata).await?;
     sender.send(call.message.clone()).await;
     // etcd's gRPC proxy cancels a watch whose client has finished sending.
     if !call.is_stream() {

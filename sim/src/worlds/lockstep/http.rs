@@ -151,6 +151,7 @@ impl World {
     ) {
         let result = result.map_err(|message| match &*message {
             "connection refused" => CallError::new(CallErrorKind::Refused, message),
+            "timed out" => CallError::new(CallErrorKind::TimedOut, message),
             _ => message.into(),
         });
         let input = Box::new(Input::Http { call, result });

@@ -6,7 +6,7 @@ use hyper::Request;
 use hyper::header::HOST;
 use quorate_core::api::diagnosis::SURVEY_PATHS;
 use quorate_core::base::http::CallResponse;
-use quorate_core::internal::RELAY_PATH;
+use quorate_core::internal::{PREFER_NO_WAIT, RELAY_PATH};
 use quorate_shell::join::join_all;
 
 use super::http::{Connection, client_endpoint, connect};
@@ -120,7 +120,8 @@ async fn relay(platform: &SimPlatform, host: usize) -> Option<CallResponse> {
 
 async fn get(connection: &mut Connection, name: &str, path: &str) -> Option<CallResponse> {
     let request = Request::get(path).header(HOST, format!("{name}:{CLIENT_PORT}"));
-    let request = request.body(Full::new(Bytes::new())).ok()?;
+    let request =
+        request.header(PREFER_NO_WAIT.0, PREFER_NO_WAIT.1).body(Full::new(Bytes::new())).ok()?;
     connection.ready().await.ok()?;
     let (head, body) = connection.send_request(request).await.ok()?.into_parts();
     let headers = head.headers.iter().map(|(name, value)| {

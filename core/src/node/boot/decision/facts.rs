@@ -37,6 +37,8 @@ pub enum Facts {
         peers: Vec<Peer>,
         /// Whether any response has ever listed this member.
         was_listed: bool,
+        /// Whether a call has timed out, and the time for retries has not run out.
+        may_be_slow: bool,
     },
     /// The directory is empty, and `-auto-join` is set.
     AutoJoin {

@@ -123,6 +123,10 @@ impl DiscoveryBoot {
         }
     }
 
+    pub(crate) const fn awaits_registrations(&self) -> bool {
+        matches!(&self.step, DiscoveryStep::Querying(client) if client.awaits_registrations())
+    }
+
     /// When to call `wake` next.
     pub(crate) const fn deadline(&self) -> Option<Instant> {
         match &self.step {

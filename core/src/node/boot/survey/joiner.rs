@@ -10,6 +10,7 @@ use crate::base::error::Refusal;
 use crate::base::id::LogOwner;
 use crate::base::member::Member;
 use crate::base::url::Url;
+use crate::internal::CallErrorKind;
 use crate::node::boot::decision::facts::{Facts, Peer, PeerState, Place};
 use crate::node::boot::{name_or_id, refusals};
 use crate::peer::members::report::{ClusterInfo, PeerReport};
@@ -117,9 +118,16 @@ impl Joiner {
         }
     }
 
-    pub(super) fn facts(&self, seen: &Observations) -> Facts {
+    pub(super) fn facts(&self, seen: &Observations, may_retry: bool) -> Facts {
+        let has_timed_out = seen.rows(Query::Confirmed).any(|(_, report)| {
+            matches!(report, Some(PeerReport::Silent(error)) if error.kind == CallErrorKind::TimedOut)
+        });
         let peers = seen.rows(Query::Confirmed).map(|(url, report)| self.peer(url, report));
-        Facts::Join { peers: peers.collect(), was_listed: self.listed_as.is_some() }
+        Facts::Join {
+            peers: peers.collect(),
+            was_listed: self.listed_as.is_some(),
+            may_be_slow: has_timed_out && may_retry,
+        }
     }
 
     fn peer(&self, url: &Url, report: Option<&PeerReport>) -> Peer {

@@ -15,7 +15,7 @@ use crate::base::tls::TlsRole;
 use crate::base::url::Url;
 use crate::internal::Effects;
 use crate::peer::join::JOIN_PATH;
-use crate::peer::members::CONFIRM_QUERY;
+use crate::peer::members::{CONFIRM_QUERY, OWN_URL_QUERY};
 
 /// Covers two membership changes.
 const ADMISSION_TIMEOUT: Duration = Duration::from_secs(15);
@@ -32,7 +32,7 @@ impl Survey {
     fn request(&self, target @ (query, url): &Target) -> Call {
         let mut url = match (query, self.applicant()) {
             (Query::Members, _) => format!("{url}/members"),
-            (Query::Identity, _) => format!("{url}/members?own-url"),
+            (Query::Identity, _) => format!("{url}/members?{OWN_URL_QUERY}"),
             (Query::Place, Some(Applicant { request, token: Some(token), .. })) => {
                 format!("{url}{JOIN_PATH}?{}", request.encode(token))
             }

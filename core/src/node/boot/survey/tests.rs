@@ -11,6 +11,7 @@ use crate::base::id::{ClusterId, LogOwner};
 use crate::base::member::Member;
 use crate::config::flags::DEFAULT_CLUSTER_TOKEN as DEFAULT;
 use crate::config::{Config, RejoinCause, Settings};
+use crate::internal::{CallError, CallErrorKind};
 use crate::node::boot::decision::decide;
 use crate::node::boot::decision::outcome::Decision::{self, *};
 use crate::node::boot::decision::outcome::RefusalCause::*;
@@ -332,6 +333,18 @@ fn one_response_suffices_beside_confirmed_learners_and_etcd() {
     ] {
         assert_eq!(Process::joiner().hear(Query::Confirmed, 'a', at_a), expected);
     }
+}
+
+#[test]
+fn joiner_retries_a_timeout_for_a_minute() {
+    let mut c = Process::joiner();
+    c.hear(Query::Confirmed, 'b', silence());
+    let timeout = PeerReport::Silent(CallError::new(CallErrorKind::TimedOut, "no response"));
+    assert_eq!(c.hear(Query::Confirmed, 'a', timeout), Wait(QuorumMissing));
+    while c.decide() == Wait(QuorumMissing) && c.0.now.since(START).as_secs() < 100 {
+        c.0.advance(c.0.now + TICK);
+    }
+    assert_eq!((c.decide(), c.0.now.since(START).as_secs()), (Refuse(NoCluster), 60));
 }
 
 #[test]

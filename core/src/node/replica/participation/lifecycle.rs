@@ -27,7 +27,7 @@ use crate::state::machine::Record;
 use auth_setup::AuthSetup;
 use root_reset::RootReset;
 use stale_flags::FlagCheck;
-pub(crate) use start::StartProgress;
+use start::StartProgress;
 use stop::StopState;
 use swapped_directory::refuse_swapped_directory;
 

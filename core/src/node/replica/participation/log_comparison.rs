@@ -48,7 +48,9 @@ const REPAIR_TIME: Duration = Duration::from_secs(10);
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub(crate) struct LogComparison {
     is_restart: bool,
-    /// `None` while there is nothing to compare.
+    /// False at a first start, and beside etcd. The poll then only shows whether the peers are idle.
+    compares_logs: bool,
+    /// `None` while there is nothing to ask.
     poll: Option<PeerPoll<Url, LastCall>>,
     /// When all voters had first responded to that poll.
     complete_since: Option<Instant>,
@@ -100,6 +102,7 @@ impl LogComparison {
     pub(crate) fn new(start: Start) -> Self {
         Self {
             is_restart: start == Start::Restart,
+            compares_logs: false,
             poll: None,
             complete_since: None,
             repairing: None,
@@ -208,9 +211,14 @@ impl LogComparison {
         fx: &mut Effects<'_>,
     ) {
         // A ready member has applied a current entry, so its log is no older copy.
-        if cx.ready || !self.is_restart || cx.is_only_voter() || peers.is_mixed(cx) {
-            self.poll = None;
+        let is_settled = cx.ready || cx.is_only_voter();
+        self.compares_logs = !is_settled && self.is_restart && !peers.is_mixed(cx);
+        if !self.compares_logs {
             self.conflicting.clear();
+        }
+        if is_settled || !self.compares_logs && (cx.has_leader() || !cx.has_reported_outage()) {
+            self.poll = None;
+            self.activity.clear();
             return self.end_election(has_lost_data);
         }
         let poll =
@@ -221,7 +229,7 @@ impl LogComparison {
             fx.http_for(Owner::LogComparison, call)
         });
 
-        if cx.has_leader() {
+        if cx.has_leader() || !self.compares_logs {
             return self.end_election(has_lost_data);
         }
 
@@ -310,7 +318,10 @@ impl LogComparison {
         let Some(poll) = &mut self.poll else { return };
         let Some((url, ())) = poll.finish(call) else { return };
         let report = PeerReport::of(result);
-        self.activity.insert(url.clone(), PeerActivity::of(&report));
+        self.activity.entry(url.clone()).or_default().update(&report);
+        if !self.compares_logs {
+            return poll.retry(url, cx.now);
+        }
         if let PeerReport::Repairing { nonce, last: Some(last) } = report
             && cx.cluster_key().compare(None, nonce) == ClusterMatch::Same
         {

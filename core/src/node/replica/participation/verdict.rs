@@ -3,7 +3,6 @@
 //! No part tells Raft that this member must not lead or vote. It records a fact, and the replica
 //! calls [`Replica::enforce_fitness`] after each step that can record one.
 
-use super::lifecycle::StartProgress;
 use crate::base::fitness::{Fitness, Impairment, Restriction};
 use crate::node::replica::Replica;
 use crate::node::replica::membership::promote::awaits_promotion;
@@ -35,7 +34,7 @@ impl Replica {
             .with(Impairment::DamagedFiles, !cx.damage.files.is_empty())
             .with(Impairment::AwaitingPromotion, awaits_promotion(cx))
             .with(Impairment::StartStalled, self.lifecycle.start.is_stalled())
-            .with(Impairment::LongCatchUp, StartProgress::is_long_catch_up(cx))
+            .with(Impairment::NoPeerServes, self.lifecycle.start.outage.holds())
             .with(
                 Impairment::ClusterNotStarted,
                 is_waiting && self.log_comparison.rules_out_majority(cx),

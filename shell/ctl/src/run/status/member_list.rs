@@ -5,6 +5,7 @@ use std::time::Duration;
 use quorate_core::api::v3::{RpcRequest, RpcResponse};
 use quorate_core::base::server_url::ServerUrl;
 use quorate_core::base::tls::TlsRole;
+use quorate_core::internal::PREFER_NO_WAIT;
 use quorate_core::proto::auth::AuthenticateRequest;
 use quorate_core::proto::cluster::{MemberListRequest, MembersResponse};
 use quorate_shell::grpc_client::{ChannelOptions, GrpcChannel};
@@ -58,7 +59,8 @@ async fn call(
     metadata: &[(&str, &str)],
 ) -> Result<RpcResponse, String> {
     let method = request.method();
-    let response = channel.unary(method.path(), metadata, request.encode().into()).await;
+    let metadata = [metadata, &[PREFER_NO_WAIT]].concat();
+    let response = channel.unary(method.path(), &metadata, request.encode().into()).await;
     RpcResponse::decode(method, response.map_err(|error| error.to_string())?)
         .map_err(|_| unexpected())
 }

@@ -8,6 +8,7 @@ use bytes::Bytes;
 use prost::Message;
 use quorate_core::api::v3::{RpcError, RpcMethod, RpcRequest};
 use quorate_core::base::secret::redact;
+use quorate_core::internal::PREFER_NO_WAIT;
 use quorate_shell::Platform;
 use quorate_shell::grpc_client::{ChannelOptions, GrpcChannel, GrpcError};
 use quorate_shell::internal::is_not_http2;
@@ -81,7 +82,7 @@ impl<P: Platform> Client<P> {
         }
         let silent = pending.unwrap_or_else(|| self.current.get());
         if pending.is_some() || causes.is_empty() {
-            // A waiting member delays each refusal, so the deadline usually ends a later attempt.
+            // A start that makes progress delays each refusal, so the deadline may end a later attempt.
             causes
                 .entry(silent)
                 .and_modify(|cause| *cause = format!("no response; before that: {cause}"))
@@ -155,8 +156,12 @@ impl<P: Platform> Client<P> {
             _ => is_watch,
         };
         let has_leader = if needs_leader { "true" } else { "" };
-        let mut metadata =
-            vec![("token", token), ("authorization", &credentials), ("hasleader", has_leader)];
+        let mut metadata = vec![
+            ("token", token),
+            ("authorization", &credentials),
+            ("hasleader", has_leader),
+            PREFER_NO_WAIT,
+        ];
         metadata.retain(|(_, value)| !value.is_empty());
         let (mut sender, receiver) = channel.call(path, &metadata).await?;
         sender.send(message).await;

@@ -11,7 +11,7 @@ use quorate_core::api::v3::{Caller, RpcError, RpcMethod, Status};
 use quorate_core::base::time::Instant;
 use quorate_core::interface::v3::{NodeRequest, NodeResponse};
 use quorate_core::interface::{Request, Response, View};
-use quorate_core::internal::CallNeeds;
+use quorate_core::internal::{CallNeeds, Patience};
 use quorate_core::proto::watch::WatchCreateRequest;
 use quorate_core::state::v3::auth::jwt::{Claims, JwtCache, UnverifiedJwt};
 
@@ -32,13 +32,14 @@ pub(in crate::client) struct ActiveSessions(Mutex<SessionRenewals>);
 pub(in crate::client) struct TokenCache(Mutex<JwtCache>);
 
 impl<P: Platform> ClientPort<P> {
-    /// Identifies the client of a call. `needs_leader` is left unset.
+    /// Identifies the client of a call. `needs_leader` and `stream` are left unset.
     pub(super) async fn call_metadata(
         &self,
         method: RpcMethod,
         address: Option<IpAddr>,
         credentials: Credentials<'_>,
         account: Account,
+        patience: Patience,
         deadline: Option<Instant>,
     ) -> Result<CallMetadata, Status> {
         let caller = if credentials.is_empty() {
@@ -46,7 +47,7 @@ impl<P: Platform> ClientPort<P> {
         } else {
             let claims = credentials.token.and_then(|token| self.verify_token(token));
             let credentials = Credentials { signed: claims.as_deref(), ..credentials };
-            self.await_v3(CallNeeds::v3(method, true, false), deadline).await?;
+            self.await_v3(CallNeeds::v3(method, true, false), patience, deadline).await?;
             Box::pin(self.identify(address, credentials)).await?
         };
         let rights = |view: &View| {
@@ -72,6 +73,8 @@ impl<P: Platform> ClientPort<P> {
         Ok(CallMetadata {
             needs_leader: false,
             deadline,
+            patience,
+            stream: None,
             address,
             caller,
             account,

@@ -15,7 +15,7 @@ use quorate_core::api::v3::method::Streaming;
 use quorate_core::api::v3::{GrpcCode, RpcMethod, RpcRequest, Status, check, cost, timeout};
 use quorate_core::base::http::{Reply, RequestHead, websocket};
 use quorate_core::internal::MessageFormat;
-use quorate_core::internal::mark_unapplied;
+use quorate_core::internal::{Patience, mark_unapplied};
 use quorate_core::state::v2::auth::V2Credentials;
 
 use super::gateway_limit::StreamPermit;
@@ -55,7 +55,8 @@ impl<P: Platform> ClientPort<P> {
         caller: &ConnectInfo,
         body: &mut Incoming<'_>,
     ) -> Option<ServerResponse> {
-        let metadata = self.http_metadata(method, head, caller, body).await;
+        let metadata =
+            self.http_metadata(method, Patience::of_http(head), head, caller, body).await;
         if websocket::is_upgrade(head) {
             let upgraded = match metadata {
                 _ if !body.can_upgrade() => Err(upgrade_refusal()),
@@ -165,6 +166,7 @@ impl<P: Platform> ClientPort<P> {
     async fn http_metadata(
         &self,
         method: RpcMethod,
+        patience: Patience,
         head: &RequestHead,
         caller: &ConnectInfo,
         body: &mut Incoming<'_>,
@@ -186,7 +188,10 @@ impl<P: Platform> ClientPort<P> {
         };
         let account = body.reservation.account().clone();
         let metadata = match self.parse_deadline(head.header(timeout::HEADER)) {
-            Ok(end) => self.call_metadata(method, caller.address, credentials, account, end).await,
+            Ok(end) => {
+                self.call_metadata(method, caller.address, credentials, account, patience, end)
+                    .await
+            }
             Err(status) => Err(status),
         };
         match &metadata {
@@ -208,7 +213,8 @@ impl<P: Platform> ClientPort<P> {
         body: &mut Incoming<'_>,
     ) {
         // Only the accounting is needed: the v2 API checks credentials itself, with its own errors.
-        drop(self.http_metadata(RpcMethod::Put, head, caller, body).await);
+        // It also waits for a start itself.
+        drop(self.http_metadata(RpcMethod::Put, Patience::UntilRefusal, head, caller, body).await);
     }
 
     /// Reads the body, and reserves the memory for decoding it.
@@ -233,6 +239,9 @@ impl<P: Platform> ClientPort<P> {
     ) -> Result<Option<ServerResponse>, Status> {
         trace.stamp(|record, now| record.received = Some(now));
         let method = request.method();
+        if may_write(method) && self.has_left(body) {
+            return Ok(None);
+        }
         let gone =
             async { if method.waits() { body.closed().await } else { self.hung_up(body).await } };
         let response = tokio::select! {

@@ -5,7 +5,7 @@ use std::task::{Context, Poll};
 
 use bytes::{Bytes, BytesMut};
 use hyper::header::{CONTENT_TYPE, HeaderName, HeaderValue};
-use hyper::{HeaderMap, Response, Uri};
+use hyper::{HeaderMap, Response};
 use quorate_core::api::usage::RequestOutcome;
 use quorate_core::api::v3::caller::{Credentials, strip_bearer};
 use quorate_core::api::v3::client_version::ClientApiVersion;
@@ -13,8 +13,7 @@ use quorate_core::api::v3::method::Streaming;
 use quorate_core::api::v3::status::trailers;
 use quorate_core::api::v3::{GrpcCode, RpcMethod, Status, cost, frame, gzip};
 use quorate_core::base::time::Instant;
-use quorate_core::interface::View;
-use quorate_core::internal::{GrpcRefusal, MessageFormat, Phase, Threshold};
+use quorate_core::internal::{MessageFormat, Patience, Threshold, is_go_away};
 use quorate_core::proto::health;
 use quorate_core::state::v2::auth::V2Credentials;
 
@@ -26,7 +25,7 @@ use crate::client::auth::common_name;
 use crate::client::trace::RequestTrace;
 use crate::client::{Audience, ClientPort};
 use crate::http::{
-    BodyError, BodyStream, ConnectionState, Http2Request, RefusedStream, RequestBody, ResponseBody,
+    BodyError, BodyStream, ConnectionState, Http2Request, RequestBody, ResponseBody, StreamId,
 };
 use crate::metrics::CallTracker;
 use crate::platform::{ConnectInfo, Platform};
@@ -34,16 +33,27 @@ use crate::platform::{ConnectInfo, Platform};
 const STATUS_HEADER: HeaderName = HeaderName::from_static("grpc-status");
 
 impl<P: Platform> ClientPort<P> {
-    pub(in crate::client) async fn handle_grpc(
+    /// Serves a call. Returns `None` if a GOAWAY sends it to another member.
+    pub(in crate::client) async fn serve_grpc(
         &self,
         call: Http2Request,
+        stream: StreamId,
         caller: &ConnectInfo,
         connection: &ConnectionState,
-        audience: Audience,
-    ) -> Response<ResponseBody> {
+    ) -> Option<Response<ResponseBody>> {
+        let ConnectionState { go_away, ignores_handshake, .. } = connection;
+        let may_wait = !self.is_serving();
+        if !may_wait && !go_away.begin(stream) {
+            return None;
+        }
         let (path, body) = (call.uri().path(), call.body().clone());
         let headers = GrpcHeaders::new(call.headers());
-        let parsed = self.parse_call(path, &headers, &body, caller, audience).await;
+        let patience = headers.patience(*ignores_handshake);
+        let method = match self.parse_method(path) {
+            Ok(method) => method,
+            Err(status) => return Some(refusal(&status)),
+        };
+        let parsed = self.parse_metadata(method, &headers, &body, caller, patience).await;
         let is_health_watch = path == health::WATCH_PATH;
         let (parsed, version) = match ClientApiVersion::parse(headers.client_version()) {
             Ok(version) => (parsed, version),
@@ -51,11 +61,10 @@ impl<P: Platform> ClientPort<P> {
         };
         let is_gzip = headers.announces_gzip();
         // Free the headers now, not when the call completes.
-        let is_serving = self.shared.published.with_view(View::phase) == Some(Phase::Serving);
-        let target = (!is_serving || parsed.is_err()).then(|| Box::new(call.uri().clone()));
         drop(call);
         let result = match parsed {
-            Ok((method, metadata)) => {
+            Ok(mut metadata) => {
+                metadata.stream = may_wait.then(|| (go_away.clone(), stream));
                 let now = self.platform.mono();
                 let mut tracker =
                     Some(CallTracker::start(self.shared.metrics.clone(), method, version, now));
@@ -88,64 +97,40 @@ impl<P: Platform> ClientPort<P> {
             }
             Err(status) => Err(status),
         };
-        match (result, target) {
-            (Ok(body), _) => response(body),
-            (Err(status), None) => refusal(&status.for_client(version)),
-            (Err(status), Some(target)) => {
-                Box::pin(self.refuse_call(status, &target, version, connection)).await
-            }
-        }
-    }
-
-    /// Fails a call. If the member's phase is the cause, the client is sent to another member.
-    async fn refuse_call(
-        &self,
-        status: Status,
-        target: &Uri,
-        version: ClientApiVersion,
-        connection: &ConnectionState,
-    ) -> Response<ResponseBody> {
-        let authority = target.authority().map_or("", |authority| authority.as_str());
-        let form = self.shared.published.with_view(|view| {
-            GrpcRefusal::of(
-                &status,
-                RpcMethod::of_grpc(target.path()).ok()?,
-                version,
-                authority,
-                view,
-            )
-        });
-        let Some(form) = form.flatten() else { return refusal(&status.for_client(version)) };
-        if form.goes_away {
-            connection.go_away.send().await;
-        }
-        let Some(status) = form.status else {
-            let mut reset = response(ResponseBody::EMPTY);
-            reset.extensions_mut().insert(RefusedStream);
-            return reset;
+        let status = match result {
+            Ok(body) => return Some(response(body)),
+            Err(status) => status,
         };
-        refusal(&status.for_client(version))
+        let is_go_away = |view: &_| is_go_away(&status, method, patience, view);
+        if self.shared.published.with_view(is_go_away) == Some(true) {
+            go_away.exclude_waiting(&status.message);
+            return None;
+        }
+        (!go_away.excludes(stream)).then(|| refusal(&status.for_client(version)))
     }
 
-    /// Parses the method and metadata of a call, and identifies its client.
-    async fn parse_call(
+    fn parse_method(&self, path: &str) -> Result<RpcMethod, Status> {
+        match (self.audience, path) {
+            (Audience::Metrics, _) => {
+                Err(unimplemented("this port serves only metrics and health"))
+            }
+            (Audience::Http, _) => {
+                Err(unimplemented("this port serves only HTTP: use -listen-client-urls"))
+            }
+            (_, health::WATCH_PATH) => Ok(RpcMethod::HealthCheck),
+            (_, path) => RpcMethod::of_grpc(path),
+        }
+    }
+
+    /// Parses the metadata of a call, and identifies its client.
+    async fn parse_metadata(
         &self,
-        path: &str,
+        method: RpcMethod,
         headers: &GrpcHeaders<'_>,
         body: &RequestBody,
         caller: &ConnectInfo,
-        audience: Audience,
-    ) -> Result<(RpcMethod, CallMetadata), Status> {
-        if audience == Audience::Metrics {
-            return Err(unimplemented("this port serves only metrics and health"));
-        }
-        if audience == Audience::Http {
-            return Err(unimplemented("this port serves only HTTP: use -listen-client-urls"));
-        }
-        let method = match path {
-            health::WATCH_PATH => RpcMethod::HealthCheck,
-            path => RpcMethod::of_grpc(path)?,
-        };
+        patience: Patience,
+    ) -> Result<CallMetadata, Status> {
         let deadline = self.parse_deadline(headers.timeout())?;
         let common_name = common_name(caller).filter(|_| !headers.is_proxied());
         let credentials = Credentials {
@@ -155,12 +140,12 @@ impl<P: Platform> ClientPort<P> {
             v2: V2Credentials { authorization: headers.authorization(), common_name },
         };
         let metadata = self
-            .call_metadata(method, caller.address, credentials, body.account(), deadline)
+            .call_metadata(method, caller.address, credentials, body.account(), patience, deadline)
             .await?;
         if metadata.is_anonymous {
             body.move_to(&metadata.account)?;
         }
-        Ok((method, CallMetadata { needs_leader: headers.needs_leader(), ..metadata }))
+        Ok(CallMetadata { needs_leader: headers.needs_leader(), ..metadata })
     }
 
     async fn grpc_stream(

@@ -4,6 +4,7 @@ use hyper::HeaderMap;
 use hyper::header::HeaderValue;
 use quorate_core::api::v3::client_version::ClientApiVersion;
 use quorate_core::api::v3::{forward, gzip, timeout};
+use quorate_core::internal::{PREFER_NO_WAIT, Patience};
 
 /// The first value of each header.
 #[derive(Default)]
@@ -11,6 +12,7 @@ pub(super) struct GrpcHeaders<'a> {
     authorization: Option<&'a HeaderValue>,
     client_version: Option<&'a HeaderValue>,
     encoding: Option<&'a HeaderValue>,
+    prefer: Option<&'a HeaderValue>,
     proxy: Option<&'a HeaderValue>,
     require_leader: Option<&'a HeaderValue>,
     timeout: Option<&'a HeaderValue>,
@@ -18,7 +20,7 @@ pub(super) struct GrpcHeaders<'a> {
 }
 
 impl<'a> GrpcHeaders<'a> {
-    /// Finds all of them in one pass. Seven lookups by hash took 4 % of the instructions of a read.
+    /// Finds all of them in one pass. A lookup by hash for each took 4 % of the instructions of a read.
     pub(super) fn new(headers: &'a HeaderMap) -> Self {
         let mut found = Self::default();
         for (name, value) in headers {
@@ -30,6 +32,7 @@ impl<'a> GrpcHeaders<'a> {
                 "hasleader" => &mut found.require_leader,
                 timeout::HEADER => &mut found.timeout,
                 "token" => &mut found.token,
+                name if name == PREFER_NO_WAIT.0 => &mut found.prefer,
                 _ => continue,
             };
             field.get_or_insert(value);
@@ -56,6 +59,12 @@ impl<'a> GrpcHeaders<'a> {
     /// Whether the client wants an error if there is no leader.
     pub(super) fn needs_leader(&self) -> bool {
         self.require_leader.is_some_and(|value| value == "true")
+    }
+
+    /// `ignores_handshake` says whether the client has called before its handshake was complete.
+    pub(super) fn patience(&self, ignores_handshake: bool) -> Patience {
+        let usual = if ignores_handshake { Patience::UntilTimeout } else { Patience::UntilGoAway };
+        usual.unless_asked(self.prefer.map(ascii), self.is_proxied())
     }
 
     pub(super) fn timeout(&self) -> Option<&'a str> {

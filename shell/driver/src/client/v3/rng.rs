@@ -23,7 +23,7 @@ impl IdRng {
     }
 
     /// Returns the next number of the SplitMix64 sequence.
-    pub(super) fn next_u64(&self) -> u64 {
+    pub(in crate::client) fn next_u64(&self) -> u64 {
         const GAMMA: u64 = 0x9e37_79b9_7f4a_7c15;
         let mut mixed = self.state.fetch_add(GAMMA, Ordering::Relaxed).wrapping_add(GAMMA);
         mixed = (mixed ^ (mixed >> 30)).wrapping_mul(0xbf58_476d_1ce4_e5b9);

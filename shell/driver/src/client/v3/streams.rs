@@ -3,6 +3,7 @@
 use std::pin::Pin;
 use std::sync::Arc;
 use std::task::{Context, Poll};
+use std::time::Duration;
 
 use quorate_core::api::v3::admission::check_in_service;
 use quorate_core::api::v3::caller::StreamGuard;
@@ -17,6 +18,10 @@ use crate::client::ClientPort;
 use crate::platform::Platform;
 use crate::published::{KeyListener, PublishedView};
 
+/// How long a new stream of renewals stays open in a drain. Go's `KeepAliveOnce` fails for good if its
+/// stream ends before it has sent the request.
+const FIRST_RENEWAL_TIMEOUT: Duration = Duration::from_millis(500);
+
 /// Resolves when a stream must be closed: at a drain, after too long without a leader, or when
 /// this member goes out of service.
 pub(super) struct StreamCloser(Pin<Box<dyn Future<Output = Status> + Send>>);
@@ -29,7 +34,7 @@ impl StreamCloser {
     ) -> Self {
         // These streams end by themselves, and no client resumes them, so a drain lets them finish.
         let is_finite = matches!(method, RpcMethod::RangeStream | RpcMethod::Snapshot);
-        let port = port.clone();
+        let (port, opened_at) = (port.clone(), port.platform.mono());
         Self(Box::pin(async move {
             let timeout = port.shared.options.v3.without_leader;
             let published = &port.shared.published;
@@ -40,6 +45,10 @@ impl StreamCloser {
                 biased;
                 () = port.tasks.draining() => RpcError::Stopped.into(),
                 view = published.wait_for(must_close) => {
+                    let age = port.platform.mono().since(opened_at);
+                    if method == RpcMethod::LeaseKeepAlive && age < FIRST_RENEWAL_TIMEOUT {
+                        port.platform.sleep(FIRST_RENEWAL_TIMEOUT - age).await;
+                    }
                     check_in_service(&view).err().unwrap_or_else(|| RpcError::Stopped.into())
                 }
                 () = published.wait_leaderless(&port.platform, timeout), if needs_leader => {

@@ -94,9 +94,10 @@ impl<P: Platform> ClientPort<P> {
         let needs = CallNeeds::v3(request.method(), is_local, metadata.needs_leader);
         if !self.can_serve(needs) {
             trace.stamp(RequestRecord::begin_wait);
-            self.await_v3(needs, metadata.deadline).await?;
+            self.await_v3(needs, metadata.patience, metadata.deadline).await?;
             trace.stamp(RequestRecord::end_wait);
         }
+        metadata.begin()?;
         if request.method() == RpcMethod::Defragment {
             let compacted = self.with_view(|view| view.keys.compacted())?;
             let published = &self.shared.published;

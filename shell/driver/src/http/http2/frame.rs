@@ -1,4 +1,4 @@
-//! The HTTP/2 frame format (RFC 9113, 4.1), for the adapters that inspect h2's input.
+//! The HTTP/2 frame format (RFC 9113, 4.1), for the adapters around h2.
 
 /// Length of the connection preface, which precedes the first frame.
 pub(super) const PREFACE_LEN: usize = 24;
@@ -6,6 +6,8 @@ pub(super) const FRAME_HEADER_LEN: usize = 9;
 
 // Frame types.
 pub(super) const HEADERS: u8 = 1;
+pub(super) const PING: u8 = 6;
+pub(super) const GOAWAY: u8 = 7;
 pub(super) const CONTINUATION: u8 = 9;
 
 // Flags of those frames.

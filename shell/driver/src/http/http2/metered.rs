@@ -29,6 +29,8 @@ pub(super) struct Traffic {
     /// Whether the last write was blocked.
     pub(super) is_blocked: bool,
     pub(super) is_paused: bool,
+    /// See [`Meter::linger`].
+    lingers: bool,
 }
 
 /// Reports the traffic of a [`MeteredStream`].
@@ -39,6 +41,14 @@ impl Meter {
     /// While reads are paused, they are pending, and no input wakes the task.
     pub(super) fn pause_reads(&self, is_paused: bool) {
         lock(&self.0).is_paused = is_paused;
+    }
+
+    /// Makes the shutdown of the stream wait until the client has closed too.
+    ///
+    /// A client sends window updates while it reads. A closed socket would respond to them with a reset,
+    /// which discards the end of a backup that is still in the buffers.
+    pub(super) fn linger(&self) {
+        lock(&self.0).lingers = true;
     }
 
     /// Returns the traffic and resets its counters.
@@ -55,6 +65,7 @@ pub(super) struct MeteredStream<S> {
     frame: FramePosition,
     /// Whether anything was written since the last flush. h2 flushes whenever it is polled.
     is_dirty: bool,
+    is_shut_down: bool,
 }
 
 /// The position in the sequence of frames.
@@ -105,7 +116,7 @@ impl<S> MeteredStream<S> {
         let mut frame =
             FramePosition { remaining: PREFACE_LEN, header: [0; FRAME_HEADER_LEN], filled: 0 };
         frame.advance(buffered, &mut lock(&meter.0));
-        (Self { stream, meter: meter.clone(), frame, is_dirty: false }, meter)
+        (Self { stream, meter: meter.clone(), frame, is_dirty: false, is_shut_down: false }, meter)
     }
 
     fn record(&mut self, written: Poll<io::Result<usize>>) -> Poll<io::Result<usize>> {
@@ -143,7 +154,7 @@ impl<S: AsyncRead + Unpin> AsyncRead for MeteredStream<S> {
     }
 }
 
-impl<S: AsyncWrite + Unpin> AsyncWrite for MeteredStream<S> {
+impl<S: AsyncRead + AsyncWrite + Unpin> AsyncWrite for MeteredStream<S> {
     fn poll_write(
         mut self: Pin<&mut Self>,
         cx: &mut Context<'_>,
@@ -177,7 +188,19 @@ impl<S: AsyncWrite + Unpin> AsyncWrite for MeteredStream<S> {
     }
 
     fn poll_shutdown(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
-        Pin::new(&mut self.stream).poll_shutdown(cx)
+        if !self.is_shut_down {
+            ready!(Pin::new(&mut self.stream).poll_shutdown(cx))?;
+            self.is_shut_down = true;
+        }
+        while lock(&self.meter.0).lingers {
+            let mut discarded = [0; 1024];
+            let mut buffer = ReadBuf::new(&mut discarded);
+            ready!(self.as_mut().poll_read(cx, &mut buffer))?;
+            if buffer.filled().is_empty() {
+                break;
+            }
+        }
+        Poll::Ready(Ok(()))
     }
 }
 

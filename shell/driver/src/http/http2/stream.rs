@@ -17,7 +17,7 @@ use tracing::debug;
 
 use super::outgoing::{Backlog, BufferMemory, ReservedChunk};
 use super::tasks::StreamFuture;
-use super::{Http2Request, RefusedStream, RequestBody, ResponseBody, non_grpc};
+use super::{Http2Request, RequestBody, ResponseBody, non_grpc};
 use crate::http::stall::StallTimer;
 use crate::http::{BodyError, BodyStream, ConnectionState, Server, Service};
 use crate::platform::{ConnectInfo, Platform};
@@ -108,13 +108,18 @@ async fn serve<P: Platform, S: Service>(
     mut respond: SendResponse<ReservedChunk>,
 ) -> Result<(), BodyError> {
     let request = call.body().clone();
+    let id = respond.stream_id().as_u32();
     let response = {
         let mut responding = pin!(async {
             if is_grpc {
-                server.service.handle_grpc(call, caller, state).await
-            } else {
-                Box::pin(non_grpc::handle(server, call, caller)).await
+                if let Some(response) = server.service.handle_grpc(call, id, caller, state).await {
+                    return Some(response);
+                }
+            } else if state.go_away.begin(id) {
+                return Some(Box::pin(non_grpc::handle(server, call, caller)).await);
             }
+            state.go_away.written().await;
+            None
         });
         poll_fn(|cx| {
             if let Poll::Ready(response) = responding.as_mut().poll(cx) {
@@ -128,10 +133,10 @@ async fn serve<P: Platform, S: Service>(
         })
         .await?
     };
-    if response.extensions().get::<RefusedStream>().is_some() {
+    let Some(response) = response else {
         respond.send_reset(Reason::REFUSED_STREAM);
         return Ok(());
-    }
+    };
     let (head, body) = response.into_parts();
     let is_empty = matches!(&body, ResponseBody::Full(data, None) if data.is_empty());
     let stream = respond.send_response(Response::from_parts(head, ()), is_empty)?;

@@ -183,6 +183,7 @@ impl WorldState {
         {
             let has_status = matches!(failure, RpcFailure::Status(_));
             self.stats.not_serving += u64::from(has_status && unserved == Unserved::Refused);
+            self.stats.sent_away += u64::from(*failure == RpcFailure::SentAway);
             let describe =
                 || format!("{failure:?} by {:?} for {}", pending.protocol, brief(&pending.op));
             self.check_unserved(pending.start.host, pending.called, unserved, describe);
@@ -221,7 +222,7 @@ impl WorldState {
         let not_understood = |detail| Violation::safety("understood", start.host, detail);
         let mut responses = match result {
             Ok(responses) => outcome::merge_batches(responses),
-            Err(RpcFailure::Unsent) => return Ok(Outcome::Refused(None)),
+            Err(RpcFailure::Unsent | RpcFailure::SentAway) => return Ok(Outcome::Refused(None)),
             Err(RpcFailure::Lost) => return Ok(Outcome::Unknown),
             Err(RpcFailure::Status(status)) => return Ok(status::outcome(op, status)),
             Err(RpcFailure::Malformed(cause)) => {

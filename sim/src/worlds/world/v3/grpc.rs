@@ -4,9 +4,11 @@ use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use quorate_core::api::v3::{RpcMethod, RpcRequest, RpcResponse};
+use quorate_core::internal::PREFER_NO_WAIT;
 use quorate_shell::grpc_client::{
     ChannelOptions, GrpcChannel, GrpcError, MessageReceiver, MessageSender,
 };
+use quorate_shell::internal::await_handshake;
 
 use super::super::http::{CONNECT_TIMEOUT, client_endpoint};
 use super::super::platform::SimPlatform;
@@ -25,12 +27,33 @@ const PROTOCOL_ERRORS: [&str; 7] = [
     "header compression",
 ];
 
+/// How a client uses a new connection. `tests/failover/` shows this for the real ones.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Library {
+    /// gRPC for Go, C and Node.js waits for the handshake, and repeats a call that a GOAWAY excludes.
+    Grpc,
+    /// tonic calls at once.
+    Tonic,
+    /// Quorate's client and proxies ping first, and ask for a refusal.
+    Quorate,
+}
+
+/// New connections take these in turn.
+const LIBRARIES: [Library; 5] =
+    [Library::Grpc, Library::Tonic, Library::Grpc, Library::Quorate, Library::Grpc];
+
+#[derive(Default)]
+struct Connections {
+    by_host: BTreeMap<usize, (GrpcChannel, Library)>,
+    attempts: usize,
+}
+
 /// The connections that all clients share, one to each member.
 #[derive(Clone)]
 pub(super) struct Channels {
     platform: SimPlatform,
     options: ChannelOptions,
-    open: Arc<Mutex<BTreeMap<usize, GrpcChannel>>>,
+    open: Arc<Mutex<Connections>>,
 }
 
 /// Both directions of a call.
@@ -56,27 +79,46 @@ impl Channels {
         method: RpcMethod,
     ) -> Result<GrpcStream, RpcFailure> {
         let headers = options.headers();
-        let metadata: Vec<_> = headers.iter().map(|(name, value)| (*name, &**value)).collect();
-        let stream = |(sender, receiver)| GrpcStream { method, sender: Some(sender), receiver };
-        let known = self.lock().get(&options.host).cloned();
-        if let Some(channel) = known
-            && let Ok(call) = channel.call(method.path(), &metadata).await
+        let call = async |(channel, library): (GrpcChannel, Library)| {
+            let mut metadata: Vec<_> =
+                headers.iter().map(|(name, value)| (*name, &**value)).collect();
+            if library == Library::Quorate {
+                metadata.push(PREFER_NO_WAIT);
+            }
+            let (sender, receiver) = channel.call(method.path(), &metadata).await.ok()?;
+            Some(GrpcStream { method, sender: Some(sender), receiver })
+        };
+        let known = self.lock().by_host.get(&options.host).cloned();
+        if let Some(connection) = known
+            && let Some(stream) = call(connection).await
         {
-            return Ok(stream(call));
+            return Ok(stream);
         }
-        let to = client_endpoint(host_name(options.host));
-        let connected = GrpcChannel::connect(&self.platform, &to, &self.options).await;
-        let channel = connected.map_err(|_| RpcFailure::Unsent)?;
-        self.lock().insert(options.host, channel.clone());
-        channel.call(method.path(), &metadata).await.map(stream).map_err(|_| RpcFailure::Unsent)
+        let connection = self.connect(options.host).await.ok_or(RpcFailure::Unsent)?;
+        call(connection).await.ok_or(RpcFailure::Unsent)
+    }
+
+    async fn connect(&self, host: usize) -> Option<(GrpcChannel, Library)> {
+        self.lock().attempts += 1;
+        let library = LIBRARIES[self.lock().attempts % LIBRARIES.len()];
+        let mut options = self.options.clone();
+        match library {
+            Library::Grpc => await_handshake(&mut options),
+            Library::Tonic => {}
+            Library::Quorate => options.confirms = true,
+        }
+        let to = client_endpoint(host_name(host));
+        let channel = GrpcChannel::connect(&self.platform, &to, &options).await.ok()?;
+        self.lock().by_host.insert(host, (channel.clone(), library));
+        Some((channel, library))
     }
 
     /// Stops using the connection to a host, which may be half-open. Its calls continue.
     pub(super) fn forget(&self, host: usize) {
-        self.lock().remove(&host);
+        self.lock().by_host.remove(&host);
     }
 
-    fn lock(&self) -> MutexGuard<'_, BTreeMap<usize, GrpcChannel>> {
+    fn lock(&self) -> MutexGuard<'_, Connections> {
         self.open.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
@@ -107,6 +149,7 @@ impl GrpcStream {
 
 fn failure(method: RpcMethod, error: GrpcError) -> RpcFailure {
     match error {
+        GrpcError::Unsent(cause) if cause.contains(status::NOT_SERVING) => RpcFailure::SentAway,
         GrpcError::Unsent(_) => RpcFailure::Unsent,
         GrpcError::Status { code, message } => status::parse(method, code.into(), &message),
         GrpcError::Broken(cause) if PROTOCOL_ERRORS.iter().any(|part| cause.contains(part)) => {

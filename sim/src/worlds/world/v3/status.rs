@@ -14,7 +14,7 @@ const DAMAGED_VALUE: &str =
     "etcdserver: a value is damaged on this member; retry, or use another member";
 
 /// The start of the error of a member that is starting or draining. The cause follows.
-const NOT_SERVING: &str = "etcdserver: not serving: ";
+pub(super) const NOT_SERVING: &str = "etcdserver: not serving: ";
 
 /// The errors of a member that cannot write to its disk.
 fn disk_errors() -> [Status; 2] {
@@ -81,7 +81,7 @@ pub(super) fn unserved(op: &V3Op, failure: &RpcFailure, outcome: &Outcome) -> Op
         (RpcFailure::Status(status), ..) if is_unapplied_call(status.message.as_bytes()) => {
             Some(Unserved::Refused)
         }
-        (RpcFailure::Unsent, ..) => Some(Unserved::Refused),
+        (RpcFailure::Unsent | RpcFailure::SentAway, ..) => Some(Unserved::Refused),
         _ => Some(Unserved::Failed),
     }
 }
@@ -110,6 +110,8 @@ fn refusal(error: RpcError) -> Outcome {
 pub(super) enum RpcFailure {
     /// The member has not seen the call.
     Unsent,
+    /// A starting member has excluded the call with a GOAWAY, so it must never take effect.
+    SentAway,
     /// The connection broke, or the client gave up. The call may have taken effect.
     Lost,
     /// The member ended the call with a known error.

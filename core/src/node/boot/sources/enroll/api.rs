@@ -238,7 +238,7 @@ impl From<GrpcFailure> for ApiError {
 
 /// Builds a GET request, with the credentials in the endpoint's URL.
 pub(super) fn get(endpoint: &Url, path: &str) -> Call {
-    let mut call = Call::get(endpoint.join(path), TlsRole::Client, TIMEOUT);
+    let mut call = Call::get(endpoint.join(path), TlsRole::Client, TIMEOUT).without_wait();
     call.headers.extend(credentials(endpoint).map(|value| ("Authorization".into(), value)));
     call
 }

@@ -4,7 +4,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::base::fitness::Impairment;
 use crate::base::note::Note;
-use crate::base::phase::{Phase, STALL_TIMEOUT, StallTimer};
+use crate::base::phase::{OutageEvidence, Phase, StallTimer};
 use crate::base::time::Instant;
 use crate::config::Config;
 use crate::interface::View;
@@ -14,6 +14,7 @@ use crate::node::replica::context::Context;
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub(crate) struct StartProgress {
     timer: StallTimer,
+    pub(crate) outage: OutageEvidence,
     /// The last index and the applied index, while the member was catching up.
     indexes: (u64, u64),
     is_announced: bool,
@@ -22,10 +23,11 @@ pub(crate) struct StartProgress {
 impl StartProgress {
     pub(super) fn new(config: &Config, now: Instant) -> Self {
         let timer = StallTimer::new(now, config.peer_slack());
-        Self { timer, indexes: (0, 0), is_announced: false }
+        Self { timer, outage: OutageEvidence::None, indexes: (0, 0), is_announced: false }
     }
 
-    pub(crate) fn advance(&mut self, cx: &Context) {
+    /// `are_peers_idle` says whether the peers have shown that no majority can be running.
+    pub(crate) fn advance(&mut self, cx: &Context, are_peers_idle: bool) {
         // A learner that has caught up keeps applying entries, even if it can never be promoted.
         let indexes = (cx.raft.log().last().index, cx.raft.applied_index());
         let is_catching_up = !cx.ready && core::mem::replace(&mut self.indexes, indexes) != indexes;
@@ -35,21 +37,24 @@ impl StartProgress {
             || cx.raft.leads()
             || cx.expects_election();
         self.timer.advance(cx.now, has_progressed, cx.fitness.has(Impairment::ClusterNotStarted));
+        if cx.ready && !cx.fitness.phase().is_starting() {
+            self.outage = OutageEvidence::None;
+        } else {
+            // No other member can commit a write without this one if it leads, or has the only vote.
+            let is_outage = are_peers_idle || cx.raft.leads() || cx.is_only_voter();
+            self.outage.advance(cx.now, is_outage, cx.config.peer_slack());
+        }
     }
 
     pub(crate) const fn is_stalled(&self) -> bool {
         self.timer.is_stalled()
     }
 
-    /// This needs no timer, because the leader's heartbeats wake the member.
-    pub(crate) fn is_long_catch_up(cx: &Context) -> bool {
-        let follows = !cx.ready && cx.raft.leader().is_some() && !cx.raft.leads();
-        // A member that has only just found its leader may need no more than a round trip.
-        follows && cx.now >= cx.leadership.since() + STALL_TIMEOUT
-    }
-
     pub(crate) fn deadline(&self, cx: &Context) -> Option<Instant> {
-        self.timer.deadline().filter(|_| cx.fitness.phase().is_starting())
+        if !cx.fitness.phase().is_starting() {
+            return None;
+        }
+        self.timer.deadline().into_iter().chain(self.outage.deadline()).min()
     }
 
     /// Logs that the member is ready, if a published `view` is the first to serve. A member that has

@@ -6,7 +6,8 @@
 //! 3. The member exits when the last connection has closed, and the last request has its response.
 //!
 //! The member takes part in Raft throughout, because its clients' writes need that. A client or a
-//! peer may never respond, so the drain ends after an election timeout in any case.
+//! peer may never respond. So the handover ends after an election timeout in any case, and the drain
+//! after the request timeout, as in etcd.
 
 use serde::{Deserialize, Serialize};
 
@@ -43,7 +44,9 @@ impl StopState {
     pub(crate) fn deadline(&self, cx: &Context) -> Option<Instant> {
         let (since, timeout) = (self.since?, cx.config.election_timeout);
         let closing = (!self.is_port_closing).then(|| since + timeout / 2);
-        let times = [closing, Some(since + timeout), self.removed_at.map(|at| at + REMOVAL_GRACE)];
+        let handover = self.is_handing_over.then(|| since + timeout);
+        let grace = self.removed_at.map(|at| at + REMOVAL_GRACE);
+        let times = [closing, handover, grace, Some(since + cx.request_timeout())];
         times.into_iter().flatten().filter(|at| *at > cx.now).min()
     }
 
@@ -63,10 +66,10 @@ impl StopState {
         // Members that stop together would pass the leadership round, so each hands over only once.
         let term = cx.raft.term();
         self.is_handing_over = cx.raft.leads()
+            && cx.now < since + cx.config.election_timeout
             && *self.led_term.get_or_insert(term) == term
             && cx.raft.transfer(cx.now);
         let is_busy = self.is_handing_over || oldest_write.is_some_and(|at| at <= since);
-        // The calls of the last connections need the other half.
         self.is_port_closing |= !is_busy || cx.now >= since + cx.config.election_timeout / 2;
     }
 
@@ -79,9 +82,10 @@ impl StopState {
         if planted!(ExitWithoutDrain) && !self.is_handing_over {
             return true;
         }
-        // A member that has not caught up has accepted nothing that it could finish.
-        let is_serving = cx.ready && (self.is_port_open || has_clients);
-        !self.is_handing_over && !is_serving || cx.now >= since + cx.config.election_timeout
+        // The port is open until its last connection has closed. A member that has not caught up has
+        // accepted nothing that it could finish, except for the backup of a survivor.
+        let is_serving = (cx.ready || cx.is_survivor()) && (self.is_port_open || has_clients);
+        !self.is_handing_over && !is_serving || cx.now >= since + cx.request_timeout()
     }
 
     pub(crate) const fn exit(&self) -> Exit {
