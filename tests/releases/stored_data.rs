@@ -100,6 +100,17 @@ fn data_of_0_7_5_opens() {
     assert_opens("0.7.5");
 }
 
+/// The log of this directory has a torn tail, and its marker.
+#[test]
+fn data_of_1df000a_opens() {
+    assert_opens("1df000a");
+}
+
+#[test]
+fn data_of_0_8_0_opens() {
+    assert_opens("0.8.0");
+}
+
 fn assert_opens(release: &str) {
     let mut restarted = Cluster::new(1);
     let files = restarted.dir().to_owned();

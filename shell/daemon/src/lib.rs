@@ -45,7 +45,12 @@ use flags::{Command, CommandLine};
 use quorate_core::base::error::Refusal;
 use quorate_ctl::ProgramName;
 
-#[cfg(not(any(feature = "aws-lc-rs", feature = "ring")))]
+#[cfg(not(any(
+    feature = "aws-lc-rs",
+    feature = "ring",
+    target_arch = "x86_64",
+    target_arch = "aarch64"
+)))]
 compile_error!("enable the feature `aws-lc-rs` or `ring` of quorate, as for rustls");
 
 /// Runs the binary. It takes over the whole process, so it is no part of the API.
