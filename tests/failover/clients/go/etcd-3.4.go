@@ -1,0 +1,9 @@
+// Selects the client of etcd 3.4. Each release has its own import path.
+package main
+
+import clientv3 "go.etcd.io/etcd/clientv3"
+
+type client = clientv3.Client
+type config = clientv3.Config
+
+var connect = clientv3.New
