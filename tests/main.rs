@@ -41,6 +41,16 @@ mod discovery {
     mod v3;
 }
 
+/// Real clients and balancers while a member does not serve, compared with etcd.
+mod failover {
+    mod balancer;
+    mod cells;
+    mod load;
+    mod program;
+    mod servers;
+    mod table;
+}
+
 /// The documentation.
 mod manual {
     mod decision_table;

@@ -31,8 +31,12 @@ const PEERS: &[&str] = &[
     "python3-etcd3gw",
     "root",
     "systemd-analyze",
+    "the clients",
     "zsh",
 ];
+
+/// The peers that only `.ci/release` installs, because they take minutes to build.
+const RELEASE_PEERS: &[&str] = &["the compiled clients"];
 
 /// The requirements that a test meets by raising its own limits.
 const LIMITS: &[&str] = &["11000 open files"];
@@ -72,7 +76,8 @@ fn gate_has_a_test_for_each_peer_and_topic() {
         // The harness would accept a name that matches nothing.
         let needs = ignored.get(test).unwrap_or_else(|| panic!("{test} is not an ignored test"));
         for need in needs {
-            assert!(!MISSING.contains(need), "{test} needs {need}, which the gate lacks");
+            let is_missing = MISSING.contains(need) || RELEASE_PEERS.contains(need);
+            assert!(!is_missing, "{test} needs {need}, which the gate lacks");
             peers.remove(need);
         }
         topics.remove(folder_of(test));
@@ -106,7 +111,7 @@ fn requirements(test: &str, reason: &str) -> Vec<&'static str> {
     let Some(needs) = reason.strip_prefix("needs ") else {
         panic!("the reason of {test} must be `slow` or `needs …`");
     };
-    let known = [PEERS, LIMITS, MISSING].concat();
+    let known = [PEERS, RELEASE_PEERS, LIMITS, MISSING].concat();
     let find = |need| {
         let found = known.iter().find(|known| **known == need);
         *found.unwrap_or_else(|| panic!("{test} has the unknown requirement {need}"))
