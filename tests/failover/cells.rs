@@ -107,9 +107,15 @@ impl Cell {
 
     /// Whether Quorate has more such calls than etcd, beyond noise.
     pub(super) fn has_more(&self, is_counted: impl Fn(&Call) -> bool) -> bool {
-        let [quorate, etcd] =
-            self.calls.each_ref().map(|calls| calls.iter().filter(|it| is_counted(it)).count());
-        exceeds_noise(quorate, etcd)
+        let [quorate, etcd] = &self.calls;
+        let only_in = |these: &[Call], those: &[Call]| {
+            these
+                .iter()
+                .zip(those)
+                .filter(|(this, that)| is_counted(this) && !is_counted(that))
+                .count()
+        };
+        exceeds_noise(only_in(quorate, etcd), only_in(etcd, quorate))
     }
 
     /// Lists the distinct errors of each server, with their number and their times.
@@ -140,8 +146,9 @@ impl Cell {
     }
 }
 
-/// A sign test. If the servers are equally good, each bad call is as likely to be Quorate's as etcd's.
-/// The variance of the difference is then the sum, and two standard deviations count as noise.
+/// McNemar's test, on the pairs of simultaneous calls in which only one server did badly. If the servers
+/// are equally good, each is as likely to be that one. The variance of the difference is then the sum,
+/// and two standard deviations count as noise.
 fn exceeds_noise(quorate: usize, etcd: usize) -> bool {
     quorate.saturating_sub(etcd).pow(2) > 4 * (quorate + etcd)
 }

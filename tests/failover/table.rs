@@ -2,6 +2,9 @@
 //!
 //! `docs/generated/clients.md` explains the table. `--nocapture` shows it with the errors of each
 //! cell, and `QUORATE_REWRITE=1` writes it to that page. `QUORATE_FAILOVER_RUNS=1` gives a quick result.
+//!
+//! The whole table overloads unoptimized members. `QUORATE_FAILOVER_CLIENTS='Go 3.4|nginx'` selects
+//! rows by a part of their names.
 
 use std::path::Path;
 use std::process::Command;
@@ -65,9 +68,13 @@ fn grpcio_patroni_and_haproxy_leave_a_member_that_is_cut_off() {
 }
 
 fn check_table(situation: Situation) {
+    let filter = env::var("QUORATE_FAILOVER_CLIENTS").unwrap_or_default();
+    let mut clients = CLIENTS.to_vec();
+    clients.retain(|client| filter.split('|').any(|part| client.name.contains(part)));
+    assert!(!clients.is_empty(), "no client is named {filter}");
     let mut should_write = env::var_os("QUORATE_REWRITE").is_some();
     let run = || {
-        let cells = measure(situation, CLIENTS, USAGES);
+        let cells = measure(situation, &clients, USAGES);
         // The page gets the first run, because the last one is selected for being good.
         if std::mem::take(&mut should_write) {
             assert_generated(PAGE, &format!("{situation:?}"), &render(&cells));

@@ -49,11 +49,13 @@ class HttpClient:
 class SortedDiscovery:
     """Patroni asks the members for the member list in hash order, which would favor one of the two clusters.
 
-    Sorting selects the worst order for both: the affected member is first.
+    So a new client asks the affected member first, and a client that has failed over asks it last. If both asked it first,
+    three timeouts would use up the deadline with either server.
     """
 
     def _get_machines_list(self, machines_cache):
-        return super()._get_machines_list(sorted(machines_cache))
+        is_started = bool(self._machines_cache)
+        return super()._get_machines_list(sorted(machines_cache, reverse=is_started))
 
 
 class PatroniClient:
