@@ -5,6 +5,7 @@ use std::collections::btree_map::Entry;
 use std::sync::Arc;
 
 use quorate_core::base::id::MemberId;
+use quorate_core::base::time::{Duration, Instant};
 use quorate_core::base::url::Url;
 use quorate_core::interface::{LinkEvent, Peer};
 use quorate_core::peer::etcd_transfer::OutgoingSnapshot;
@@ -25,12 +26,23 @@ use crate::watch_channel::{WatchSender, watch_channel};
 /// A snapshot is sent to a peer only after the previous one was delivered or has failed.
 const SNAPSHOT_QUEUE_LEN: usize = 1;
 
+/// A member that has sent nothing for this long was probably paused. Its peers close their streams
+/// after 5 s of silence.
+const MIN_PAUSE: Duration = Duration::from_secs(4);
+
+/// How long a resumed member may need to find those streams closed, and the dials that its peers have
+/// given up meanwhile.
+const STALE_STREAM_TIME: Duration = Duration::from_secs(1);
+
 /// The links to all peers.
 pub(crate) struct Links<P: Platform> {
     context: PeerContext<P>,
     registry: Arc<StreamRegistry>,
     links: BTreeMap<MemberId, Link>,
     unknown_peers: BTreeMap<MemberId, UnknownPeer>,
+    last_sent: Option<Instant>,
+    /// When the last pause has ended.
+    resumed_at: Option<Instant>,
 }
 
 /// A cluster member that is not in this member's log yet, and so has only a pipeline. A new member
@@ -61,6 +73,8 @@ impl<P: Platform> Links<P> {
             registry: Arc::default(),
             links: BTreeMap::new(),
             unknown_peers: BTreeMap::new(),
+            last_sent: None,
+            resumed_at: None,
         }
     }
 
@@ -71,7 +85,7 @@ impl<P: Platform> Links<P> {
 
     /// Opens and closes links so that they match `peers`.
     pub(crate) fn set_peers(&mut self, peers: Vec<Peer>) {
-        let Self { context, registry, links, unknown_peers } = self;
+        let Self { context, registry, links, unknown_peers, .. } = self;
         registry.clear_unknown();
         unknown_peers.clear();
         let keep: BTreeMap<MemberId, Vec<Url>> =
@@ -98,10 +112,24 @@ impl<P: Platform> Links<P> {
     /// Queues a message on the best available channel. If it is dropped instead, returns the event
     /// that reports the loss to the node.
     pub(crate) fn send(&mut self, message: Message) -> Result<(), LinkEvent> {
+        let may_be_stale = self.may_have_stale_streams();
         match self.links.get(&message.to) {
+            // Raft repeats all other messages, but a lost proposal fails its write.
+            Some(link) if may_be_stale && matches!(message.body, Body::Propose { .. }) => {
+                link.pipeline.try_send(message).or_else(|full| link.send(full.into_inner()))
+            }
             Some(link) => link.send(message),
             None => self.send_to_unknown(message),
         }
+    }
+
+    /// Records that a message is being sent, and returns whether a pause has just ended.
+    fn may_have_stale_streams(&mut self) -> bool {
+        let now = self.context.platform.mono();
+        if self.last_sent.replace(now).is_some_and(|last| now.since(last) >= MIN_PAUSE) {
+            self.resumed_at = Some(now);
+        }
+        self.resumed_at.is_some_and(|at| now.since(at) < STALE_STREAM_TIME)
     }
 
     /// Queues a snapshot for etcd. If it is dropped instead, the node misses the reports, and retries.
