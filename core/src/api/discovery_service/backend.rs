@@ -167,7 +167,8 @@ mod tests {
             "http://a:2379/v2/keys/_etcd/registry/t?quorum=true&sorted=true&recursive=false"
         );
         let credentials = ("Authorization".into(), "Basic cm9vdDpwQHNz".into());
-        assert_eq!(call.headers, [credentials]);
+        let no_wait = || ("prefer".into(), "wait=0".into());
+        assert_eq!(call.headers, [no_wait(), credentials]);
         let wait =
             Watch { path: "/1/_etcd/registry/t".into(), recursive: true, stream: false, since: 7 };
         let call = backend.wait(1, &wait, Duration::from_secs(3));
@@ -175,7 +176,7 @@ mod tests {
             call.url,
             "https://b/v2/keys/_etcd/registry/t?wait=true&recursive=true&waitIndex=7"
         );
-        assert_eq!((call.timeout, &call.headers[..]), (Duration::from_secs(3), &[][..]));
+        assert_eq!((call.timeout, &call.headers[..]), (Duration::from_secs(3), &[no_wait()][..]));
         let config =
             ServiceConfig { public_url: "http://d".into(), token_ttl: Duration::from_secs(9) };
         let [activity, size] =

@@ -6,7 +6,8 @@
 //!   the quorum, and not before.
 //! - The leader appends nothing for an election timeout, or the target would fall behind again.
 //! - A member that is asked to stop exits as soon as it has handed over, its client port has closed,
-//!   and its requests have their responses. It waits at most an election timeout for that.
+//!   and its requests have their responses. The handover gets an election timeout, and the requests get
+//!   the request timeout.
 //! - So does a removed member, but only after a second, in which its peers can learn of the commit.
 
 use std::collections::BTreeSet;
@@ -100,13 +101,16 @@ impl LeadershipTransfer {
             _ => return Ok(()),
         };
         let since = self.stopped_at.into_iter().chain(self.removed_at).min();
-        let hands_over = since.is_some()
+        let election_timeout = process.settings.election_timeout;
+        let has_calls = || self.is_port_open || responses.is_any_due();
+        let is_survivor = || process.view.as_ref().is_some_and(|it| it.serves_local_backup());
+        let hands_over = since.is_some_and(|since| now < since + election_timeout)
             && raft.leads()
             && *self.handover_term.get_or_insert_with(|| raft.term()) == raft.term();
         let is_valid = match since {
             None => !stops,
             Some(_) if self.removed_at.is_some_and(|at| now < at + REMOVAL_GRACE) => !stops,
-            Some(since) if now >= since + process.settings.election_timeout => stops,
+            Some(since) if now >= since + Duration::from_secs(5) + election_timeout * 2 => stops,
             Some(_) if stops => {
                 let can_lead = |id: &MemberId| {
                     raft.follower_status(*id).is_some_and(|status| status.heard && status.counts)
@@ -121,7 +125,7 @@ impl LeadershipTransfer {
             }
             // The retry timer of a membership change ends only at the wake after its response.
             Some(_) if outputs.iter().any(is_change_response) => true,
-            Some(_) => hands_over || member.ready && (self.is_port_open || responses.is_any_due()),
+            Some(_) => hands_over || (member.ready || is_survivor()) && has_calls(),
         };
         let action = if stops { "exits" } else { "keeps running" };
         ensure!(process, is_valid, "{action} at {now:?}, with {self:?}");
