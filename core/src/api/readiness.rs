@@ -197,7 +197,7 @@ impl CallNeeds {
             Patience::UntilGoAway if others_may_serve => Some(Duration::ZERO),
             // A firewall that rejects connections makes running peers look stopped. So the streams,
             // which have no deadline, end after a while, and their clients resume them at any member.
-            Patience::UntilGoAway => until_deadline.or(match self.method {
+            Patience::UntilGoAway => until_deadline.or_else(|| match self.method {
                 Some(RpcMethod::LeaseKeepAlive) => Some(BRIEF_WAIT),
                 Some(method) if method.streams() != Streaming::None => Some(request_timeout),
                 _ => None,

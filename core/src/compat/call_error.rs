@@ -13,6 +13,8 @@ pub(super) fn from_message(message: String) -> CallError {
         CallError::new(CallErrorKind::Certificate, message)
     } else if message.to_ascii_lowercase().contains("connection refused") {
         CallError::new(CallErrorKind::Refused, message)
+    } else if message.contains("timed out") || message.contains("no response within") {
+        CallError::new(CallErrorKind::TimedOut, message)
     } else {
         CallError::new(CallErrorKind::Other, message)
     }

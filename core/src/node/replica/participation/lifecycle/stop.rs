@@ -84,7 +84,11 @@ impl StopState {
         }
         // The port is open until its last connection has closed. A member that has not caught up has
         // accepted nothing that it could finish, except for the backup of a survivor.
-        let is_serving = (cx.ready || cx.is_survivor()) && (self.is_port_open || has_clients);
+        let is_serving = if cx.ready {
+            self.is_port_open || has_clients
+        } else {
+            self.is_port_open && cx.is_survivor()
+        };
         !self.is_handing_over && !is_serving || cx.now >= since + cx.request_timeout()
     }
 
