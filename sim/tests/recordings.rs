@@ -8,7 +8,7 @@ use std::sync::Arc;
 
 use quorate_core::base::time::Now;
 use quorate_core::interface::View;
-use quorate_core::internal::{Input, Output};
+use quorate_core::internal::{Input, Output, Thresholds};
 use quorate_core::node::{MemberCopy, Node};
 use quorate_core::storage::dump::StateSnapshot;
 use quorate_core::tools::recording::{Recorder, Recording, RecordingHeader, Redactor, Replayer};
@@ -54,7 +54,12 @@ fn round_trip(node: &Node) -> Option<Node> {
     let state = StateSnapshot::decode(&copy.state().encode()).expect("the snapshot decodes");
     let read = MemberCopy::decode(&copy.encode(), state).expect("the copy decodes");
     assert_eq!(read.encode(), copy.encode(), "the copy round-trips");
-    Some(read.into())
+    let read = Node::from(read);
+    // An oracle reads the marks of the paths that a member has taken, and those are not encoded.
+    for threshold in Thresholds::of_node(node).marked() {
+        Thresholds::of_node(&read).mark_if(threshold, true);
+    }
+    Some(read)
 }
 
 impl NodeWrapper for CopyingWrapper {
@@ -175,7 +180,7 @@ fn assert_same_runs<W: NodeWrapper + Default + 'static>(seeds: Range<u64>) {
         let expected = WorldKind::Lockstep.run(&scenario, false);
         let mut wrapped = run_wrapped::<W>(&scenario, false);
         assert!(wrapped.violation.is_none(), "{}", FailedRun(WorldKind::Lockstep, wrapped));
-        // A copy has the thresholds of its member, but not the marks of the paths that it has taken.
+        // A copy marks the paths that it takes in thresholds of its own.
         if TypeId::of::<W>() == TypeId::of::<CopyingWrapper>() {
             wrapped.stats.paths = expected.stats.paths.clone();
         }

@@ -102,8 +102,6 @@ impl LeadershipTransfer {
         };
         let since = self.stopped_at.into_iter().chain(self.removed_at).min();
         let election_timeout = process.settings.election_timeout;
-        let has_calls = || self.is_port_open || responses.is_any_due();
-        let is_survivor = || process.view.as_ref().is_some_and(|it| it.serves_local_backup());
         let hands_over = since.is_some_and(|since| now < since + election_timeout)
             && raft.leads()
             && *self.handover_term.get_or_insert_with(|| raft.term()) == raft.term();
@@ -125,7 +123,7 @@ impl LeadershipTransfer {
             }
             // The retry timer of a membership change ends only at the wake after its response.
             Some(_) if outputs.iter().any(is_change_response) => true,
-            Some(_) => hands_over || (member.ready || is_survivor()) && has_calls(),
+            Some(_) => hands_over || self.is_port_open || member.ready && responses.is_any_due(),
         };
         let action = if stops { "exits" } else { "keeps running" };
         ensure!(process, is_valid, "{action} at {now:?}, with {self:?}");

@@ -105,7 +105,11 @@ impl WorldState {
         };
         let action =
             successors::on_exit(self, host, exit, downtime_after_stop_us.is_some(), action);
-        if let Some(healthy) = self.healthy.as_mut().filter(|_| action.removed) {
+        // A removed member may have been forced. Clients stay with it until the operator undoes that.
+        if action.removed
+            && let Some(healthy) = &mut self.healthy
+            && healthy.len() > 1
+        {
             healthy.retain(|other| *other != host);
         }
         let down_us = downtime_after_stop_us.unwrap_or_else(|| {
