@@ -183,7 +183,9 @@ impl WorldState {
         {
             let has_status = matches!(failure, RpcFailure::Status(_));
             self.stats.not_serving += u64::from(has_status && unserved == Unserved::Refused);
-            self.stats.sent_away += u64::from(*failure == RpcFailure::SentAway);
+            let view = self.hosts[pending.start.host].view();
+            let is_starting = view.is_some_and(|view| view.phase().is_starting());
+            self.stats.sent_away += u64::from(is_starting && *failure == RpcFailure::SentAway);
             let describe =
                 || format!("{failure:?} by {:?} for {}", pending.protocol, brief(&pending.op));
             self.check_unserved(pending.start.host, pending.called, unserved, describe);

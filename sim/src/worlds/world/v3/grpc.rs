@@ -149,8 +149,7 @@ impl GrpcStream {
 
 fn failure(method: RpcMethod, error: GrpcError) -> RpcFailure {
     match error {
-        GrpcError::Unsent(cause) if cause.contains(status::NOT_SERVING) => RpcFailure::SentAway,
-        GrpcError::Unsent(_) => RpcFailure::Unsent,
+        GrpcError::Unsent(_) => RpcFailure::SentAway,
         GrpcError::Status { code, message } => status::parse(method, code.into(), &message),
         GrpcError::Broken(cause) if PROTOCOL_ERRORS.iter().any(|part| cause.contains(part)) => {
             RpcFailure::Malformed(cause)

@@ -14,7 +14,7 @@ const DAMAGED_VALUE: &str =
     "etcdserver: a value is damaged on this member; retry, or use another member";
 
 /// The start of the error of a member that is starting or draining. The cause follows.
-pub(super) const NOT_SERVING: &str = "etcdserver: not serving: ";
+const NOT_SERVING: &str = "etcdserver: not serving: ";
 
 /// The errors of a member that cannot write to its disk.
 fn disk_errors() -> [Status; 2] {
@@ -110,7 +110,7 @@ fn refusal(error: RpcError) -> Outcome {
 pub(super) enum RpcFailure {
     /// The member has not seen the call.
     Unsent,
-    /// A starting member has excluded the call with a GOAWAY, so it must never take effect.
+    /// The member has excluded the call with a GOAWAY, so it must never take effect.
     SentAway,
     /// The connection broke, or the client gave up. The call may have taken effect.
     Lost,
