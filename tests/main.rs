@@ -13,6 +13,7 @@ mod bootstrap {
     mod dns;
     mod explain;
     mod identity;
+    mod resolvers;
     mod restart_messages;
     mod second_cluster;
     mod static_bootstrap;

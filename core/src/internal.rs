@@ -27,6 +27,7 @@ mod task_failure;
 mod timer;
 
 pub use crate::base::command_line::quote as shell_quote;
+pub use crate::base::dns::settings::ResolverSettings;
 pub use crate::base::failure::FailureKind;
 pub use crate::base::http::call_error::{CallError, CallErrorKind};
 pub use crate::base::links::StreamDirection;

@@ -2,6 +2,7 @@
 //!
 //! The system resolver has no API for SRV records, so Quorate sends those queries itself, with the
 //! machine's name servers and search domains. Like glibc, the parser ignores invalid lines.
+//! Like Go, and so like etcd, it also accepts indented lines and CRLF.
 
 use alloc::format;
 use alloc::string::{String, ToString as _};
@@ -56,10 +57,7 @@ impl ResolvConf {
             timeout: None,
             attempts: None,
         };
-        // A keyword must start its line, so indented lines and comments match no keyword.
-        for line in text.lines() {
-            let Some((keyword, values)) = line.split_once([' ', '\t']) else { continue };
-            let mut values = values.split_ascii_whitespace();
+        for (keyword, mut values) in directives(text) {
             match keyword {
                 "nameserver" if conf.servers.len() < MAX_SERVERS => {
                     conf.servers.extend(values.next().and_then(parse_server));
@@ -107,9 +105,16 @@ impl ResolvConf {
     }
 }
 
+/// Returns the keyword and the values of each line, without comments.
+pub(super) fn directives(text: &str) -> impl Iterator<Item = (&str, SplitAsciiWhitespace<'_>)> {
+    text.lines().filter_map(|line| {
+        let (keyword, values) =
+            line.split(['#', ';']).next()?.trim_start().split_once([' ', '\t'])?;
+        Some((keyword, values.split_ascii_whitespace()))
+    })
+}
+
 fn parse_server(text: &str) -> Option<NameServer> {
-    // A comment may follow without a space.
-    let text = text.split(['#', ';']).next().unwrap_or(text);
     let (address, zone) = match text.split_once('%') {
         Some((address, zone)) => (address, Some(zone.to_string())),
         None => (text, None),
@@ -147,7 +152,7 @@ mod tests {
     #[test]
     fn only_first_three_name_servers_are_used() {
         let text = "; by hand\nnameserver 10.0.0.1 # old\nnameserver\tfe80::1%eth0\n nameserver \
-                    10.0.0.9\nnameserver 10.0.0.2;new\nnameserver 10.0.0.3\r\n";
+                    10.0.0.2;new\nnameserver 10.0.0.3\r\n";
         assert_eq!(servers(text), ["10.0.0.1", "fe80::1%eth0", "10.0.0.2"]);
     }
 
@@ -161,6 +166,7 @@ mod tests {
         assert_eq!(search("search b.example\ndomain a.example x\n", ""), ["a.example"]);
         assert_eq!(search("search .\n", "n1.corp.example"), [""; 0]);
         assert_eq!(search("", "n1.corp.example"), ["corp.example"]);
+        assert_eq!(search("search my_site # from DHCP\r\n", ""), ["my_site"]);
         assert_eq!(search("", "n1"), [""; 0]);
     }
 

@@ -4,20 +4,26 @@
 //! cannot look up SRV records, so those queries go directly to the system's name servers. If
 //! `-discovery-srv-resolver` is set, that server gets all queries. Nothing is cached here.
 
+mod search;
 mod servers;
 #[cfg(target_env = "gnu")]
 mod static_libc;
 mod system;
-mod zoned;
 
-use std::net::{Ipv4Addr, SocketAddr};
+use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
+use std::{env, fs};
 
-use hickory_resolver::net::{NetError, NoRecords};
-use hickory_resolver::proto::op::ResponseCode;
-use hickory_resolver::proto::rr::{Name, RData, Record};
-use quorate_core::base::dns::{DnsError, DnsQuery, DnsRecords, DnsResult, SrvRecord};
+use hickory_resolver::Hosts;
+use hickory_resolver::proto::op::Query;
+use hickory_resolver::proto::rr::{Name, RecordType};
+use quorate_core::base::dns::{DnsError, DnsQuery, DnsRecords, DnsResult};
+use quorate_core::internal::ResolverSettings;
 
+use search::DomainSearch;
 use system::SystemResolver;
+
+const RESOLV_CONF: &str = "/etc/resolv.conf";
+const HOSTNAME_FILE: &str = "/proc/sys/kernel/hostname";
 
 /// The resolver of a member.
 #[derive(Clone, Debug)]
@@ -38,7 +44,13 @@ impl DnsResolver {
                 let addresses = self.lookup_host(&host, 0).await?;
                 Ok(DnsRecords::Addresses(addresses.iter().map(SocketAddr::ip).collect()))
             }
-            DnsQuery::Services(name) => self.lookup_srv(&name).await.map(DnsRecords::Services),
+            DnsQuery::Services(name) => {
+                let search = match self.configured {
+                    Some(server) => DomainSearch::at(server),
+                    None => DomainSearch::of(system_settings()),
+                };
+                search.services(&name).await.map(DnsRecords::Services)
+            }
         }
     }
 
@@ -53,19 +65,29 @@ impl DnsResolver {
             return Ok(vec![SocketAddr::new(address, port)]);
         }
         let host = to_punycode(host);
-        let found = match self.configured {
+        let with_port = |found: Vec<IpAddr>| found.into_iter().map(|ip| (ip, port).into());
+        let found: Vec<SocketAddr> = match self.configured {
             // Only the system resolver understands IPv6 zones.
             Some(server) if !host.contains('%') => {
-                let found = servers::for_server(server)?.lookup_ip(host).await;
-                let found = found.map_err(|error| failure(&error))?;
-                found.iter().map(|ip| SocketAddr::new(ip, port)).collect()
+                let mut found = static_addresses(&host);
+                if found.is_empty() {
+                    found = DomainSearch::at(server).addresses(&host).await?;
+                }
+                with_port(found).collect()
             }
             _ => match self.system.lookup(&host).await {
                 // The default URLs must work without a hosts file too (RFC 6761, section 6.3).
                 Err(_) if host.eq_ignore_ascii_case("localhost") => {
                     vec![(Ipv4Addr::LOCALHOST, port).into()]
                 }
-                found => found.map_err(DnsError::Failed)?,
+                Err(cause) => {
+                    let settings = system_settings();
+                    if !settings.is_misread_by_glibc {
+                        return Err(DnsError::Failed(cause));
+                    }
+                    with_port(DomainSearch::of(settings).addresses(&host).await?).collect()
+                }
+                Ok(found) => found,
             },
         };
         let mut addresses: Vec<SocketAddr> = Vec::new();
@@ -77,78 +99,39 @@ impl DnsResolver {
         }
         if addresses.is_empty() { Err(DnsError::Absent) } else { Ok(addresses) }
     }
-
-    /// Returns the SRV records of the first name in the search list that has any. If a query
-    /// failed, the absence of records for the other names proves nothing, so the failure is
-    /// returned.
-    async fn lookup_srv(&self, name: &str) -> Result<Vec<SrvRecord>, DnsError> {
-        let (resolvers, names) = match self.configured {
-            Some(server) => (vec![servers::for_server(server)?], vec![to_fqdn(name)]),
-            None => servers::from_resolv_conf(name)?,
-        };
-        let mut outcome = DnsError::Absent;
-        for name in names {
-            let mut result = Err(NetError::NoConnections);
-            // The next server is asked only if this one fails: they may serve different zones.
-            for resolver in &resolvers {
-                result = resolver.srv_lookup(name.as_str()).await;
-                if matches!(result.as_ref().map_err(failure), Ok(_) | Err(DnsError::Absent)) {
-                    break;
-                }
-            }
-            match result {
-                Ok(found) => {
-                    let records: Vec<_> = found.answers().iter().filter_map(srv_record).collect();
-                    if !records.is_empty() {
-                        return Ok(records);
-                    }
-                }
-                Err(error) => {
-                    let DnsError::Failed(cause) = failure(&error) else { continue };
-                    // The caller does not know which search domain was appended to its name.
-                    outcome = DnsError::Failed(format!("{cause}, in the query for {name}"));
-                    // Only if the server has responded, the next name may still work.
-                    if !matches!(error, NetError::Dns(_)) {
-                        break;
-                    }
-                }
-            }
-        }
-        Err(outcome)
-    }
 }
 
-fn to_fqdn(name: &str) -> String {
-    if name.ends_with('.') { name.to_owned() } else { format!("{name}.") }
+/// Reads resolv.conf and the environment's overrides. A missing file counts as empty.
+fn system_settings() -> ResolverSettings {
+    let mut text = String::from_utf8_lossy(&fs::read(RESOLV_CONF).unwrap_or_default()).into_owned();
+    for (variable, keyword) in [("LOCALDOMAIN", "search"), ("RES_OPTIONS", "options")] {
+        if let Ok(value) = env::var(variable) {
+            text.push_str(&format!("\n{keyword} {}", value.replace('\n', " ")));
+        }
+    }
+    ResolverSettings::read(&text, fs::read_to_string(HOSTNAME_FILE).unwrap_or_default().trim())
+}
+
+/// Returns the addresses that need no name server: those in the hosts file, or those of localhost.
+fn static_addresses(host: &str) -> Vec<IpAddr> {
+    let Ok(name) = Name::from_ascii(host) else { return Vec::new() };
+    let hosts = Hosts::from_system().unwrap_or_default();
+    let mut addresses = Vec::new();
+    for kind in [RecordType::A, RecordType::AAAA] {
+        if let Some(found) = hosts.lookup_static_host(&Query::query(name.clone(), kind)) {
+            addresses.extend(found.answers().iter().filter_map(|record| record.data.ip_addr()));
+        }
+    }
+    if addresses.is_empty() && name.is_localhost() {
+        return vec![Ipv4Addr::LOCALHOST.into(), Ipv6Addr::LOCALHOST.into()];
+    }
+    addresses
 }
 
 /// Encodes a non-ASCII name for DNS (RFC 5891). ASCII names are returned unchanged.
 fn to_punycode(host: &str) -> String {
     let encoded = (!host.is_ascii()).then(|| Name::from_utf8(host).ok()).flatten();
     encoded.map_or_else(|| host.to_owned(), |name| name.to_ascii())
-}
-
-fn srv_record(record: &Record) -> Option<SrvRecord> {
-    let RData::SRV(srv) = &record.data else { return None };
-    // Keep the spelling of the record, punycode included, because IDs are hashes of this text.
-    let target = srv.target.to_ascii();
-    let target = target.strip_suffix('.').unwrap_or(&target).to_owned();
-    Some(SrvRecord { target, port: srv.port, priority: srv.priority, weight: srv.weight })
-}
-
-/// Classifies an error. Only NXDOMAIN or an empty response proves that there are no records.
-fn failure(error: &NetError) -> DnsError {
-    let NetError::Dns(hickory_resolver::net::DnsError::NoRecordsFound(NoRecords {
-        response_code,
-        ..
-    })) = error
-    else {
-        return DnsError::Failed(error.to_string());
-    };
-    match response_code {
-        ResponseCode::NXDomain | ResponseCode::NoError => DnsError::Absent,
-        other => DnsError::Failed(other.to_string()),
-    }
 }
 
 #[cfg(test)]

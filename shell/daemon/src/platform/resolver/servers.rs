@@ -1,99 +1,160 @@
-//! Builds hickory resolvers that query name servers directly.
+//! Sends a query to name servers, one after another, as glibc and Go do.
+//!
+//! This uses hickory's transports, but not its `Resolver`, which differs from those two. It never
+//! asks about `.localhost` or `.invalid`, takes a referral for proof of absence, drops the zone of a
+//! link-local server, and can spend its whole timeout on a silent first server.
 
-use std::env;
-use std::net::{SocketAddr, ToSocketAddrs as _};
+use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr, ToSocketAddrs as _};
 use std::time::Duration;
 
-use hickory_resolver::Resolver;
-use hickory_resolver::config::{LookupIpStrategy, NameServerConfig, ResolverConfig, ResolverOpts};
+use hickory_resolver::net::runtime::TokioRuntimeProvider;
+use hickory_resolver::net::tcp::TcpClientStream;
+use hickory_resolver::net::udp::UdpClientStream;
+use hickory_resolver::net::xfer::FirstAnswer as _;
+use hickory_resolver::net::{DnsHandle as _, NetError};
+use hickory_resolver::proto::op::{DnsRequestOptions, Message, Query, ResponseCode};
+use hickory_resolver::proto::rr::{Name, RData, RecordType};
 use quorate_core::base::dns::DnsError;
-use quorate_core::base::dns::resolv_conf::{NameServer, ResolvConf};
+use quorate_core::base::dns::resolv_conf::NameServer;
+use quorate_core::internal::ResolverSettings;
 
-use super::failure;
-use super::zoned::ZoneAwareProvider;
+/// The defaults, unless resolv.conf sets them. The first attempt is short, because a server that is
+/// down delays every lookup. Later attempts wait as long as the system does, for a slow server.
+const FIRST_TIMEOUT: Duration = Duration::from_secs(2);
+const RETRY_TIMEOUT: Duration = Duration::from_secs(5);
+const ATTEMPTS: usize = 2;
 
-/// Timeout and number of attempts for each name server, unless resolv.conf sets them.
-const QUERY_TIMEOUT: Duration = Duration::from_secs(2);
-const QUERY_ATTEMPTS: usize = 2;
-
-const RESOLV_CONF: &str = "/etc/resolv.conf";
-const HOSTNAME_FILE: &str = "/proc/sys/kernel/hostname";
+/// A longer chain of CNAME records is taken for a loop.
+const MAX_ALIASES: usize = 8;
 const DNS_PORT: u16 = 53;
 
-/// Returns a resolver that queries only `server`.
-pub(super) fn for_server(server: SocketAddr) -> Result<Resolver<ZoneAwareProvider>, DnsError> {
-    resolver(&[server], options())
+/// The name servers, and how to query them.
+pub(super) struct NameServers {
+    addresses: Vec<SocketAddr>,
+    timeout: Option<Duration>,
+    attempts: usize,
+    is_tcp_only: bool,
 }
 
-/// Returns a resolver for each attempt at the system's name servers, and the search list for `name`.
-/// One resolver for all servers would spend its whole timeout on a silent first one.
-pub(super) fn from_resolv_conf(
-    name: &str,
-) -> Result<(Vec<Resolver<ZoneAwareProvider>>, Vec<String>), DnsError> {
-    let conf = ResolvConf::read(&read_resolv_conf(), &host_name());
-    let servers: Vec<SocketAddr> = conf.servers.iter().filter_map(address).collect();
-    let mut options = options();
-    options.timeout = conf.timeout.unwrap_or(QUERY_TIMEOUT);
-    // hickory counts only the retries.
-    options.attempts = 0;
-    let attempts = servers.repeat(conf.attempts.unwrap_or(QUERY_ATTEMPTS));
-    let resolvers = attempts.into_iter().map(|server| resolver(&[server], options.clone()));
-    Ok((resolvers.collect::<Result<_, _>>()?, conf.names(name)))
-}
+impl NameServers {
+    pub(super) fn only(server: SocketAddr) -> Self {
+        Self { addresses: vec![server], timeout: None, attempts: ATTEMPTS, is_tcp_only: false }
+    }
 
-/// Reads resolv.conf and appends the environment's overrides. A missing file counts as empty.
-fn read_resolv_conf() -> String {
-    let mut text = std::fs::read(RESOLV_CONF)
-        .map(|bytes| String::from_utf8_lossy(&bytes).into_owned())
-        .unwrap_or_default();
-    for (variable, keyword) in [("LOCALDOMAIN", "search"), ("RES_OPTIONS", "options")] {
-        if let Ok(value) = env::var(variable) {
-            text.push_str(&format!("\n{keyword} {}", value.replace('\n', " ")));
+    pub(super) fn of(settings: &ResolverSettings) -> Self {
+        Self {
+            addresses: settings.conf.servers.iter().filter_map(address).collect(),
+            timeout: settings.conf.timeout,
+            attempts: settings.conf.attempts.unwrap_or(ATTEMPTS),
+            is_tcp_only: settings.is_tcp_only,
         }
     }
-    text
+
+    /// Returns the records of a fully qualified name; at least one.
+    pub(super) async fn lookup(
+        &self,
+        name: &str,
+        kind: RecordType,
+    ) -> Result<Vec<RData>, DnsError> {
+        // hickory's other parsers apply IDNA's rules, which reject underscores. A text that is no
+        // name at all, such as one with a malformed search domain, has no records.
+        let mut name = Name::from_ascii(name).map_err(|_| DnsError::Absent)?;
+        for _ in 0..MAX_ALIASES {
+            let answers = self.ask_in_turn(&Query::query(name, kind)).await?;
+            let (records, mut others): (Vec<_>, Vec<_>) =
+                answers.into_iter().partition(|data| data.record_type() == kind);
+            if !records.is_empty() {
+                return Ok(records);
+            }
+            // A server that does not recurse leaves it to the client to follow an alias.
+            let Some(RData::CNAME(alias)) = others.pop() else { return Err(DnsError::Absent) };
+            name = alias.0;
+        }
+        Err(DnsError::Failed("the CNAME records form a loop".to_owned()))
+    }
+
+    /// The next server is asked only if this one fails: they may serve different zones.
+    async fn ask_in_turn(&self, query: &Query) -> Result<Vec<RData>, DnsError> {
+        let mut cause = "no name server has a usable address".to_owned();
+        for attempt in 0..self.attempts {
+            let default = if attempt == 0 { FIRST_TIMEOUT } else { RETRY_TIMEOUT };
+            for server in &self.addresses {
+                let response = self.ask(*server, query, self.timeout.unwrap_or(default)).await;
+                match response.map_err(|error| error.to_string()).and_then(answers) {
+                    Ok(answers) => return Ok(answers),
+                    Err(failure) => cause = format!("name server {server}: {failure}"),
+                }
+            }
+        }
+        Err(DnsError::Failed(cause))
+    }
+
+    async fn ask(
+        &self,
+        server: SocketAddr,
+        query: &Query,
+        timeout: Duration,
+    ) -> Result<Message, NetError> {
+        // It owns the tasks of the connections, which end when it is dropped.
+        let runtime = TokioRuntimeProvider::default();
+        let options = DnsRequestOptions::default();
+        if !self.is_tcp_only {
+            let udp = UdpClientStream::builder(server, runtime.clone());
+            let udp = udp.with_timeout(Some(timeout)).exchange();
+            match udp.lookup(query.clone(), options).first_answer().await {
+                Ok(response) if !response.truncation => return Ok(response.into_message()),
+                // A response that was truncated within a record cannot be decoded.
+                Ok(_) | Err(NetError::Proto(_)) => {}
+                Err(error) => return Err(error),
+            }
+        }
+        let tcp = TcpClientStream::exchange(server, None, timeout, None, runtime.clone()).await?;
+        let response = tcp.lookup(query.clone(), options).first_answer().await?;
+        Ok(response.into_message())
+    }
 }
 
-fn host_name() -> String {
-    std::fs::read_to_string(HOSTNAME_FILE).unwrap_or_default().trim().to_owned()
+/// Returns the answers of a response, or why it proves nothing. No answers mean that none exist.
+fn answers(response: Message) -> Result<Vec<RData>, String> {
+    let header = response.metadata;
+    let has_soa = response.authorities.iter().any(|it| it.record_type() == RecordType::SOA);
+    let knows_zone = header.authoritative || header.recursion_available || has_soa;
+    match header.response_code {
+        ResponseCode::NXDomain => Ok(Vec::new()),
+        ResponseCode::NoError if header.truncation => Err("the response is truncated".to_owned()),
+        ResponseCode::NoError if response.answers.is_empty() && !knows_zone => {
+            Err("it neither serves this zone nor forwards queries".to_owned())
+        }
+        ResponseCode::NoError => Ok(response.answers.into_iter().map(|it| it.data).collect()),
+        code => Err(code.to_string()),
+    }
 }
 
 /// Returns `None` if the server's network interface does not exist.
 fn address(server: &NameServer) -> Option<SocketAddr> {
+    // The unspecified address means this machine. Its response comes from the loopback address, and
+    // hickory accepts only a response from the address that it has asked.
+    let ip = match server.address {
+        IpAddr::V4(Ipv4Addr::UNSPECIFIED) => Ipv4Addr::LOCALHOST.into(),
+        IpAddr::V6(Ipv6Addr::UNSPECIFIED) => Ipv6Addr::LOCALHOST.into(),
+        ip => ip,
+    };
     match &server.zone {
-        None => Some(SocketAddr::new(server.address, DNS_PORT)),
-        // This only parses: `host` is an address, not a name.
-        Some(zone) => {
-            let host = format!("{}%{zone}", server.address);
-            (host.as_str(), DNS_PORT).to_socket_addrs().ok()?.next()
-        }
+        None => Some(SocketAddr::new(ip, DNS_PORT)),
+        // This only parses: the host is an address, not a name.
+        Some(zone) => (format!("{ip}%{zone}"), DNS_PORT).to_socket_addrs().ok()?.next(),
     }
 }
 
-fn config(server: &SocketAddr) -> NameServerConfig {
-    let mut config = NameServerConfig::udp_and_tcp(server.ip());
-    for connection in &mut config.connections {
-        connection.port = server.port();
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn server_address_gets_its_configured_zone() {
+        let text = "nameserver fe80::1%1\nnameserver fe80::1%none\nnameserver 0.0.0.0";
+        let servers = NameServers::of(&ResolverSettings::read(text, ""));
+        let expected = ["[fe80::1%1]:53", "127.0.0.1:53"];
+        assert_eq!(servers.addresses, expected.map(|it| it.parse::<SocketAddr>().unwrap()));
     }
-    config
-}
-
-fn options() -> ResolverOpts {
-    let mut options = ResolverOpts::default();
-    options.timeout = QUERY_TIMEOUT;
-    options.attempts = QUERY_ATTEMPTS;
-    options.cache_size = 0;
-    options.ip_strategy = LookupIpStrategy::Ipv4AndIpv6;
-    options
-}
-
-fn resolver(
-    servers: &[SocketAddr],
-    options: ResolverOpts,
-) -> Result<Resolver<ZoneAwareProvider>, DnsError> {
-    let config = ResolverConfig::from_name_servers(servers.iter().map(config).collect());
-    Resolver::builder_with_config(config, ZoneAwareProvider::new(servers))
-        .with_options(options)
-        .build()
-        .map_err(|error| failure(&error))
 }
