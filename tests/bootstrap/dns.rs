@@ -143,6 +143,31 @@ fn auto_state_forms_and_joins_a_cluster_from_srv_records() {
 
 #[test]
 #[ignore = "slow"]
+fn member_without_a_name_is_replaced() {
+    let mut cluster = Cluster::new(SIZE);
+    let server = zone(&cluster, PLAIN_SRV, &[0, 1, 2]);
+    let start = |cluster: &mut Cluster, member, join: &[&str]| {
+        let mut unnamed = cluster::clean_command(cluster.command(member).get_program());
+        unnamed.args(join).args(command(cluster, &server, member).get_args());
+        unnamed.args(["-name", "default"]);
+        cluster.start_with(member, unnamed);
+    };
+    for member in 0..SIZE {
+        start(&mut cluster, member, &[]);
+    }
+    cluster.await_ready();
+    cluster.put(0, "/before", "kept");
+    cluster.terminate(2);
+    std::fs::remove_dir_all(cluster.data_dir(2)).expect("the data is deleted");
+    let endpoint = cluster.url(0, "");
+    start(&mut cluster, 2, &["join", "-replace", "-endpoints", &endpoint]);
+    cluster.await_ready();
+    assert_eq!(cluster.get_quorum(2, "/before").at("/node/value"), "kept");
+    assert_eq!(cluster.get(2, "/v2/members").at("/members").as_array().map(Vec::len), Some(SIZE));
+}
+
+#[test]
+#[ignore = "slow"]
 fn member_waits_for_late_srv_records() {
     let mut cluster = Cluster::new(SIZE);
     let server = MockDnsServer::start();

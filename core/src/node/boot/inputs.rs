@@ -304,6 +304,7 @@ impl Boot {
                     self.advance(now, BootPath::Form(cluster), fx)?;
                 }
             }
+            BootStage::RequestingMemberAdd(enrollment) => enrollment.handle_dns(call, answer, fx),
             BootStage::SearchingSrv(srv, params) => {
                 if let Some(listed) = srv.handle_dns(now, call, answer, fx)? {
                     let params = params.clone();

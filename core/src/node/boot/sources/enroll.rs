@@ -13,18 +13,21 @@
 //!
 //! The old member is the one with this member's peer URLs or name: SRV records list host names where
 //! the flags may have addresses. Without a match, `-replace` refuses, because an addition would leave
-//! the lost member among the voters.
+//! the lost member among the voters. SRV records let several members have one name, usually `default`.
+//! Such a name identifies only the member whose peer URLs resolve to this member's.
 //!
 //! Among etcd 3.5 to 3.7, this member adds itself as a learner. The replica promotes it later.
 
 mod api;
 
-use alloc::collections::VecDeque;
+use alloc::collections::{BTreeSet, VecDeque};
 use alloc::format;
 use alloc::string::{String, ToString};
 use alloc::vec::Vec;
 
+use super::list_check::HostLookups;
 use crate::base::command_line::quote;
+use crate::base::dns::DnsResult;
 use crate::base::error::Refusal;
 use crate::base::failure::{Failure, FailureKind};
 use crate::base::http::{Call, CallResponse};
@@ -69,6 +72,8 @@ pub(crate) struct Enrollment {
     replacement: Replacement,
     /// Whether the replaced member was a permanent learner. Only the v3 API can add one.
     stays_learner: bool,
+    /// The addresses of the members with this member's name, once a list has shown several.
+    namesakes: Option<HostLookups>,
     step: EnrollStep,
 }
 
@@ -92,6 +97,8 @@ enum EnrollStep {
     /// Lists the members again at this time.
     Pausing(Instant),
     Listing,
+    /// Waits for the addresses of the namesakes, and then lists the members again.
+    Resolving,
     /// Checks whether the member to be replaced is still running, at its peer URL with this index.
     Probing(ListedMember, usize),
     /// Checks whether the endpoint is still connected to that member.
@@ -128,6 +135,7 @@ impl Enrollment {
             attempts: 0,
             replacement: if replaces { Replacement::Searching } else { Replacement::Off },
             stays_learner: false,
+            namesakes: None,
             step: EnrollStep::AskingVersion,
         })
     }
@@ -139,6 +147,16 @@ impl Enrollment {
     pub(crate) fn wake(&mut self, now: Instant, fx: &mut Effects<'_>) {
         if self.deadline().is_some_and(|until| until <= now) {
             self.list_members(fx);
+        }
+    }
+
+    /// Handles the result of a DNS lookup.
+    pub(crate) fn handle_dns(&mut self, call: CallId, answer: DnsResult, fx: &mut Effects<'_>) {
+        if let (EnrollStep::Resolving, Some(lookups)) = (&self.step, &mut self.namesakes) {
+            lookups.handle_dns(call, answer);
+            if lookups.is_done() {
+                self.list_members(fx);
+            }
         }
     }
 
@@ -169,13 +187,16 @@ impl Enrollment {
                 self.api = MembersApi::V3(None);
                 self.list_members(fx);
             }
-            // This precedes the removal, so a login that the v3 API refuses changes nothing.
-            EnrollStep::Listing if self.replaces_permanent_learner(&result) => {
-                self.stays_learner = true;
-                self.api = MembersApi::V3(None);
-                self.list_members(fx);
-            }
-            EnrollStep::Listing => match self.api.members(result) {
+            EnrollStep::Listing => match self.api.members(result.clone()) {
+                Ok(members) if self.namesakes.is_none() && self.is_name_shared(&members) => {
+                    self.resolve_namesakes(&members, fx);
+                }
+                // This precedes the removal, so a login that the v3 API refuses changes nothing.
+                Ok(_) if self.replaces_permanent_learner(&result) => {
+                    self.stays_learner = true;
+                    self.api = MembersApi::V3(None);
+                    self.list_members(fx);
+                }
                 Ok(members) => return self.handle_list(members, fx),
                 Err(failure) => self.handle_read_failure("list the members", failure, fx)?,
             },
@@ -202,7 +223,7 @@ impl Enrollment {
                 Ok(_) => return self.initial_cluster(&members).map(Some),
                 Err(failure) => self.retry(now, "add this member", failure, fx)?,
             },
-            pausing @ EnrollStep::Pausing(_) => self.step = pausing,
+            waiting @ (EnrollStep::Pausing(_) | EnrollStep::Resolving) => self.step = waiting,
         }
         Ok(None)
     }
@@ -333,7 +354,7 @@ impl Enrollment {
         if matches!(self.replacement, Replacement::Searching) {
             return Err(self.nothing_to_replace(&members).into());
         }
-        if let Some(other) = members.iter().find(|member| member.name == self.name) {
+        if let Some(other) = members.iter().find(|member| self.is_identified_by_name(member)) {
             return Err(Refusal::new(format!("the name {} is taken", self.name))
                 .hint(format!(
                     "member {} at {} has this name",
@@ -350,13 +371,39 @@ impl Enrollment {
         Ok(None)
     }
 
+    fn is_name_shared(&self, members: &[ListedMember]) -> bool {
+        members.iter().filter(|member| member.name == self.name).count() > 1
+    }
+
+    fn resolve_namesakes(&mut self, members: &[ListedMember], fx: &mut Effects<'_>) {
+        let namesakes = members.iter().filter(|member| member.name == self.name);
+        let hosts = namesakes
+            .filter_map(|member| Some(list_of(member)?.hosts_to_resolve(&member.id, &self.urls)));
+        let lookups = HostLookups::begin(BTreeSet::from_iter(hosts.flatten()), fx);
+        self.step = EnrollStep::Resolving;
+        if self.namesakes.insert(lookups).is_done() {
+            self.list_members(fx);
+        }
+    }
+
+    /// Whether `member` has this member's name, and also its address if that name is shared.
+    fn is_identified_by_name(&self, member: &ListedMember) -> bool {
+        let has_local_address = |lookups: &HostLookups| {
+            list_of(member).is_some_and(|list| {
+                list.advertised_matches(&member.id, &self.urls, &lookups.resolved).is_ok()
+            })
+        };
+        member.name == self.name && self.namesakes.as_ref().is_none_or(has_local_address)
+    }
+
     /// Whether `-replace` has yet to remove this member. One without a name has never started, so it
     /// has lost nothing.
     fn is_replaced(&self, member: &ListedMember) -> bool {
         match &self.replacement {
             Replacement::Off => false,
             Replacement::Searching => {
-                !member.name.is_empty() && (member.name == self.name || self.has_local_urls(member))
+                !member.name.is_empty()
+                    && (self.is_identified_by_name(member) || self.has_local_urls(member))
             }
             // An endpoint that lags may still list a removed member.
             Replacement::Requested(id) | Replacement::Removed(id) => member.id == *id,
@@ -427,6 +474,7 @@ impl Enrollment {
             .hint(self.compare_with(members))
             .hint("nothing was changed; if the lost member is listed, use its usual flags")
             .hint("if it is removed already, as after an interrupted replacement, omit -replace")
+            .hint("on a new address, first run quorate member remove ID, and omit -replace")
     }
 
     fn still_connected(&self, old: &ListedMember) -> Failure {
@@ -486,6 +534,12 @@ impl Enrollment {
             },
         }
     }
+}
+
+/// A list of only this member, under its ID.
+fn list_of(member: &ListedMember) -> Option<InitialCluster> {
+    let pairs = member.peer_urls.iter().map(|url| format!("{}={url}", member.id));
+    InitialCluster::parse(&Vec::from_iter(pairs).join(",")).ok()
 }
 
 fn still_running(old: &ListedMember) -> Failure {

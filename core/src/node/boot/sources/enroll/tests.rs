@@ -5,6 +5,7 @@ use prost::Message as _;
 
 use super::*;
 use crate::base::disk::DiskOps;
+use crate::base::dns::{DnsQuery, DnsRecords};
 use crate::internal::Output;
 use crate::proto::auth::{AuthenticateRequest, AuthenticateResponse};
 use crate::proto::call::{self, GrpcCall, GrpcFailure};
@@ -237,6 +238,31 @@ fn replace_needs_exactly_one_match() {
     assert_eq!(replace_among(two).err().unwrap().message, "-replace matches more than one member");
     let added = replace_among(r#"{"id":"b","peerURLs":["http://h1:2380"]}"#).unwrap().err();
     assert_eq!(added.as_deref(), Some("a=http://h0:2380,infra1=http://h1:2380"));
+}
+
+#[test]
+fn shared_name_identifies_only_the_member_at_the_same_address() {
+    let list = r#"{"members":[{"id":"a","name":"infra1","peerURLs":["http://x:2380"]},
+        {"id":"b","name":"infra1","peerURLs":["http://y:2380"]}]}"#;
+    let enroll = |replaces, local_hosts: &[&str]| {
+        let mut harness =
+            expect_pending(Harness::begin("http://h0:2379", replaces).respond(200, list));
+        for output in core::mem::take(&mut harness.out) {
+            let Output::Dns { call, query: DnsQuery::Addresses(host) } = output else { continue };
+            let address = [10, 0, 1, u8::from(local_hosts.contains(&&*host))].into();
+            let mut ops = DiskOps::default();
+            let mut fx = Effects::new(&mut ops, &mut harness.calls, &mut harness.out);
+            harness.enroll.handle_dns(call, Ok(DnsRecords::Addresses([address].into())), &mut fx);
+        }
+        match harness.respond(200, list) {
+            Err(refusal) => refusal.message,
+            outcome => expect_pending(outcome).last_request(),
+        }
+    };
+    assert_eq!(enroll(true, &["h1", "y"]), "GET http://y:2380/members");
+    assert_eq!(enroll(false, &["h1", "y"]), "the name infra1 is taken");
+    assert_eq!(enroll(true, &["h1"]), "-replace matches no member");
+    assert_eq!(enroll(false, &["h1"]), "POST http://h0:2379/v2/members");
 }
 
 #[test]
