@@ -69,7 +69,7 @@ fn all_commands() -> Vec<(String, String)> {
 #[test]
 fn all_commands_have_the_same_help_and_errors() {
     for (name, help) in all_commands() {
-        for line in [format!("{name} -h"), format!("{name} -help"), format!("help {name}")] {
+        for line in [format!("{name} -help"), format!("help {name}")] {
             assert_eq!(printed(&line), help, "{line}");
         }
         // `quorate ctl` has the help and the errors of etcdctl for v2.
@@ -103,6 +103,29 @@ fn all_commands_have_the_same_help_and_errors() {
             assert!(lines[1..].iter().all(|it| it.starts_with("  hint: ")), "{name}: {stderr}");
             assert!(stderr.ends_with(&format!("hint: see 'quorate {name} --help'\n")), "{stderr}");
         }
+    }
+}
+
+#[test]
+fn short_help_of_each_command_fits_on_two_screens_and_has_an_example() {
+    for (name, full) in all_commands() {
+        let help = printed(&format!("{name} -h"));
+        assert!(help.lines().count() <= 48, "{help}");
+        assert!(help.lines().all(|line| line.len() <= 100), "{help}");
+        let examples = section(&help, "Examples").unwrap_or_default();
+        assert!(
+            examples.contains(&format!("\n  quorate {name}")),
+            "add an example of {name} to shell/ctl/src/page/short.rs"
+        );
+        // The examples of a group are checked with its commands.
+        if section(&full, "Commands").is_some() {
+            continue;
+        }
+        let flags = section(&help, "Flags").unwrap_or_default();
+        for flag in examples.split_whitespace().filter(|it| it.starts_with("--") && *it != "--") {
+            assert!(flags.split_whitespace().any(|it| it == flag), "{flag} is unknown: {help}");
+        }
+        assert!(flags.is_empty() || help.contains(&format!("'quorate {name} --help'")), "{help}");
     }
 }
 

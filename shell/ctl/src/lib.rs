@@ -57,7 +57,7 @@ use settings::{Environment, Format, Settings};
 
 pub use complete::{binary_commands, command, script, shell_hint};
 pub use connection::Connection;
-pub use overview::help;
+pub use overview::{help, short_ctl_help};
 pub use page::HelpPage;
 pub use password::prompt_on_terminal;
 pub use program::ProgramName;

@@ -21,6 +21,15 @@ const DESCRIPTION: &str = "\
    v2; with --api 3 or ETCDCTL_API=3 they use the v3 keys. Each global option of v3 has a variable,
    such as ETCDCTL_ENDPOINTS.";
 
+/// Returns the text of `quorate ctl -h`. It omits the v3 commands, which need no `ctl`.
+pub fn short_ctl_help() -> String {
+    let summary = "Run a command of etcdctl for the v2 API";
+    let description = "The v2 and v3 APIs have separate keys and users. For v3, omit 'ctl'.";
+    v3::help::group(summary, "quorate ctl", description, visible(&COMMANDS))
+        .section("Global flags", GLOBAL_FLAGS.iter().map(v3::help::flag_row))
+        .into_short("ctl")
+}
+
 /// Returns the top-level help of a program that has the v2 syntax.
 pub fn help(program: ProgramName) -> String {
     let description = match program.is_of_etcd() {

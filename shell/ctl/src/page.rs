@@ -1,11 +1,14 @@
 //! The layout of help pages. The commands of the client and those of the daemon share it.
 
+mod short;
+
 use std::fmt::{self, Display, Formatter};
 
 /// The length of a line, unless one word is longer.
 const WIDTH: usize = 100;
 /// A longer name gets a line of its own, so that it does not squeeze the text of all rows.
 const MAX_NAME_WIDTH: usize = 28;
+const HELP_FLAGS: &str = "-h, --help";
 
 /// The help of one command.
 #[derive(Clone, Debug)]
@@ -40,7 +43,7 @@ impl HelpPage {
     /// Appends the command's own flags, and the help flag.
     #[must_use]
     pub fn flags(self, rows: impl Iterator<Item = (String, String)>) -> Self {
-        self.section("Flags", rows.chain([("-h, --help".into(), "Print this help.".into())]))
+        self.section("Flags", rows.chain([(HELP_FLAGS.into(), "Print this help.".into())]))
     }
 
     /// Appends the exit statuses.
@@ -48,6 +51,27 @@ impl HelpPage {
     pub fn statuses(self, statuses: &[(u8, &str)]) -> Self {
         let rows = statuses.iter().map(|(status, text)| (status.to_string(), (*text).to_owned()));
         self.section("Exit status", rows)
+    }
+
+    /// Returns the text of `quorate COMMAND -h`: only the flags that most people need, and examples.
+    pub fn into_short(mut self, command: &str) -> String {
+        let examples = short::examples(command);
+        let (shows_own, common) = short::common_flags(command);
+        let is_common = |name: &str| {
+            let mut words = common.split(' ').chain(examples.split_whitespace());
+            name.starts_with("--") && words.any(|word| word == name)
+        };
+        let mut flags = Vec::new();
+        for (heading, rows) in self.sections.extract_if(.., |(heading, _)| heading != "Commands") {
+            let shows_all = shows_own && heading == "Flags";
+            let rows = rows.into_iter().filter(|(names, _)| names != HELP_FLAGS);
+            flags.extend(rows.filter(|(names, _)| shows_all || names.split(' ').any(is_common)));
+        }
+        let footer = match flags.is_empty() {
+            true => String::new(),
+            false => format!("\n'quorate {command} --help' has all flags and details.\n"),
+        };
+        format!("{}\nExamples:\n{examples}{footer}", self.section("Flags", flags.into_iter()))
     }
 }
 

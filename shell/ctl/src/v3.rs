@@ -12,7 +12,7 @@ mod database;
 mod endpoints;
 mod error;
 mod go;
-mod help;
+pub(crate) mod help;
 mod key_range;
 mod kv;
 mod lease;

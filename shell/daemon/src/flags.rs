@@ -181,9 +181,9 @@ pub(crate) fn parse(
         ("help", _) => return help(rest),
         ("-h", []) => return help(&[]),
         // The remaining commands handle `-help` with their flags.
-        ("ctl" | "migrate", [arg]) if hints::is_help_flag(arg) => return help(&args[..1]),
+        ("ctl" | "migrate", [arg]) if hints::is_help_flag(arg) => return help(&args),
         ("version" | "completions", [.., arg]) if hints::is_help_flag(arg) => {
-            return help(&args[..1]);
+            return help(&args);
         }
         ("ctl", _) => return Ok(CommandLine::new(Command::Ctl)),
         ("migrate", _) => return Ok(CommandLine::new(Command::Migrate)),
@@ -249,13 +249,14 @@ fn check_join(settings: &Settings) -> Result<(), Refusal> {
 fn help(args: &[String]) -> Result<CommandLine, Refusal> {
     let text = match args {
         [] => Some(SHORT_HELP.to_owned()),
-        [arg, ..] if hints::is_help_flag(arg) => command::find("help").map(help::of),
+        [arg, ..] if hints::is_help_flag(arg) => command::find("help").map(|it| help::of(it, args)),
         [flag, ..] if flag.starts_with('-') => Some(SHORT_HELP.to_owned()),
+        [name, flag] if name == "ctl" && flag == "-h" => Some(quorate_ctl::short_ctl_help()),
         [name, ..] if name == "ctl" => Some(quorate_ctl::help(ProgramName::QuorateCtl)),
         [name, ..] if name == "migrate" || quorate_ctl::is_binary_command(name) => {
             quorate_ctl::command_help(args)
         }
-        [name, ..] => command::find(name).map(help::of),
+        [name, ..] => command::find(name).map(|it| help::of(it, args)),
     };
     let unknown = || hints::unknown_command(&args.join(" ")).into_syntax_error();
     text.map(CommandLine::print).ok_or_else(unknown)
@@ -292,7 +293,7 @@ fn parse_subcommand(
     args: &[String],
 ) -> Result<CommandLine, Refusal> {
     let name = subcommand.name;
-    let print_help = || Ok(CommandLine::print(help::of(subcommand)));
+    let print_help = || Ok(CommandLine::print(help::of(subcommand, args)));
     let args = match args.split_first() {
         _ if !subcommand.has_start => args,
         Some((first, rest)) if first == "start" => rest,

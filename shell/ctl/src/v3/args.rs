@@ -23,6 +23,8 @@ pub(crate) struct CommandLine {
     pub(crate) program: ProgramName,
     /// Whether `quorate ctl` has chosen v3 only because of a command or flag.
     pub(crate) is_api_implied: bool,
+    /// Whether the line has `-h`, and not only `--help`.
+    pub(crate) wants_short_help: bool,
     pub(crate) global: ParsedArgs,
     pub(crate) flags: ParsedArgs,
     pub(crate) arguments: Vec<Bytes>,
@@ -168,6 +170,7 @@ impl CommandLine {
             let name = flag.names[0];
             self.usage_error(&format!("invalid argument {value:?} for \"--{name}\" flag: {cause}"))
         })?;
+        self.wants_short_help |= word == "-h";
         let parsed = if is_own { &mut self.flags } else { &mut self.global };
         parsed.push(flag.names[0], value);
         Ok(())

@@ -35,10 +35,13 @@ pub(crate) fn help(line: &CommandLine) -> String {
         Some(it) if !it.commands.is_empty() => group(it.usage, &path, "", it.commands.iter()),
         Some(command) => leaf(line, &path, command),
     };
+    if line.wants_short_help && line.program == ProgramName::Quorate {
+        return page.into_short(&line.name());
+    }
     page.to_string()
 }
 
-fn group(
+pub(crate) fn group(
     summary: &str,
     path: &str,
     description: &str,
@@ -71,7 +74,7 @@ fn leaf(line: &CommandLine, path: &str, command: &'static Command) -> HelpPage {
         .statuses(if command.statuses.is_empty() { &STATUSES } else { command.statuses })
 }
 
-fn flag_row(flag: &Flag) -> (String, String) {
+pub(crate) fn flag_row(flag: &Flag) -> (String, String) {
     let dashes = |name: &&str| format!("{}{name}", if name.len() == 1 { "-" } else { "--" });
     let names: Vec<_> = flag.names.iter().rev().map(dashes).collect();
     let (value, default) = match flag.kind {

@@ -24,8 +24,8 @@ pub(super) fn of_member() -> String {
     page.statuses(&MEMBER_STATUSES).to_string()
 }
 
-/// Returns the help of a command.
-pub(super) fn of(command: &Subcommand) -> String {
+/// Returns the help of a command, which is short if `args` ask for it with `-h`.
+pub(super) fn of(command: &Subcommand, args: &[String]) -> String {
     let (summary, description) = split_summary(command.about);
     let (start, operands) = match command.operands {
         Operands::None if command.has_start => ("start", ""),
@@ -35,12 +35,16 @@ pub(super) fn of(command: &Subcommand) -> String {
     let flags = if command.flags().next().is_some() { "[FLAGS]" } else { "" };
     let usage = format!("quorate {} {start} {flags} {operands}", command.name);
     let member_flags = flags::all().filter(|it| (command.accepts)(it.name) && it.name != "help");
-    HelpPage::new(summary, &usage, description)
+    let page = HelpPage::new(summary, &usage, description)
         .flags(command.own_flags.iter().map(flag_row))
         .section("Connection flags", connection_flags(command.name).map(flag_row))
         .section("Member flags", member_flags.map(flag_row))
-        .statuses(command.statuses)
-        .to_string()
+        .statuses(command.statuses);
+    if args.iter().any(|arg| arg == "-h") {
+        page.into_short(command.name)
+    } else {
+        page.to_string()
+    }
 }
 
 /// Splits a text after its first sentence.
