@@ -50,6 +50,7 @@ pub(crate) mod service_manager;
 pub(crate) mod shipped;
 pub(crate) mod systemd_unit;
 pub(crate) mod template;
+mod tls_connector;
 pub(crate) mod token;
 pub(crate) mod transcript;
 pub(crate) mod tunnel;

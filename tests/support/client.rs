@@ -2,16 +2,17 @@
 
 use std::collections::BTreeMap;
 use std::io::{BufRead as _, BufReader};
-use std::sync::Arc;
 use std::time::Duration;
 
 use serde_json::Value;
 use ureq::http::request::Builder;
 use ureq::http::{HeaderMap, Request, Response};
-use ureq::tls::{Certificate, ClientCert, PrivateKey, RootCerts, TlsConfig};
+use ureq::unversioned::resolver::DefaultResolver;
+use ureq::unversioned::transport::{Connector as _, TcpConnector};
 use ureq::{Agent, Body};
 
 use super::certificates::{IssuedCert, TestCa};
+use super::tls_connector::TlsConnector;
 
 /// The request timeout. It exceeds the server's timeout for reaching a quorum.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(20);
@@ -26,6 +27,7 @@ pub(crate) type TransportError = ureq::Error;
 #[derive(Clone, Debug)]
 pub(crate) struct Client {
     agent: Agent,
+    tls: TlsConnector,
 }
 
 /// A response of any status.
@@ -59,35 +61,20 @@ impl Client {
 
     /// A TLS client that trusts `ca`, and presents `identity` if it is given.
     pub(crate) fn with_tls(ca: &TestCa, identity: Option<&IssuedCert>) -> Self {
-        let chain = |pem: &str| {
-            let certificate = Certificate::from_pem(pem.as_bytes()).expect("a certificate in PEM");
-            vec![certificate.to_owned()]
-        };
-        let identity = identity.map(|identity| {
-            let key = PrivateKey::from_pem(identity.key.as_bytes()).expect("a key in PEM");
-            ClientCert::new_with_certs(&chain(&identity.certificate), key)
-        });
-        let provider = Arc::new(rustls::crypto::aws_lc_rs::default_provider());
-        let tls = TlsConfig::builder()
-            .root_certs(RootCerts::from(chain(&ca.pem)))
-            .client_cert(identity)
-            .unversioned_rustls_crypto_provider(provider)
-            .build();
-        Self::build(tls, REQUEST_TIMEOUT, 0)
+        Self::build(TlsConnector::new(ca, identity), REQUEST_TIMEOUT, 0)
     }
 
     /// A client with the same TLS settings that gives up on a request after `timeout`.
     pub(crate) fn with_other_timeout(&self, timeout: Duration) -> Self {
-        Self::build(self.agent.config().tls_config().clone(), timeout, 0)
+        Self::build(self.tls.clone(), timeout, 0)
     }
 
     fn plain(timeout: Duration, max_idle: usize) -> Self {
-        Self::build(TlsConfig::default(), timeout, max_idle)
+        Self::build(TlsConnector::default(), timeout, max_idle)
     }
 
-    fn build(tls: TlsConfig, timeout: Duration, max_idle: usize) -> Self {
+    fn build(tls: TlsConnector, timeout: Duration, max_idle: usize) -> Self {
         let config = Agent::config_builder()
-            .tls_config(tls)
             .http_status_as_error(false)
             .max_redirects(0)
             .allow_non_standard_methods(true)
@@ -95,7 +82,8 @@ impl Client {
             .max_idle_connections(max_idle)
             .timeout_global(Some(timeout))
             .build();
-        Self { agent: config.new_agent() }
+        let connector = ().chain(TcpConnector::default()).chain(tls.clone());
+        Self { agent: Agent::with_parts(config, connector, DefaultResolver::default()), tls }
     }
 
     pub(crate) fn get(&self, url: &str) -> Result<TestResponse, TransportError> {
