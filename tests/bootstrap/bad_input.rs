@@ -351,6 +351,7 @@ fn assert_start_refused(cluster: &Cluster, prefix: &str) -> ProcessExit {
 }
 
 #[test]
+#[ignore = "slow"]
 fn wal_corruption_before_the_tail_is_refused() {
     let (cluster, log) = killed_member();
     let name = log

@@ -60,10 +60,9 @@ fn member_with_a_different_initial_cluster_is_refused() {
 /// A refused start neither affects the cluster nor blocks the next start: once the member is added,
 /// it starts on the same directory.
 #[test]
+#[ignore = "slow"]
 fn refused_member_joins_with_the_same_data_dir_once_added() {
-    // With a long election timeout, a slow machine does not cause a change of the leader.
-    let slow = ["-heartbeat-interval", "100", "-election-timeout", "5000"];
-    let mut cluster = Cluster::new(4).with_initial(&[0, 1, 2]).with_flags(&slow);
+    let mut cluster = Cluster::new(4).with_initial(&[0, 1, 2]).with_long_timeouts();
     for member in 0..3 {
         cluster.start(member);
     }

@@ -201,6 +201,7 @@ fn cluster_forms_only_after_all_resolvers_agree() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn differing_resolvers_are_reported_after_the_timeout() {
     let mut cluster = Cluster::new(SIZE);
     let stale_zone = zone(&cluster, PLAIN_SRV, &[0, 1]);

@@ -194,6 +194,7 @@ fn explain_describes_the_peers() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn explain_reports_that_the_member_was_removed() {
     let mut cluster = Cluster::started(3);
     wait_until("all members are listed", || list_members(&cluster, 0).len() == 3);

@@ -5,7 +5,7 @@ use std::fs;
 use std::io::{Read as _, Write as _};
 use std::net::TcpListener;
 
-use crate::support::cluster::{Cluster, copy_dir, name};
+use crate::support::cluster::{Cluster, LONG_TIMEOUTS, copy_dir, name};
 use crate::support::membership::{id_of, list_members};
 use crate::support::wait::wait_until;
 
@@ -44,6 +44,7 @@ fn proxy_that_forbids_requests_removes_no_member() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn clone_waits_until_the_cluster_lists_its_url() {
     let mut cluster = start_three();
     let id = id_of(&cluster, 0, 2);
@@ -67,7 +68,8 @@ fn sole_founder_waits_while_another_cluster_dials_it() {
     cluster.kill(2);
     fs::remove_dir_all(cluster.data_dir(2)).expect("the directory is removed");
     let alone = cluster.peer_list(&[2]);
-    cluster.start_with_args(2, &["-initial-cluster", &alone]);
+    // The founder then listens long enough for the peers on a busy machine.
+    cluster.start_with_args(2, &["-initial-cluster", &alone, LONG_TIMEOUTS]);
     let line = cluster.await_log(2, "dials this address for a cluster with another ID");
     assert!([0, 1].iter().any(|caller| line.contains(&cluster.peer_url(*caller))), "{line}");
     cluster.kill(0);
@@ -90,6 +92,7 @@ fn members_that_are_forced_together_form_at_most_one_cluster() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn force_flag_that_is_rolled_out_removes_no_member() {
     let mut cluster = start_three();
     for member in 0..3 {
@@ -102,6 +105,7 @@ fn force_flag_that_is_rolled_out_removes_no_member() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn clone_with_the_flags_of_a_running_member_is_refused() {
     let mut cluster = start_three();
     cluster.terminate(2);

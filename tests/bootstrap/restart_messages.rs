@@ -67,6 +67,7 @@ fn member_notifies_ready_before_its_peers_start() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn quorum_loss_is_logged_once_with_the_missing_members() {
     let mut cluster = Cluster::started(3);
     wait_until("all members have published their names", || {

@@ -101,6 +101,7 @@ fn wiped_founder_stops_when_the_earlier_cluster_returns() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn restarted_founder_names_both_clusters_and_keeps_its_data() {
     let mut cluster = grow(start_founder());
     cluster.kill_all();

@@ -15,7 +15,7 @@ use crate::support::{QUORATE, sandbox};
 fn wiped_member_is_refused_as_already_bootstrapped() {
     let mut cluster = Cluster::started(3);
     cluster.put(2, "/kept", "yes");
-    let members = cluster.get(0, "/v2/members").ok();
+    let members = cluster.get(2, "/v2/members").ok();
     let members = members.at("/members");
     let members = members.as_array().expect("a list");
     let id = members.iter().find(|member| member["name"] == name(2)).expect("infra2 is listed");

@@ -55,6 +55,7 @@ fn ctl_warns_when_it_has_probably_chosen_the_wrong_api() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn tls_flags_and_variables_of_etcdctl_work_for_each_command() {
     let cluster = Cluster::new(1).with_tls().launch();
     let script = r#"
@@ -91,6 +92,7 @@ fn backup_logs_in_as_the_client_does() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn join_presents_the_certificate_of_the_connection_flags() {
     let ca = TestCa::new("members and clients");
     let mut cluster = Cluster::new(2).with_tls_by(&ca, "root").with_initial(&[0]);

@@ -41,7 +41,9 @@ fn endpoint_without_a_host_is_this_machine() {
         "$QUORATE" grpc-proxy start --endpoints :{port} --listen-addr $(address {proxy}) &>log &
         "$QUORATE" discovery --endpoints http://:{port} --listen {discovery} &>log &
         etcdctl --endpoints {gateway} get a; etcdctl --endpoints {proxy} get a
-        until curl -sf {discovery}/new >token; do kill -0 $!; sleep 0.1; done"#
+        port=/dev/tcp/$(address {discovery} | tr : /)
+        new_token() (exec 3<>$port; printf 'GET /new HTTP/1.0\r\nHost: h\r\n\r\n' >&3; head -1 <&3)
+        until new_token 2>log | grep -q ' 200 '; do kill -0 $!; sleep 0.1; done"#
     );
     assert_eq!(with_links(&cluster, &script), "a\n1\na\n1\n");
 }

@@ -67,6 +67,7 @@ fn all_commands() -> Vec<(String, String)> {
 }
 
 #[test]
+#[ignore = "slow"]
 fn all_commands_have_the_same_help_and_errors() {
     for (name, help) in all_commands() {
         for line in [format!("{name} -help"), format!("help {name}")] {

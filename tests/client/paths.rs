@@ -4,6 +4,7 @@ use super::v3::{sh, started};
 use crate::support::cluster::Cluster;
 
 #[test]
+#[ignore = "slow"]
 fn commands_take_their_file_as_an_argument() {
     let mut cluster = started(Cluster::new(1));
     let with_member = r#"

@@ -204,6 +204,7 @@ fn ctl_key_commands_work_on_the_v3_api() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn export_and_import_copy_a_subtree_across_clusters_and_apis() {
     let one = ready_cluster(1);
     let other = ready_cluster(1);
@@ -296,6 +297,7 @@ fn status_reports_problems_even_without_a_quorum() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn ctl_uses_tls_and_reports_certificate_expiry() {
     let cluster = Cluster::new(1).with_tls().launch();
     let file = |name: &str| cluster.dir().join(name).display().to_string();

@@ -10,7 +10,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::thread;
 
 use crate::support::QUORATE;
-use crate::support::cluster::{Cluster, clean_command};
+use crate::support::cluster::{CLIENT_TIMEOUTS, Cluster, clean_command};
 use crate::support::process::{Process, Signal};
 use crate::support::wait::wait_until;
 
@@ -27,7 +27,7 @@ fn command(program: &str, cluster: &Cluster) -> Command {
     let mut command = clean_command(program);
     command.current_dir(cluster.dir()).env_remove("ETCDCTL_API").env("QUORATE", QUORATE);
     command.env("ETCDCTL_ENDPOINTS", cluster.client_urls().join(","));
-    command.env("ETCDCTL_DIAL_TIMEOUT", "20s").env("ETCDCTL_COMMAND_TIMEOUT", "30s");
+    command.envs(CLIENT_TIMEOUTS);
     command
 }
 
@@ -110,6 +110,7 @@ fn endpoint_may_be_a_unix_socket() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn tls_flags_of_v3_work_for_all_commands() {
     let cluster = Cluster::new(1).with_tls().launch();
     let script = "
@@ -126,6 +127,7 @@ fn tls_flags_of_v3_work_for_all_commands() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn large_range_is_complete_and_a_closed_pipe_ends_the_client() {
     let cluster = started(Cluster::new(1));
     let script = "

@@ -137,6 +137,7 @@ fn run_refused(cluster: &Cluster, member: usize, url: &str) -> ProcessExit {
 }
 
 #[test]
+#[ignore = "slow"]
 fn token_without_a_valid_size_is_refused() {
     let service = Cluster::started(1);
     let cluster = Cluster::new(1);

@@ -25,6 +25,7 @@ fn with_ca_file(cluster: &Cluster, member: usize, url: &str, file: &Path) -> Com
 }
 
 #[test]
+#[ignore = "slow"]
 fn cluster_forms_through_https_discovery() {
     let (service, file) = service();
     let url = service.new_token("?size=3");

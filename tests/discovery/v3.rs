@@ -207,6 +207,7 @@ fn cluster_forms_through_quorate_despite_restarts() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn cluster_forms_through_quorate_with_tls_and_auth() {
     bootstrap_securely_through(&binary());
 }

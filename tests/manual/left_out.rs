@@ -38,8 +38,8 @@ const PEERS: &[&str] = &[
 /// The peers that only `.ci/release` installs, because they take minutes to build.
 const RELEASE_PEERS: &[&str] = &["the compiled clients"];
 
-/// The requirements that a test meets by raising its own limits.
-const LIMITS: &[&str] = &["11000 open files"];
+/// The requirements that the machines of both tiers meet without an installation.
+const MACHINE: &[&str] = &["11000 open files", "IPv6", "the default ports"];
 
 /// The requirements that `.ci/peers` does not meet. `provides` in `.ci/release` names them too.
 const MISSING: &[&str] = &[
@@ -111,7 +111,7 @@ fn requirements(test: &str, reason: &str) -> Vec<&'static str> {
     let Some(needs) = reason.strip_prefix("needs ") else {
         panic!("the reason of {test} must be `slow` or `needs …`");
     };
-    let known = [PEERS, RELEASE_PEERS, LIMITS, MISSING].concat();
+    let known = [PEERS, RELEASE_PEERS, MACHINE, MISSING].concat();
     let find = |need| {
         let found = known.iter().find(|known| **known == need);
         *found.unwrap_or_else(|| panic!("{test} has the unknown requirement {need}"))

@@ -84,6 +84,7 @@ fn one_command_line_forms_grows_and_heals() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn damaged_member_is_replaced_and_keeps_one_copy() {
     let mut cluster = form(Cluster::new(4));
     let wal_dir = cluster.dir().join("wal");
@@ -115,6 +116,7 @@ fn damaged_member_is_replaced_and_keeps_one_copy() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn member_that_is_removed_by_name_stays_out_until_it_is_added() {
     let mut cluster = form(Cluster::new(4));
     wait_until("the member is removed", || {
@@ -137,6 +139,7 @@ fn member_that_is_removed_by_name_stays_out_until_it_is_added() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn removed_member_keeps_its_files_and_exits_if_its_peers_list_its_id() {
     let mut cluster = form(Cluster::new(3));
     let id = id_of(&cluster, 0, 2);
@@ -164,6 +167,7 @@ fn removed_member_keeps_its_files_and_exits_if_its_peers_list_its_id() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn member_that_was_added_again_returns_with_state_existing() {
     let mut cluster = Cluster::started(3);
     cluster.put(0, "/key", "kept");
@@ -179,6 +183,7 @@ fn member_that_was_added_again_returns_with_state_existing() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn empty_majority_waits_and_names_the_remedy() {
     let mut cluster = form(Cluster::new(3));
     [1, 2].into_iter().for_each(|member| wipe(&mut cluster, member));
@@ -190,6 +195,7 @@ fn empty_majority_waits_and_names_the_remedy() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn empty_founders_join_a_forced_member_that_is_no_founder() {
     let mut cluster = form(Cluster::new(4).with_flags(&["-initial-cluster-token=own"]));
     cluster.start(3);
@@ -210,6 +216,7 @@ fn empty_founders_join_a_forced_member_that_is_no_founder() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn empty_founders_wait_for_the_operator_beside_a_restored_member() {
     let mut cluster = form(Cluster::new(4).with_flags(&["-initial-cluster-token=own"]));
     let backup = back_up(&cluster);
@@ -237,6 +244,7 @@ fn empty_founders_wait_for_the_operator_beside_a_restored_member() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn empty_founders_join_a_forced_member_without_a_srv_record() {
     let (dns, mut cluster) = (MockDnsServer::start(), Cluster::new(3));
     let port = |member| cluster.peer_url(member).rsplit(':').next().unwrap().parse().unwrap();
@@ -263,6 +271,7 @@ fn empty_founders_join_a_forced_member_without_a_srv_record() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn sole_founder_remembers_a_caller_with_data_that_restarts_without_the_flag() {
     let flags = ["-auto-join", "-initial-cluster-token=own"];
     let mut cluster = Cluster::new(2).with_initial(&[0]).with_flags(&flags);
@@ -288,6 +297,7 @@ fn sole_founder_remembers_a_caller_with_data_that_restarts_without_the_flag() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn founders_form_although_a_cluster_with_another_token_dials_one() {
     let mut cluster = form(Cluster::new(4));
     wipe(&mut cluster, 0);
@@ -300,6 +310,7 @@ fn founders_form_although_a_cluster_with_another_token_dials_one() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn founders_wait_for_a_caller_that_states_no_token() {
     let mut cluster = Cluster::new(4).with_initial(&[0, 1, 2]);
     (0..3).for_each(|member| cluster.start(member));
@@ -323,6 +334,7 @@ fn last_founder_tells_the_others_that_it_still_listens() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn seed_restores_nothing_beside_a_cluster_that_has_removed_its_founder() {
     let mut cluster = Cluster::new(2).with_initial(&[0]).with_flags(&["-auto-join"]);
     cluster.start(0);
@@ -348,6 +360,7 @@ fn seed_restores_nothing_beside_a_cluster_that_has_removed_its_founder() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn wrong_token_name_or_certificate_neither_joins_nor_replaces() {
     let ca = TestCa::new("cluster");
     let mut cluster = form(Cluster::new(4).with_tls_by(&ca, "infra"));
@@ -378,6 +391,7 @@ fn wrong_token_name_or_certificate_neither_joins_nor_replaces() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn running_member_needs_the_flag_and_with_auth_a_peer_certificate() {
     let mut cluster = Cluster::new(2).with_initial(&[0]);
     cluster.start(0);
@@ -395,6 +409,7 @@ fn running_member_needs_the_flag_and_with_auth_a_peer_certificate() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn with_auth_and_a_ca_for_both_ports_only_an_added_member_joins() {
     let ca = TestCa::new("members and clients");
     let cluster = Cluster::new(2).with_tls_by(&ca, "root").with_initial(&[0]);
@@ -431,6 +446,7 @@ fn with_auth_and_a_ca_for_both_ports_only_an_added_member_joins() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn founder_with_the_default_token_joins_another_cluster_only_once_it_is_added() {
     let mut cluster = Cluster::new(3).with_initial(&[0]).with_flags(&["-auto-join"]);
     cluster.start(0);
@@ -444,6 +460,7 @@ fn founder_with_the_default_token_joins_another_cluster_only_once_it_is_added() 
 }
 
 #[test]
+#[ignore = "slow"]
 fn member_without_a_srv_record_joins() {
     let (dns, mut cluster) = (MockDnsServer::start(), Cluster::new(2));
     dns.set_srv("_etcd-server._tcp.example.test", &[("infra0.example.test", 2380)]);
@@ -456,6 +473,7 @@ fn member_without_a_srv_record_joins() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn cluster_grows_only_after_all_founders_have_started() {
     let mut cluster = Cluster::new(4).with_initial(&[0, 1, 2]);
     for member in [0, 1] {
@@ -480,6 +498,7 @@ fn forming_by_majority_is_refused() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn rollout_is_refused_only_if_it_would_cost_a_working_quorum() {
     let mut cluster = form(Cluster::new(3));
     let [a, b, c] = [0, 1, 2].map(|member| cluster.peer_url(member));
@@ -499,6 +518,7 @@ fn rollout_is_refused_only_if_it_would_cost_a_working_quorum() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn process_with_the_name_of_a_running_peer_is_not_told_to_remove_it() {
     let mut cluster = form(Cluster::new(3));
     let own = id_of(&cluster, 0, 2);

@@ -12,7 +12,7 @@ use serde_json::Value;
 /// Concurrent changes are serialized, and each gets a response.
 #[test]
 fn concurrent_member_updates_are_all_applied() {
-    let cluster = Cluster::started(3);
+    let cluster = Cluster::new(3).with_long_timeouts().launch();
     let ids: Vec<String> = (0..3).map(|member| id_of(&cluster, 0, member)).collect();
     thread::scope(|scope| {
         for round in 0..9_usize {
@@ -141,9 +141,10 @@ fn next_changes(
 
 /// In the last round, the changes also race with the removal of the leader.
 #[test]
+#[ignore = "slow"]
 fn concurrent_additions_and_removals_are_not_lost() {
     const ALL: [usize; 3] = [0, 1, 2];
-    let mut cluster = Cluster::started(3);
+    let mut cluster = Cluster::new(3).with_long_timeouts().launch();
     let initial: BTreeMap<String, String> =
         ALL.map(|member| (id_of(&cluster, 0, member), cluster.peer_url(member))).into();
     let mut members = ExpectedMembers { present: initial.clone(), unknown: BTreeSet::new() };

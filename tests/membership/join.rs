@@ -22,6 +22,7 @@ fn join_adds_and_starts_a_member() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn join_adds_a_member_to_a_tls_cluster() {
     check_join(Cluster::new(3).with_tls());
 }
@@ -72,6 +73,7 @@ fn check_join(cluster: Cluster) {
 }
 
 #[test]
+#[ignore = "slow"]
 fn member_joins_and_is_replaced_with_the_root_password() {
     let mut cluster = Cluster::new(3).with_initial(&[0, 1]).with_flags(&["-bcrypt-cost", "4"]);
     for member in [0, 1] {

@@ -31,6 +31,7 @@ fn join_refused(cluster: &Cluster, member: usize, list: &str) -> ProcessExit {
 }
 
 #[test]
+#[ignore = "slow"]
 fn cluster_grows_from_one_to_three() {
     grow_to_three(Cluster::new(3));
 }

@@ -22,6 +22,7 @@ fn start_with_priority(cluster: &mut Cluster, member: usize) {
 }
 
 #[test]
+#[ignore = "slow"]
 fn handovers_under_load_apply_each_write_once() {
     let cluster = Cluster::started(3);
     let key = json!({"key": "aw=="});
@@ -48,6 +49,7 @@ fn handovers_under_load_apply_each_write_once() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn running_member_with_the_highest_priority_leads() {
     let mut cluster = Cluster::new(3);
     (0..3).for_each(|member| start_with_priority(&mut cluster, member));

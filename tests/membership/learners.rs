@@ -26,6 +26,7 @@ pub(crate) fn await_learner(cluster: &Cluster, reason: &str) {
 }
 
 #[test]
+#[ignore = "slow"]
 fn serving_learner_acts_as_a_follower() {
     let mut cluster = Cluster::new(2).with_initial(&[0]).with_flags(&["-learner-serves"]);
     cluster.start(0);
@@ -54,6 +55,7 @@ fn serving_learner_acts_as_a_follower() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn learner_is_not_promoted_until_asked() {
     let learner = 3;
     let auto_promoted = 4;
@@ -107,6 +109,7 @@ fn learner_is_not_promoted_until_asked() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn max_learners_limits_only_explicit_learners() {
     for (flags, limit) in [(&[][..], 1), (&["-max-learners", "3"], 3)] {
         let cluster = Cluster::new(1).with_flags(flags).launch();

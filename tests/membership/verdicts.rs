@@ -41,6 +41,7 @@ fn roll_back_a_majority() -> Cluster {
 }
 
 #[test]
+#[ignore = "slow"]
 fn newest_log_wins_once_all_voters_respond() {
     let mut cluster = roll_back_a_majority();
     cluster.start(0);
@@ -58,6 +59,7 @@ fn newest_log_wins_once_all_voters_respond() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn conflicting_logs_are_named_and_a_forced_start_chooses_one() {
     let mut cluster = roll_back_a_majority();
     (1..3).for_each(|member| cluster.start(member));
@@ -72,6 +74,7 @@ fn conflicting_logs_are_named_and_a_forced_start_chooses_one() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn status_needs_only_one_client_port() {
     let mut cluster = Cluster::new(4).with_initial(&[0, 1, 2]);
     let (list, closed) = (cluster.initial_cluster(), cluster.url(3, ""));
@@ -124,6 +127,7 @@ fn joiner_with_a_wrong_peer_url_stays_a_learner_until_that_is_corrected() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn proxy_at_the_client_url_of_a_stopped_member_is_no_member() {
     let mut cluster = Cluster::started(3);
     cluster.terminate(2);

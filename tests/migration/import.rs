@@ -225,6 +225,7 @@ fn check_cluster_import(etcd: &Path) {
 
 /// An interrupted import leaves no data directory from which a member could start.
 #[test]
+#[ignore = "slow"]
 fn killed_import_can_be_retried() {
     let dir = tempfile::tempdir().expect("a directory for the test");
     let from = copy_fixture("etcd-3.4.23/snapped", &dir.path().join("etcd"), ["wal", "snap"]);

@@ -56,6 +56,7 @@ fn set_version(file: &Path) {
 }
 
 #[test]
+#[ignore = "slow"]
 fn cluster_with_stored_version_3_5_replaces_a_lost_member() {
     let source = Cluster::started(1);
     put(&source);

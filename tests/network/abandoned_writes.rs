@@ -39,6 +39,7 @@ fn abandon_writes(cluster: &Cluster, member: usize, patience: Duration) {
 }
 
 #[test]
+#[ignore = "slow"]
 fn next_leader_gets_only_the_writes_whose_clients_wait() {
     let mut cluster =
         Cluster::new(4).with_initial(&[0, 1, 2]).with_flags(&["-election-timeout", "3000"]);

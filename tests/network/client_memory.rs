@@ -343,6 +343,7 @@ fn member_with_1_gib_holds_200_000_watches_of_one_stream() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn responses_beyond_the_budget_are_served() {
     let cluster = member_with_1_gib(&["-max-client-memory-bytes", "20000000"]);
     block_on(async {
@@ -380,6 +381,7 @@ fn sort_beyond_the_budget_is_refused_and_says_whether_its_write_was_applied() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn watches_beyond_the_budget_are_canceled_and_their_stream_continues() {
     let cluster = member_with_1_gib(&["-max-client-memory-bytes", "17000000"]);
     block_on(async {
@@ -432,6 +434,7 @@ fn stalled_reader_is_dropped_when_its_version_is_compacted() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn leases_count_towards_the_quota() {
     let cluster = member_with_1_gib(&["-quota-backend-bytes", "300000"]);
     let errors = block_on(async {

@@ -114,7 +114,9 @@ fn member_serves_writes_with_ten_thousand_idle_clients() {
 }
 
 #[test]
+#[ignore = "needs 11000 open files"]
 fn peers_connect_when_clients_exhaust_the_connection_limit() {
+    assert!(raise_fd_limit(11_000), "this test needs more open files: ulimit -n 11000");
     let mut cluster = started(3, 256, 256);
     let idle: Vec<_> = (0..3).map(|member| idle_clients(&cluster, member, 300)).collect();
     cluster.kill(2);

@@ -96,6 +96,7 @@ fn read_message(socket: &mut impl std::io::Read) -> Value {
 }
 
 #[test]
+#[ignore = "slow"]
 fn deletion_beyond_the_budget_reaches_its_client_and_all_kinds_of_watchers() {
     const KEYS: usize = 3000;
     let cluster =

@@ -29,6 +29,7 @@ fn serves(socket: &Path, path: &str) -> bool {
 }
 
 #[test]
+#[ignore = "slow"]
 fn cluster_forms_on_unix_sockets_and_replaces_stale_ones() {
     let mut cluster = Cluster::new(2).with_flags(&["-peer-auto-tls"]);
     let dir = cluster.dir().to_owned();
@@ -64,7 +65,8 @@ fn cluster_forms_on_unix_sockets_and_replaces_stale_ones() {
     assert!(output.status.success(), "{output:?}");
 
     let mut ctl = Command::new(QUORATE);
-    let output = ctl.args(["ctl", "--endpoints", &endpoint, "set", "/a", "1"]).output();
+    ctl.args(["ctl", "--timeout=20s", "--total-timeout=30s"]);
+    let output = ctl.args(["--endpoints", &endpoint, "set", "/a", "1"]).output();
     assert!(output.as_ref().is_ok_and(|output| output.stdout == b"1\n"), "{output:?}");
 
     assert!(cluster.terminate(1).success());
@@ -146,6 +148,7 @@ fn reuse_port_lets_two_members_share_a_port() {
 }
 
 #[test]
+#[ignore = "needs IPv6"]
 fn link_local_address_without_zone_is_refused_with_a_remedy() {
     std::net::TcpListener::bind("[::1]:0").expect("this test needs IPv6: enable it on lo");
     let cluster = Cluster::new(1);

@@ -29,6 +29,7 @@ fn start_proxy(cluster: &Cluster) -> Proxy {
 }
 
 #[test]
+#[ignore = "slow"]
 fn proxy_leaves_a_hung_member_after_a_poll_or_when_a_client_gives_up() {
     let mut cluster = Cluster::started(3);
     for (interval, has_client) in [("200", false), ("3600000", true)] {

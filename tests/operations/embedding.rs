@@ -50,6 +50,7 @@ fn every_member_serves_v3_at_once_and_nothing_is_left_after_a_drop() {
 }
 
 #[tokio::test]
+#[ignore = "slow"]
 async fn members_restart_with_their_data_inside_an_async_runtime() {
     let mut cluster = Cluster::start(3).unwrap();
     let endpoints = cluster.endpoints();

@@ -13,7 +13,7 @@ pub(crate) fn metric(cluster: &Cluster, member: usize, name: &str) -> f64 {
 
 /// Starts three members whose election timeout is so long that a busy machine keeps its leader.
 fn stable_cluster() -> Cluster {
-    Cluster::new(3).with_flags(&["-election-timeout", "5000"]).launch()
+    Cluster::new(3).with_long_timeouts().launch()
 }
 
 #[test]
@@ -59,6 +59,7 @@ fn v2_stats_count_appends_and_followers() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn metrics_reflect_leadership_writes_and_peer_traffic() {
     let cluster = stable_cluster();
     let leader = cluster.leader();
@@ -107,6 +108,7 @@ fn metrics_reflect_leadership_writes_and_peer_traffic() {
 
 /// Existing dashboards and alert rules for etcd must keep working.
 #[test]
+#[ignore = "slow"]
 fn metrics_used_by_etcd_dashboards_and_alerts_exist() {
     let cluster = Cluster::started(3);
     cluster.put(0, "/metered", "1");

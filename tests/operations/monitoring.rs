@@ -252,7 +252,7 @@ fn full_store_shows_in_the_metrics() {
 /// In a mixed cluster, queries sum the buckets of etcd and Quorate members.
 #[test]
 fn round_trip_histogram_has_the_last_bucket_of_etcd() {
-    let cluster = Cluster::started(2);
+    let cluster = Cluster::new(2).with_long_timeouts().launch();
     let url = cluster.url(cluster.leader(), "/metrics");
     let last = wait_for("a heartbeat was timed", || {
         let metrics = cluster.client.get(&url).expect("the server responds").body;

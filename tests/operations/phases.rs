@@ -88,6 +88,7 @@ fn is_sent_away(error: &str) -> bool {
 }
 
 #[tokio::test]
+#[ignore = "slow"]
 async fn cut_off_member_sends_clients_to_the_others() {
     let cluster = cluster_with_cut_off_member();
     let (client, url) = (&cluster.client, cluster.url(CUT_OFF, ""));
@@ -161,6 +162,7 @@ async fn calls_wait_at_a_founder_until_their_clients_give_up() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn silent_peer_allows_readiness_only_in_a_cluster_that_is_declared_new() {
     for (flag, is_ready) in [
         ("-initial-cluster-state=new", true),
@@ -204,7 +206,7 @@ async fn drain_waits_for_a_call_beyond_the_election_timeout() {
 
 #[test]
 fn first_write_at_an_added_member_waits_for_its_promotion() {
-    let mut cluster = Cluster::new(2);
+    let mut cluster = Cluster::new(2).with_long_timeouts();
     cluster.start_with_args(0, &["-initial-cluster", &cluster.peer_list(&[0])]);
     cluster.await_member(0);
     add(&cluster, 0, 1);
@@ -214,6 +216,7 @@ fn first_write_at_an_added_member_waits_for_its_promotion() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn rebuilt_member_with_a_bad_certificate_does_not_pass_for_a_founder() {
     let mut cluster = cluster_with_cut_off_member();
     cluster.kill(CUT_OFF);

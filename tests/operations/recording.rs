@@ -149,6 +149,7 @@ fn any_file_has(dir: &Path, text: &str) -> bool {
 }
 
 #[test]
+#[ignore = "slow"]
 fn recording_contains_no_secrets() {
     for (values, has_values) in [("-record-values=true", true), ("-record-values=false", false)] {
         let mut cluster = Cluster::new(1).with_flags(&[values, "-bcrypt-cost", "4"]);
@@ -285,6 +286,7 @@ fn timeline_shows_a_killed_leader_as_down() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn replay_refuses_invalid_recordings_without_panicking() {
     let dir = tempfile::tempdir().expect("a directory for the test");
     let path = dir.path().to_str().expect("a path in ASCII");

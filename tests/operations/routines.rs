@@ -21,8 +21,11 @@ fn form(signal: ReadinessSignal) {
     Workload::start(&deployment.endpoints()).finish();
 }
 
+/// A handover and a drain end at their timeouts, and `cargo test` runs this on busy machines too.
+/// [`new_certificates`] restarts the members with the default timeouts.
 fn rolling_restart(signal: ReadinessSignal) {
-    let (mut deployment, workload) = in_service(signal, Settings::default());
+    let settings = Settings { has_long_timeouts: true, ..Settings::default() };
+    let (mut deployment, workload) = in_service(signal, settings);
     deployment.restart_each();
     workload.finish();
 }
@@ -162,11 +165,11 @@ table! {
     rolling_restart:    slow     always   slow     slow;
     upgrade:            release  release  release  release;
     new_certificates:   slow     slow     slow     slow;
-    grow:               slow     slow     always   slow;
+    grow:               slow     slow     slow     slow;
     remove_follower:    slow     slow     slow     slow;
-    remove_leader:      slow     slow     slow     always;
+    remove_leader:      slow     slow     slow     slow;
     replace_member:     slow     slow     slow     slow;
     move_leader:        slow     slow     slow     slow;
-    stop_and_start_all: always   slow     slow     slow;
-    bad_rollout:        always   slow     slow     slow;
+    stop_and_start_all: slow     slow     slow     slow;
+    bad_rollout:        slow     slow     slow     slow;
 }

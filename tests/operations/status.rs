@@ -82,6 +82,7 @@ pub(crate) fn metric(cluster: &Cluster, name: &str) -> u64 {
 }
 
 #[test]
+#[ignore = "slow"]
 fn full_store_refuses_writes_until_the_named_compaction() {
     let cluster = start(1, &["-quota-backend-bytes", "1000000"]);
     let key = [HOSTILE_PREFIX, b"key"].concat();

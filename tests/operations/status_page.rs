@@ -172,7 +172,7 @@ fn status_page_reaches_members_that_require_client_certificates() {
 #[test]
 fn status_page_can_be_disabled_and_requires_root_with_v3_auth() {
     let disabled = Cluster::new(1).with_flags(&["-status-page=false"]);
-    let enabled = Cluster::new(1);
+    let enabled = Cluster::new(1).with_cheap_passwords();
     for (mut cluster, status) in [(disabled, 404), (enabled, 200)] {
         cluster.start_and_await_all();
         assert_eq!(get_html(&cluster, 0, "/", None).status, status);

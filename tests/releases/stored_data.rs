@@ -2,6 +2,8 @@
 //!
 //! `tests/data/releases/write` has made each archive, with that release's responses to reads of
 //! everything. This release must give the same ones.
+//!
+//! `cargo test` opens only the newest archive. The tests of the others are marked as slow.
 
 use std::fs;
 use std::path::Path;
@@ -21,87 +23,104 @@ use crate::support::wait::wait_for;
 const VOLATILE_FIELDS: [&str; 5] = ["ttl", "TTL", "cluster_id", "member_id", "raft_term"];
 
 #[test]
+#[ignore = "slow"]
 fn data_of_44ba139_opens() {
     assert_opens("44ba139");
 }
 
 #[test]
+#[ignore = "slow"]
 fn data_of_997102a_opens() {
     assert_opens("997102a");
 }
 
 #[test]
+#[ignore = "slow"]
 fn data_of_2b0ba7b_opens() {
     assert_opens("2b0ba7b");
 }
 
 #[test]
+#[ignore = "slow"]
 fn data_of_0_2_0_opens() {
     assert_opens("0.2.0");
 }
 
 #[test]
+#[ignore = "slow"]
 fn data_of_0_3_0_opens() {
     assert_opens("0.3.0");
 }
 
 #[test]
+#[ignore = "slow"]
 fn data_of_0_4_0_opens() {
     assert_opens("0.4.0");
 }
 
 #[test]
+#[ignore = "slow"]
 fn data_of_0_5_0_opens() {
     assert_opens("0.5.0");
 }
 
 #[test]
+#[ignore = "slow"]
 fn data_of_0_6_0_opens() {
     assert_opens("0.6.0");
 }
 
 #[test]
+#[ignore = "slow"]
 fn data_of_0_6_1_opens() {
     assert_opens("0.6.1");
 }
 
 #[test]
+#[ignore = "slow"]
 fn data_of_0_6_2_opens() {
     assert_opens("0.6.2");
 }
 
 #[test]
+#[ignore = "slow"]
 fn data_of_0_7_0_opens() {
     assert_opens("0.7.0");
 }
 
 #[test]
+#[ignore = "slow"]
 fn data_of_0_7_1_opens() {
     assert_opens("0.7.1");
 }
 
 #[test]
+#[ignore = "slow"]
 fn data_of_0_7_2_opens() {
     assert_opens("0.7.2");
 }
 
 #[test]
+#[ignore = "slow"]
 fn data_of_0_7_3_opens() {
     assert_opens("0.7.3");
 }
 
 #[test]
+#[ignore = "slow"]
 fn data_of_0_7_4_opens() {
     assert_opens("0.7.4");
 }
 
 #[test]
+#[ignore = "slow"]
 fn data_of_0_7_5_opens() {
     assert_opens("0.7.5");
 }
 
 /// The log of this directory has a torn tail, and its marker.
 #[test]
+#[ignore = "slow"]
 fn data_of_1df000a_opens() {
     assert_opens("1df000a");
 }

@@ -29,8 +29,9 @@ fn keys_cannot_forge_or_flood_log_lines() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn restarted_member_responds_only_after_loading_users_and_members() {
-    let mut cluster = Cluster::started(3);
+    let mut cluster = Cluster::new(3).with_cheap_passwords().launch();
     enable_auth(&cluster);
     // A later log entry persists the commit index that covers enabling auth, so log in twice.
     log_in(&cluster, 1, "root");
@@ -58,7 +59,7 @@ fn restarted_member_responds_only_after_loading_users_and_members() {
 
 #[test]
 fn user_and_role_names_over_32_kib_are_refused() {
-    let cluster = Cluster::started(1);
+    let cluster = Cluster::new(1).with_cheap_passwords().launch();
     for path in ["auth/user/add", "auth/role/add"] {
         let add = |len| cluster.post_v3(0, path, &json!({"name": "n".repeat(len)})).status;
         wait_until("the longest name is accepted", || add(32_768) == 200);

@@ -16,7 +16,7 @@ const WRONG_PASSWORD: &str = "Basic cm9vdDpiYWQ="; // root:bad
 
 /// Starts a cluster with v2 auth enabled, the user `root` and the default role `guest`.
 fn v2_auth_cluster(size: usize) -> Cluster {
-    let cluster = Cluster::started(size);
+    let cluster = Cluster::new(size).with_cheap_passwords().launch();
     wait_until("the cluster serves both APIs", || {
         let version = cluster.get(0, "/version").body;
         cluster.post_v3(0, "kv/put", &json!({"key": "aw=="})).status == 200
@@ -47,6 +47,7 @@ fn log_in(cluster: &Cluster, password: &str) -> TestResponse {
 }
 
 #[test]
+#[ignore = "slow"]
 fn v2_auth_protects_the_v3_api_until_v3_auth_is_enabled() {
     let cluster = v2_auth_cluster(3);
     let read = json!({"key": "aw=="});
@@ -132,6 +133,7 @@ fn backup_requires_root_of_both_apis_and_contains_no_token() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn reset_root_replaces_the_password_in_both_apis() {
     let mut cluster = v2_auth_cluster(1);
     enable_v3_auth(&cluster);

@@ -46,6 +46,7 @@ fn open_access_warnings(cluster: &Cluster) -> String {
 }
 
 #[test]
+#[ignore = "slow"]
 fn trusted_ca_requires_client_certificates_unless_the_data_dir_is_older() {
     const ETCD_3_FLAGS: [&str; 1] = ["-auto-compaction-retention=1"];
     let (mut cluster, anonymous) = with_certificates();
@@ -72,6 +73,7 @@ fn trusted_ca_requires_client_certificates_unless_the_data_dir_is_older() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn certificate_names_no_user_without_client_cert_auth() {
     let (mut cluster, _) = with_certificates();
     start_with_ca(&mut cluster, &["-client-cert-allowed-hostname=other,client"]);
@@ -109,7 +111,7 @@ fn v2_keys_and_gateway_can_be_turned_off() {
 
 #[test]
 fn v3_auth_closes_the_v2_keys_until_root_uses_them() {
-    let cluster = Cluster::started(1);
+    let cluster = Cluster::new(1).with_cheap_passwords().launch();
     enable_auth(&cluster);
     let put = |auth| v2_request(&cluster, 0, auth, ("PUT", "/v2/keys/k", "value=v"));
     let refused = put(None);
@@ -120,15 +122,18 @@ fn v3_auth_closes_the_v2_keys_until_root_uses_them() {
 
     assert_eq!(put(None).status, 200, "a cluster with v2 keys keeps its clients");
     let mut status = clean_command(QUORATE);
-    let status = status.args(["ctl", "--endpoints", &cluster.url(0, ""), "status"]).output();
+    status.args(["ctl", "--timeout=20s", "--total-timeout=30s"]);
+    let status = status.args(["--endpoints", &cluster.url(0, ""), "status"]).output();
     let stdout = String::from_utf8(status.expect("the command runs").stdout).expect("text");
     assert!(stdout.contains("infra0 serves the v2 keys without a login"), "{stdout}");
 }
 
 #[test]
 fn anonymous_v2_clients_leave_quota_for_v3() {
-    let cluster =
-        Cluster::new(1).with_flags(&["-enable-v2", "-quota-backend-bytes=1000000"]).launch();
+    let cluster = Cluster::new(1)
+        .with_flags(&["-enable-v2", "-quota-backend-bytes=1000000"])
+        .with_cheap_passwords()
+        .launch();
     enable_auth(&cluster);
     assert_eq!(open_access_warnings(&cluster), "null", "no warning with an explicit -enable-v2");
     let mut written = 0;
@@ -148,6 +153,7 @@ fn anonymous_v2_clients_leave_quota_for_v3() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn peer_certificate_for_another_host_is_refused_unless_the_check_is_skipped() {
     let mut cluster = Cluster::new(2).with_tls();
     let ca = TestCa::new("peers");

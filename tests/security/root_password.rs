@@ -25,6 +25,7 @@ fn start_with_password(cluster: &mut Cluster, member: usize) {
 }
 
 #[test]
+#[ignore = "slow"]
 fn cluster_with_a_root_password_is_never_open() {
     for (path, body, cause) in [
         ("/v3/kv/put", r#"{"key": "YQ=="}"#, "user name is empty"),

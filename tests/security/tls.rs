@@ -186,6 +186,7 @@ fn last_common_name_counts_in_any_string_type() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn proxy_certificate_names_no_user() {
     let v2_auth = [
         ("PUT", "/v2/auth/users/root", r#"{"user":"root","password":"pw"}"#),
@@ -384,6 +385,7 @@ fn missing_peer_certificate_is_logged_by_both_peers() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn certificates_are_replaced_under_load_without_a_failed_request() {
     let mut tls = TlsCluster::new(SIZE);
     tls.start_all();

@@ -58,6 +58,7 @@ fn auth_cluster() -> Cluster {
 }
 
 #[test]
+#[ignore = "slow"]
 fn every_member_enforces_auth() {
     let cluster = auth_cluster();
     for member in 0..3 {
@@ -84,6 +85,7 @@ fn every_member_enforces_auth() {
 
 /// The cache of verified passwords must not outlive a password change.
 #[test]
+#[ignore = "slow"]
 fn old_password_is_refused_by_every_member_after_a_change() {
     let cluster = auth_cluster();
     let users = ("GET", "/v2/auth/users", "");

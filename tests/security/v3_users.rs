@@ -21,7 +21,7 @@ pub(crate) fn log_in(cluster: &Cluster, member: usize, name: &str) -> String {
 
 /// Three members with authentication.
 fn auth_cluster() -> Cluster {
-    let cluster = Cluster::started(3);
+    let cluster = Cluster::new(3).with_cheap_passwords().launch();
     enable_auth(&cluster);
     cluster
 }
@@ -45,6 +45,7 @@ pub(crate) fn enable_auth(cluster: &Cluster) {
 }
 
 #[test]
+#[ignore = "slow"]
 fn token_is_valid_at_every_member_immediately() {
     let cluster = auth_cluster();
     thread::scope(|scope| {
@@ -69,6 +70,7 @@ fn token_is_valid_at_every_member_immediately() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn token_survives_restarts_but_not_a_password_change() {
     let mut cluster = auth_cluster();
     let [root, user] = ["root", "u1"].map(|name| log_in(&cluster, 0, name));

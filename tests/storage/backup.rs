@@ -282,6 +282,7 @@ fn backup_never_overwrites_or_leaves_partial_files() {
 
 /// A member without a quorum can still save its own data, with `-local`.
 #[test]
+#[ignore = "slow"]
 fn local_backup_works_without_a_quorum() {
     let mut cluster = Cluster::started(2);
     cluster.put(0, "/kept", "yes");

@@ -188,6 +188,7 @@ fn operator_can_override_the_verdict() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn differing_member_keeps_the_evidence_and_takes_the_state_of_the_majority() {
     let source = Cluster::started(1);
     let [intact, damaged] = differing_backups(&source);

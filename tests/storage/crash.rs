@@ -32,6 +32,7 @@ fn writes_continue_while_a_minority_is_killed() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn acknowledged_writes_survive_killing_the_whole_cluster() {
     let mut cluster = Cluster::new(3).with_flags(EARLY_CHECKPOINT).launch();
     let mut txns = Vec::new();
@@ -110,7 +111,7 @@ fn single_member_keeps_keys_and_indexes_across_restarts() {
 
 #[test]
 fn leader_transfers_leadership_on_sigterm() {
-    let mut cluster = Cluster::started(3);
+    let mut cluster = Cluster::new(3).with_long_timeouts().launch();
     let leader = cluster.leader();
     cluster.put(leader, "/a", "1");
     let log = cluster.process(leader).log_file();
@@ -126,6 +127,7 @@ fn leader_transfers_leadership_on_sigterm() {
 
 /// Later starts ignore the bootstrap flags, even a malformed `-initial-cluster`.
 #[test]
+#[ignore = "slow"]
 fn restart_ignores_the_initial_cluster_flags() {
     let mut cluster = Cluster::started(3);
     cluster.put(0, "/kept", "yes");

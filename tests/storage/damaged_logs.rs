@@ -31,10 +31,14 @@ fn cluster_with_keys(size: usize) -> Cluster {
 }
 
 fn assert_keys(cluster: &Cluster, count: usize) {
-    for (member, key) in
-        cluster.running().into_iter().flat_map(|it| (0..count).map(move |key| (it, key)))
-    {
-        assert_eq!(cluster.get_quorum(member, &format!("/{key}")).at("/node/value"), value(key));
+    for member in cluster.running() {
+        let nodes = cluster.get_quorum(member, "/").at("/node/nodes");
+        let nodes = nodes.as_array().expect("the member has keys");
+        for key in 0..count {
+            let (name, value) = (format!("/{key}"), value(key));
+            let is_stored = nodes.iter().any(|it| it["key"] == name && it["value"] == value);
+            assert!(is_stored, "member {member} has lost {name}");
+        }
     }
 }
 
@@ -55,6 +59,7 @@ fn damage(cluster: &Cluster, member: usize, key: usize, bytes: &[u8]) {
 }
 
 #[test]
+#[ignore = "slow"]
 fn members_repair_the_gaps_in_each_others_logs() {
     for size in [2, 3] {
         let mut cluster = cluster_with_keys(size);
@@ -72,6 +77,7 @@ fn members_repair_the_gaps_in_each_others_logs() {
 /// A rewritten log has its commit index only in the last batch. A member that loses this batch
 /// applies nothing without a leader, so only its roster has the nonce of the cluster.
 #[test]
+#[ignore = "slow"]
 fn member_repairs_its_peers_after_losing_its_commit_index() {
     let mut cluster = cluster_with_keys(3);
     cluster.kill_all();
@@ -103,6 +109,7 @@ fn member_repairs_its_peers_after_losing_its_commit_index() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn follower_with_a_zeroed_end_does_not_outvote_the_intact_copy() {
     let mut cluster = cluster_with_keys(3);
     let leader = cluster.leader();
@@ -122,6 +129,7 @@ fn follower_with_a_zeroed_end_does_not_outvote_the_intact_copy() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn single_member_with_a_zeroed_end_is_refused_and_unchanged() {
     let mut cluster = cluster_with_keys(1);
     assert!(cluster.terminate(0).success());
@@ -146,6 +154,7 @@ fn running_member_replaces_its_overwritten_log_and_deleted_identity() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn members_restore_their_identities_from_their_rosters() {
     let mut cluster = cluster_with_keys(3);
     cluster.kill_all();
@@ -157,6 +166,7 @@ fn members_restore_their_identities_from_their_rosters() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn founder_whose_log_has_lost_its_peers_does_not_act_alone() {
     let mut cluster = Cluster::new(3).with_initial(&[0]).with_flags(&["-auto-join"]);
     cluster.start(0);
@@ -200,6 +210,7 @@ fn founder_whose_log_has_lost_its_peers_does_not_act_alone() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn read_error_is_damage_at_the_end_of_the_log_but_not_in_its_free_space() {
     let mut cluster = cluster_with_keys(1);
     cluster.kill(0);

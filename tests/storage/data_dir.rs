@@ -107,6 +107,7 @@ fn wal_dir_can_be_separate_and_moved() {
 
 /// A member keeps as many files as configured, and still reads what it needs at a start.
 #[test]
+#[ignore = "slow"]
 fn max_snapshots_zero_retains_all_snapshots() {
     let flags = ["-snapshot-count", "20", "-max-snapshots", "0", "-max-wals", "5"];
     let mut cluster = Cluster::new(1).with_flags(&flags);

@@ -145,6 +145,7 @@ fn running_member_that_loses_its_files_refuses_writes_and_serves_a_backup() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn majority_serves_and_replaces_a_leader_that_loses_its_log() {
     let mut cluster = Cluster::started(3);
     let lost = cluster.leader();

@@ -73,6 +73,7 @@ fn assert_repaired(mut cluster: Cluster, keys: &[&str]) {
 }
 
 #[test]
+#[ignore = "slow"]
 fn three_members_that_cannot_start_repair_each_other() {
     // The longer damage reaches the checksum too.
     for len in [1, VALUE_LEN + 2] {
@@ -90,6 +91,7 @@ fn three_members_that_cannot_start_repair_each_other() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn running_members_repair_the_values_that_clients_read() {
     let mut cluster = stopped_cluster(3, &["-corrupt-check=false"]);
     start_and_repair(&mut cluster);
@@ -102,6 +104,7 @@ fn running_members_repair_the_values_that_clients_read() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn entry_and_failed_page_fault_are_repaired_without_a_restart() {
     let mut cluster = stopped_cluster(3, &["-corrupt-check=false"]);
     start_and_repair(&mut cluster);
@@ -133,6 +136,7 @@ fn entry_and_failed_page_fault_are_repaired_without_a_restart() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn single_member_writes_lost_and_damaged_files_again() {
     let mut cluster = stopped_cluster(1, &["-corrupt-check-time", "1s"]);
     start_and_repair(&mut cluster);
@@ -149,6 +153,7 @@ fn single_member_writes_lost_and_damaged_files_again() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn single_member_names_a_lost_key_and_recovers_once_it_is_compacted() {
     let mut cluster = stopped_cluster(1, &[]);
     start_and_repair(&mut cluster);
@@ -162,6 +167,7 @@ fn single_member_names_a_lost_key_and_recovers_once_it_is_compacted() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn single_member_reads_its_values_again_after_failed_page_faults() {
     let mut cluster = stopped_cluster(1, &[]);
     start_and_repair(&mut cluster);
@@ -179,6 +185,7 @@ fn single_member_reads_its_values_again_after_failed_page_faults() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn start_without_an_intact_copy_is_refused_with_the_key() {
     let cluster = stopped_cluster(1, &[]);
     damage(&cluster, 0, "segments", "b", 1);

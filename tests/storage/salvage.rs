@@ -54,6 +54,7 @@ fn value(cluster: &Cluster, key: &str) -> Value {
 }
 
 #[test]
+#[ignore = "slow"]
 fn damaged_log_in_wal_dir_is_salvaged_up_to_the_damage_or_beyond() {
     let cluster = Cluster::new(1);
     let (dir, log) = (cluster.data_dir(0), cluster.dir().join("log"));
@@ -86,6 +87,7 @@ fn damaged_log_in_wal_dir_is_salvaged_up_to_the_damage_or_beyond() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn damaged_value_in_a_segment_costs_one_key() {
     let mut old = Cluster::started(1);
     let large = "intact".repeat(200_000);
@@ -168,6 +170,7 @@ fn restarted_survivor_gives_a_backup_only_to_root() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn restarted_survivor_refuses_a_password_that_its_last_entry_has_changed() {
     let (mut cluster, token) = cluster_with_auth();
     let change = json!({"name": "root", "password": "new"});

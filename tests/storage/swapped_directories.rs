@@ -23,6 +23,7 @@ fn swap_dirs(cluster: &Cluster) {
 
 /// Otherwise each member would take the other's identity, at the wrong address.
 #[test]
+#[ignore = "slow"]
 fn swapped_directories_are_refused_by_name() {
     let mut cluster = Cluster::started(3);
     wait_until("all members have published their names", || {

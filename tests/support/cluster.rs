@@ -17,6 +17,13 @@ use super::shipped::Shipped;
 use super::v3_client::authorization;
 use super::wait::wait_for;
 
+/// The flag of [`Cluster::with_long_timeouts`]. A request then times out after 15 seconds.
+pub(crate) const LONG_TIMEOUTS: &str = "-election-timeout=5000";
+
+/// The variables that let the client wait for a busy machine.
+pub(crate) const CLIENT_TIMEOUTS: [(&str, &str); 2] =
+    [("ETCDCTL_DIAL_TIMEOUT", "20s"), ("ETCDCTL_COMMAND_TIMEOUT", "30s")];
+
 /// Ports of one member, on the address of the cluster.
 #[derive(Clone, Copy, Debug)]
 struct Ports {
@@ -77,6 +84,17 @@ impl Cluster {
     pub(crate) fn with_flags(mut self, flags: &[&str]) -> Self {
         self.flags.extend(flags.iter().map(ToString::to_string));
         self
+    }
+
+    /// For tests that need a stable leader, or that allow no request to time out. A busy machine
+    /// exceeds the default timeouts, which all grow with the election timeout.
+    pub(crate) fn with_long_timeouts(self) -> Self {
+        self.with_flags(&[LONG_TIMEOUTS])
+    }
+
+    /// Hashes passwords at the lowest cost. The default takes most of the time of a test with auth.
+    pub(crate) fn with_cheap_passwords(self) -> Self {
+        self.with_flags(&["-bcrypt-cost=4"])
     }
 
     /// Uses `https` in all URLs, and a client that supports that.

@@ -7,7 +7,6 @@ use std::path::{Path, PathBuf};
 use quorate_core::state::cluster::identity::Identity;
 
 use super::binary;
-use super::cluster::dir_contents;
 use super::cluster::{Cluster, clean_command};
 use super::layout::member_dir;
 use super::refusal::run;
@@ -15,7 +14,8 @@ use super::wait::{WAIT_TIMEOUT, wait_until, wait_within};
 
 /// The last segment of the log in a data directory.
 pub(crate) fn last_segment(data_dir: &Path) -> PathBuf {
-    let files = dir_contents(&member_dir(data_dir).join("wal")).into_iter().map(|(path, _)| path);
+    let entries = fs::read_dir(member_dir(data_dir).join("wal")).expect("the directory exists");
+    let files = entries.flatten().map(|entry| entry.path());
     let logs = files.filter(|path| path.extension().is_some_and(|kind| kind == "wal"));
     logs.max().expect("there is a log")
 }

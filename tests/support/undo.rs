@@ -7,7 +7,7 @@ use std::process::{Command, Output};
 use serde_json::{Value, json};
 
 use super::binary;
-use super::cluster::{Cluster, clean_command};
+use super::cluster::{CLIENT_TIMEOUTS, Cluster, clean_command};
 use super::process::Process;
 use super::v3_client::{base64, number};
 use super::wait::{WAIT_TIMEOUT, wait_within};
@@ -20,7 +20,7 @@ pub(crate) fn archive(cluster: &Cluster) -> PathBuf {
 /// A command line that runs in the cluster's directory, with all members as endpoints.
 pub(crate) fn command(cluster: &Cluster, line: &str) -> Command {
     let mut command = clean_command(binary());
-    command.current_dir(cluster.dir()).args(line.split_whitespace());
+    command.current_dir(cluster.dir()).envs(CLIENT_TIMEOUTS).args(line.split_whitespace());
     if !line.starts_with("restore") {
         command.args(["--endpoints", &cluster.client_urls().join(",")]);
     }

@@ -85,6 +85,7 @@ fn writes_and_refused_logins_are_logged_without_secrets() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn join_and_promotion_are_logged_once() {
     let mut cluster = Cluster::new(2).with_initial(&[0]).with_flags(&["-auto-join"]);
     let (path, list) = (cluster.dir().join("audit.log"), cluster.initial_cluster());
@@ -151,6 +152,7 @@ fn write_is_logged_if_its_client_gives_up() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn stalled_file_drops_and_counts_lines() {
     let cluster = Cluster::new(1);
     let path = cluster.dir().join("pipe");

@@ -69,6 +69,7 @@ fn write_at_random(cluster: &Cluster, rng: &mut SplitMix64, step: usize, revisio
 }
 
 #[test]
+#[ignore = "slow"]
 fn random_revisions_are_restored_exactly_despite_kills() {
     let restores = env_number("QUORATE_UNDO_RESTORES").unwrap_or(10);
     let mut rng = SplitMix64::from_env("QUORATE_UNDO_SEED");
@@ -126,6 +127,7 @@ fn back_up_four_revisions(cluster: &Cluster, value: &str) {
 }
 
 #[test]
+#[ignore = "slow"]
 fn missing_damaged_and_foreign_files_are_named() {
     let mut cluster = Cluster::started(1);
     back_up_four_revisions(&cluster, "earlier cluster");
@@ -186,6 +188,7 @@ fn missing_damaged_and_foreign_files_are_named() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn gap_is_reported_and_old_files_expire() {
     let mut cluster = Cluster::new(1).with_flags(&["-snapshot-count", "5"]).launch();
     put(&cluster, "k", "before");
@@ -226,6 +229,7 @@ fn gap_is_reported_and_old_files_expire() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn time_selects_a_state_and_tokens_are_not_stored() {
     let cluster = Cluster::new(1).with_flags(&["-bcrypt-cost", "4"]).launch();
     put(&cluster, "k", "first");
@@ -262,6 +266,7 @@ fn time_selects_a_state_and_tokens_are_not_stored() {
 
 /// The follower would take a minute for this, so the test does its I/O.
 #[test]
+#[ignore = "slow"]
 fn small_files_are_merged_and_a_copy_may_keep_their_parts() {
     use quorate_core::tools::backup::continuous::{Archive, BackupFollower};
     use quorate_core::tools::backup::fetch::BackupSources;

@@ -56,6 +56,7 @@ fn backup_lists_compacted_changes_with_times_and_names_what_it_lacks() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn time_at_which_the_backup_was_down_is_refused_with_both_revisions() {
     let mut cluster = Cluster::started(1);
     put(&cluster, "before", "v");

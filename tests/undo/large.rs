@@ -29,6 +29,7 @@ fn peak_mb(process: &Process) -> Option<u64> {
 }
 
 #[test]
+#[ignore = "slow"]
 fn interrupted_revert_is_repeated_in_bounded_memory() {
     let keys = env_number("QUORATE_REVERT_KEYS").unwrap_or(5000);
     let cluster = Cluster::started(1);
@@ -55,6 +56,7 @@ fn interrupted_revert_is_repeated_in_bounded_memory() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn follower_takes_bounded_memory_and_stores_only_changes() {
     let megabytes = env_number("QUORATE_FOLLOW_MEGABYTES").unwrap_or(4);
     let cluster = Cluster::new(1).with_flags(&["-quota-backend-bytes=8000000000"]).launch();

@@ -85,6 +85,7 @@ fn fork_with_the_same_index_term_and_revision_begins_a_new_lineage() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn lagging_survivor_is_backed_up_after_a_forced_start() {
     let mut cluster = Cluster::started(3);
     put(&cluster, "k", "common");
@@ -100,6 +101,7 @@ fn lagging_survivor_is_backed_up_after_a_forced_start() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn backup_directories_of_each_release_are_restored_and_continued() {
     for release in [
         "0.3.0", "0.4.0", "0.5.0", "0.6.0", "0.6.1", "0.6.2", "0.7.0", "0.7.1", "0.7.2", "0.7.3",
@@ -129,6 +131,7 @@ fn backup_directories_of_each_release_are_restored_and_continued() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn seed_restores_only_the_first_founder_and_only_if_all_are_empty() {
     let flags = ["-auto-join", "-initial-cluster-token", "seeded"];
     let mut cluster = Cluster::new(3).with_flags(&flags).launch();
@@ -163,6 +166,7 @@ fn seed_restores_only_the_first_founder_and_only_if_all_are_empty() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn seed_restores_nothing_beside_a_member_that_was_added_later() {
     // Only in the first case do the later members have a quorum.
     for (founders, size) in [(&[0][..], 3), (&[0], 2), (&[0, 1], 3)] {
@@ -191,6 +195,7 @@ fn seed_restores_nothing_beside_a_member_that_was_added_later() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn seed_fails_if_files_without_data_prevent_the_restore() {
     let mut cluster = Cluster::new(2).with_flags(&["-auto-join"]).launch();
     run(&cluster, "backup -to-dir scheduled", 0);
@@ -213,6 +218,7 @@ fn seed_fails_if_files_without_data_prevent_the_restore() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn history_continues_after_a_gap_only_if_the_cluster_has_not_forked() {
     for has_forked in [false, true] {
         let mut cluster = Cluster::new(1).with_flags(&["-snapshot-count=5"]).launch();

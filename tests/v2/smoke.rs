@@ -86,7 +86,10 @@ fn expired_key_is_deleted_with_an_expire_event() {
     let mut watch = cluster.client.watch(&cluster.url(1, "/v2/keys/short?wait=true&stream=true"));
     let watch = watch.as_mut().expect("the watch begins");
     let set = cluster.client.put(&url, "value=1&ttl=1").expect("the server responds").ok();
-    assert_eq!(set.at("/node/ttl"), 1);
+    // The response has the remaining TTL, so it has none if the write has taken a second.
+    assert!(matches!(set.at("/node/ttl").as_i64(), None | Some(..=1)), "{set:?}");
+    let lasting = cluster.put(0, "/lasting", "1&ttl=600");
+    assert!(matches!(lasting.at("/node/ttl").as_i64(), Some(540..=600)), "{lasting:?}");
     assert!(set.at("/node/expiration").is_string());
     let first = watch.next_event().expect("the write is seen");
     assert_eq!((&first["action"], value(&first)), (&json!("set"), Some("1")));
@@ -124,7 +127,7 @@ fn long_poll_waits_for_one_event() {
 #[test]
 fn streaming_watch_delivers_every_event_in_order() {
     const EVENTS: usize = 50;
-    let cluster = Cluster::started(3);
+    let cluster = Cluster::new(3).with_long_timeouts().launch();
     let url = cluster.url(1, "/v2/keys/stream?wait=true&recursive=true&stream=true");
     let mut watch = cluster.client.watch(&url).expect("the headers arrive immediately");
     let reader = thread::spawn(move || {
@@ -166,6 +169,7 @@ const DEV_ADDRS: [[&str; 2]; 3] = [
 ];
 
 #[test]
+#[ignore = "needs the default ports"]
 fn dev_reports_a_busy_port_instead_of_its_banner() {
     let Some(_fixed) = address::FixedAddressLock::acquire(DEV_ADDRS.as_flattened()) else { return };
     let _busy = TcpListener::bind(DEV_ADDRS[1][0]).expect("the port is free");
@@ -179,6 +183,7 @@ fn dev_reports_a_busy_port_instead_of_its_banner() {
 }
 
 #[test]
+#[ignore = "needs the default ports"]
 fn dev_runs_a_persistent_three_member_cluster() {
     let Some(_fixed) = address::FixedAddressLock::acquire(DEV_ADDRS.as_flattened()) else { return };
     let dir = tempfile::tempdir().expect("a directory for the test");

@@ -73,7 +73,7 @@ fn new_watches_do_not_postpone_progress_notifications() {
 
 #[test]
 fn websocket_carries_many_watches_with_a_bearer_subprotocol() {
-    let cluster = Cluster::started(1);
+    let cluster = Cluster::new(1).with_cheap_passwords().launch();
     enable_auth(&cluster);
     let token = log_in(&cluster, 0, "u0");
     let protocol = format!("Sec-WebSocket-Protocol: Bearer, {token}\r\n");
@@ -110,7 +110,7 @@ fn websocket_is_refused_for_foreign_origins_and_unary_methods() {
 
 #[test]
 fn token_is_taken_from_grpc_metadata() {
-    let cluster = Cluster::started(1);
+    let cluster = Cluster::new(1).with_cheap_passwords().launch();
     enable_auth(&cluster);
     let request = format!(
         "POST /v3/kv/range HTTP/1.0\r\nGrpc-Metadata-Token: {}\r\nContent-Length: 14\r\n\r\n{}",

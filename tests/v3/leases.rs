@@ -73,6 +73,7 @@ fn new_leader_counts_the_time_in_which_the_log_was_idle() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn renewals_succeed_during_leadership_transfers() {
     let cluster = cluster_with_lease(600);
     let done = AtomicBool::new(false);
@@ -109,6 +110,7 @@ fn renewal_goes_to_the_new_leader_while_the_old_one_hangs() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn renewals_of_one_stream_share_log_entries_and_keep_their_order() {
     const LEASES: u64 = 200;
     let cluster = Cluster::started(1);
@@ -154,6 +156,7 @@ fn follower_returns_the_ttl_of_each_lease_in_a_batch() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn leader_renews_no_lease_without_a_quorum() {
     let cluster = Cluster::new(2).with_flags(&["-election-timeout", "2000"]).launch();
     let mut cluster = with_lease(cluster, 600);

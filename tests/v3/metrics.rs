@@ -4,7 +4,7 @@ use serde_json::{Value, json};
 
 use crate::operations::metrics::metric;
 use crate::support::binary;
-use crate::support::cluster::{Cluster, clean_command};
+use crate::support::cluster::{CLIENT_TIMEOUTS, Cluster, clean_command};
 use crate::support::connection::KeepAliveConnection;
 use crate::support::membership::{id_of, remove};
 use crate::support::process::Signal;
@@ -129,7 +129,7 @@ fn metrics_of_etcd_3_7_time_requests_and_watch_messages() {
     for args in [["put", "a", "1"], ["role", "delete", "absent"]] {
         let mut ctl = clean_command(binary());
         ctl.args(["ctl", "-3", "--endpoints", &cluster.url(0, "")]).args(args);
-        ctl.output().expect("the client starts");
+        ctl.envs(CLIENT_TIMEOUTS).output().expect("the client starts");
     }
     for name in [
         r#"etcd_server_request_duration_seconds_count{success="true",type="Put"}"#,

@@ -9,7 +9,7 @@ use serde_json::json;
 use super::clients::KEY;
 use super::readiness::{ReadinessProbe, ReadinessSignal};
 use crate::support::certificates::{TestCa, replace_file};
-use crate::support::cluster::{Cluster, clean_command, name};
+use crate::support::cluster::{Cluster, LONG_TIMEOUTS, clean_command, name};
 use crate::support::membership::id_of;
 use crate::support::v3_client::base64;
 use crate::support::wait::{wait_for, wait_until};
@@ -28,11 +28,13 @@ pub(super) struct Settings {
     pub(super) issuer: &'static str,
     /// The CAs that the member trusts: `old`, `new` or `both`.
     pub(super) trusted_cas: &'static str,
+    /// See [`Cluster::with_long_timeouts`].
+    pub(super) has_long_timeouts: bool,
 }
 
 impl Default for Settings {
     fn default() -> Self {
-        Self { binary: binary(), issuer: "old", trusted_cas: "old" }
+        Self { binary: binary(), issuer: "old", trusted_cas: "old", has_long_timeouts: false }
     }
 }
 
@@ -82,7 +84,7 @@ impl Deployment {
 
     /// Starts a member's process, and does not wait.
     pub(super) fn start(&mut self, member: usize) {
-        let Settings { binary, issuer, trusted_cas } = &self.settings;
+        let Settings { binary, issuer, trusted_cas, has_long_timeouts } = &self.settings;
         let dir = self.cluster.dir().display();
         let (list, state) =
             if member == SPARE { (&self.members[..], "existing") } else { (&FOUNDERS[..], "new") };
@@ -94,6 +96,7 @@ impl Deployment {
             format!("-initial-cluster={}", self.cluster.peer_list(list)),
             format!("-initial-cluster-state={state}"),
         ]);
+        command.args(has_long_timeouts.then_some(LONG_TIMEOUTS));
         let probe = ReadinessProbe::attach(self.signal, &mut command, self.cluster.url(member, ""));
         self.probes.insert(member, probe);
         self.cluster.start_with(member, command);
