@@ -20,7 +20,7 @@ listen-address=127.0.0.1,127.0.0.2,127.0.0.3,::1,fe80::1
 local=/test/local/localhost/invalid/
 server=/silent.example/127.0.0.5
 host-record=m.db.test,m_1.db.test,xn--bcher-kva.test,127.0.0.9
-host-record=dual.test,127.0.0.9,::1
+host-record=dual.test,127.0.0.9,2001:db8::9
 cname=alias.test,m.db.test
 cname=_etcd-server._tcp.moved.test,_etcd-server._tcp.db.test
 txt-record=_etcd-server-ssl._tcp.nodata.test,none
@@ -107,13 +107,14 @@ fn relay(ip: &str, fault: fn(&[u8], &mut Vec<u8>)) {
 fn start_faulty_servers() {
     const RESPONSE: u8 = 0x80;
     const TRUNCATED: u8 = 0x02;
+    const RECURSIVE: u8 = 0x80;
     const REFUSED: u8 = 5;
     fn empty(query: &[u8], flags: u8, code: u8) -> Vec<u8> {
         [&query[..2], &[RESPONSE | flags, code], &query[4..]].concat()
     }
     relay("127.0.1.1", |query, response| *response = empty(query, 0, REFUSED));
     relay("127.0.1.2", |query, response| *response = empty(query, 0, 0));
-    relay("127.0.1.3", |query, response| *response = empty(query, TRUNCATED, 0));
+    relay("127.0.1.3", |query, response| *response = empty(query, TRUNCATED, RECURSIVE));
     relay("127.0.1.4", |query, response| {
         response[2] |= TRUNCATED;
         response.truncate(query.len() + 3);
