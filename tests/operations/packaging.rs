@@ -394,8 +394,15 @@ fn package_keeps_data_until_it_is_purged() {
         });
     };
 
-    dpkg(&["--install", &old]);
     let is_enabled = |link: &str| Path::new("/etc/systemd/system").join(link).is_symlink();
+    // Without a running systemd, as when an image is built, the service stays off beside etcd too.
+    sandbox::sh("touch /usr/bin/etcd");
+    dpkg(&["--install", &old]);
+    assert!(!is_enabled("multi-user.target.wants/quorate.service"));
+    dpkg(&["--purge", "quorate"]);
+    sandbox::sh("rm -rf /usr/bin/etcd /usr/local/bin/etcd /var/lib/etcd");
+
+    dpkg(&["--install", &old]);
     assert!(is_enabled("multi-user.target.wants/quorate.service"));
     assert!(!is_enabled("timers.target.wants/quorate-backup.timer"));
     assert!(!is_enabled("multi-user.target.wants/quorate-backup-follow.service"));
