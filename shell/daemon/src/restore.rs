@@ -16,7 +16,9 @@ use bytes::Bytes;
 use quorate_core::Config;
 use quorate_core::base::error::Refusal;
 use quorate_core::base::units::format_bytes;
+use quorate_core::config::MemberSource;
 use quorate_core::proto::bbolt::read::Database;
+use quorate_core::state::cluster::list::InitialCluster;
 use quorate_core::storage::dump::StateSnapshot;
 use quorate_core::storage::provenance::Provenance;
 use quorate_core::tools::backup::continuous::RestorePoint;
@@ -111,6 +113,10 @@ pub(crate) fn run(cli: &CommandLine) -> Result<Vec<String>, Refusal> {
     let (restored, state) = backup::restore_bumped(&header, state, &config, bump)?;
     let RestoredMember { content, store_index } = restored;
     let owner = content.owner;
+    let MemberSource::New(list) = config.bootstrap()?.members else {
+        unreachable!("a restore refuses any other source of members")
+    };
+    let list = InitialCluster::parse(&list)?;
     let revision = bump.describe(&state);
     let provenance = if way_back.is_some() { Provenance::Etcd3 } else { Provenance::Current };
     dir.create(content, Some(state), provenance)?;
@@ -121,10 +127,19 @@ pub(crate) fn run(cli: &CommandLine) -> Result<Vec<String>, Refusal> {
             "{dir} is member {} of the new cluster {}, with X-Etcd-Index {store_index}",
             owner.member, owner.cluster
         ),
+        describe_members(&list),
     ];
     lines.extend(revision);
     lines.extend(way_back.map(str::to_owned));
     if cli.is_subcommand_flag_set("seed") {
+        return Ok(lines);
+    }
+    if list.len() == 1 {
+        lines.push(
+            "this directory starts as a cluster of its own, whatever its flags then are. For more \
+             members, delete it, and restore each member with all of them in -initial-cluster"
+                .to_owned(),
+        );
         return Ok(lines);
     }
     let source = if is_dir { "files and point, so that they get this cluster ID" } else { "file" };
@@ -132,6 +147,15 @@ pub(crate) fn run(cli: &CommandLine) -> Result<Vec<String>, Refusal> {
         "restore the other members of the list from the same {source}, then start them all"
     ));
     Ok(lines)
+}
+
+/// Without `-initial-cluster`, all machines print the same cluster ID, so only this line shows that
+/// each has become a cluster of its own.
+fn describe_members(list: &InitialCluster) -> String {
+    match list.len() {
+        1 => format!("that cluster has only 1 member: {list}"),
+        count => format!("that cluster has {count} members: {list}"),
+    }
 }
 
 /// Verifies the checksums of a backup.
