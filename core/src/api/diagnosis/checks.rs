@@ -13,10 +13,11 @@ use alloc::format;
 use alloc::string::{String, ToString as _};
 use alloc::vec::Vec;
 
-use super::remedy::{QuorumRemedy, START_EARLIER_MEMBERS, tls_remedy};
+use super::remedy::{QuorumRemedy, START_EARLIER_MEMBERS, USE_CLIENT_PORT, endpoint_remedy};
 use super::report::{ClusterReport, Finding, MemberReport, Severity, UnavailableUrl};
 use super::responses::{EndpointResult, Responses};
 use crate::api::capacity::Capacity;
+use crate::base::http::call_error::CallErrorKind;
 use crate::base::time::{WallTime, rfc3339};
 
 /// This many elections within an hour indicate a problem.
@@ -124,7 +125,7 @@ pub(super) fn findings(
     }
     corruption::check(report, members, &mut found);
     check_elections(report, now_s, &mut found);
-    check_topology(report, &mut found);
+    check_topology(report, results, &mut found);
     let responses = results.iter().flat_map(|result| &result.outcome);
     let is_migrating = responses.into_iter().any(|state| state.vars.migration.is_some());
     check_releases(report, members, is_migrating, &mut found);
@@ -137,8 +138,11 @@ fn has_joiner(results: &[EndpointResult]) -> bool {
 
 fn check_no_members(report: &ClusterReport, results: &[EndpointResult], found: &mut FindingList) {
     for EndpointResult { url, outcome, .. } in results {
-        let Ok(Responses { list_error, version, .. }) = outcome else { continue };
-        if !list_error.is_empty() {
+        let Ok(Responses { list_error, version, lacks_health, .. }) = outcome else { continue };
+        if *lacks_health {
+            let problem = format!("{url} responds like a peer port, and is not a client port");
+            found.add(Severity::Error, problem, USE_CLIENT_PORT);
+        } else if !list_error.is_empty() {
             let problem = format!("{url} is etcd {}, but {list_error}", version.etcdserver);
             found.add(
                 Severity::Error,
@@ -164,7 +168,8 @@ fn check_no_members(report: &ClusterReport, results: &[EndpointResult], found: &
         [] => "no endpoint is a member of a cluster".to_string(),
         causes => format!("no member is reachable. {}", causes.join("; ")),
     };
-    if let Some(remedy) = results.iter().find_map(|it| tls_remedy(it.outcome.as_ref().err()?.kind))
+    if let Some(remedy) =
+        results.iter().find_map(|it| endpoint_remedy(it.outcome.as_ref().err()?.kind))
     {
         return found.add(Severity::Error, problem, remedy);
     }
@@ -190,7 +195,7 @@ fn check_elections(report: &ClusterReport, now_s: i64, found: &mut FindingList) 
 }
 
 /// Checks cluster IDs, the number of voters, and advertised URLs.
-fn check_topology(report: &ClusterReport, found: &mut FindingList) {
+fn check_topology(report: &ClusterReport, results: &[EndpointResult], found: &mut FindingList) {
     if let [one, other, ..] = report.clusters.as_slice() {
         found.warn(
             format!("the endpoints belong to different clusters: {one} and {other}"),
@@ -207,6 +212,12 @@ fn check_topology(report: &ClusterReport, found: &mut FindingList) {
     for member in report.members.iter().filter(|member| member.has_responded()) {
         let silent = report.silent.iter().find(|silent| member.client_urls.contains(&silent.url));
         let Some(UnavailableUrl { url, cause }) = silent else { continue };
+        // With `-listen-client-http-urls`, a member is right to advertise its gRPC port.
+        let mut errors =
+            results.iter().filter(|it| it.url == *url).filter_map(|it| it.outcome.as_ref().err());
+        if errors.any(|error| error.kind == CallErrorKind::GrpcOnly) {
+            continue;
+        }
         found.advise(
             format!("{} advertises {url}, which is unreachable from here: {cause}", member.label()),
             "correct its -advertise-client-urls. Until then, v2 clients need --no-sync",

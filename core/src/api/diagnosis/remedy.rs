@@ -153,8 +153,11 @@ impl fmt::Display for QuorumRemedy {
     }
 }
 
-/// The remedy for an endpoint whose server runs, but has not agreed with this client on TLS.
-pub(super) const fn tls_remedy(kind: CallErrorKind) -> Option<&'static str> {
+pub(super) const USE_CLIENT_PORT: &str =
+    "set --endpoints to the members' client URLs, which have port 2379 by default";
+
+/// The remedy for an endpoint at which a server runs, but cannot be queried.
+pub(super) const fn endpoint_remedy(kind: CallErrorKind) -> Option<&'static str> {
     match kind {
         CallErrorKind::Certificate => Some(
             "the server is running, but TLS fails. Renew any expired certificate. Name the \
@@ -164,6 +167,10 @@ pub(super) const fn tls_remedy(kind: CallErrorKind) -> Option<&'static str> {
             "the server is running, but the URL has the wrong scheme. Use https:// and --cacert \
              for a port with TLS, and http:// for one without",
         ),
+        CallErrorKind::WrongPort => Some(USE_CLIENT_PORT),
+        CallErrorKind::GrpcOnly => {
+            Some("the status needs HTTP: set --endpoints to the member's -listen-client-http-urls")
+        }
         CallErrorKind::Refused | CallErrorKind::TimedOut | CallErrorKind::Other => None,
     }
 }

@@ -68,6 +68,8 @@ pub(super) struct Responses {
     pub(super) usage: Option<Usage>,
     /// Whether the member reports its usage only to root.
     pub(super) withholds_usage: bool,
+    /// Whether the port has no `/health`, which every client port serves.
+    pub(super) lacks_health: bool,
     /// Why the members could not be listed by the v3 API; empty if that was not tried.
     pub(super) list_error: String,
 }
@@ -185,8 +187,7 @@ impl Responses {
     pub(super) fn parse(replies: Vec<Result<CallResponse, CallError>>) -> Result<Self, CallError> {
         let mut responses: Option<Self> = None;
         let mut first_error = None;
-        // The requests are well-formed, so this is how a TLS port rejects plain HTTP.
-        let is_tls_port = replies.iter().flatten().all(|response| response.status == 400);
+        let mismatch = port_mismatch(&replies);
         for (path, reply) in STATUS_PATHS.iter().zip(replies) {
             if let ("/health", Err(error), Some(responses)) = (*path, &reply, &mut responses) {
                 responses.health_failure = Some(error.message.clone());
@@ -197,12 +198,8 @@ impl Responses {
                 Err(_) => {}
             }
         }
-        match (responses, first_error) {
+        match (responses, mismatch.or(first_error)) {
             (Some(responses), _) if responses.is_from_member() => Ok(responses),
-            (Some(_), _) if is_tls_port => Err(CallError::new(
-                CallErrorKind::WrongScheme,
-                "it responds with status 400, as a TLS port does to plain HTTP",
-            )),
             (_, Some(error)) => Err(error),
             (Some(_), None) => Err("something other than a member responds there".into()),
             (None, None) => Err("no response".into()),
@@ -361,6 +358,7 @@ impl Responses {
         self.is_quorate |= path == progress::PATH && matches!(response.status, 200 | 403);
         match path {
             "/health" => {
+                self.lacks_health = response.status == 404;
                 self.health = parse_or_default(response);
                 self.health_failure = match (response.status, self.health.reason.as_str()) {
                     (..500, _) => None,
@@ -380,6 +378,26 @@ impl Responses {
             _ => self.progress = Some(parse_or_default(response)),
         }
     }
+}
+
+/// What the statuses say about a port at which no member has identified itself.
+fn port_mismatch(replies: &[Result<CallResponse, CallError>]) -> Option<CallError> {
+    let mut statuses = replies.iter().flatten().map(|response| response.status);
+    let first = statuses.next()?;
+    let (kind, cause) = match (first, statuses.all(|status| status == first)) {
+        // The requests are well-formed, so this is how a TLS port rejects plain HTTP.
+        (400, true) => (
+            CallErrorKind::WrongScheme,
+            "it responds with status 400, as a TLS port does to plain HTTP",
+        ),
+        (421, true) => (CallErrorKind::GrpcOnly, "this port serves only gRPC"),
+        // A metrics port serves some of the paths. A failed call may hide a member's `/version`.
+        (404, _) if replies.iter().all(Result::is_ok) => {
+            (CallErrorKind::WrongPort, "a server responds there, but this is not a client port")
+        }
+        _ => return None,
+    };
+    Some(CallError::new(kind, cause))
 }
 
 #[derive(Default, Deserialize)]

@@ -30,6 +30,10 @@ pub enum CallErrorKind {
     WrongScheme,
     /// The connection or the response has taken too long. The server may only be slow.
     TimedOut,
+    /// A server responds, but not with the client API.
+    WrongPort,
+    /// A member responds, but serves HTTP on another port.
+    GrpcOnly,
 }
 
 impl CallError {

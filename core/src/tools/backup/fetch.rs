@@ -119,7 +119,9 @@ pub(super) fn refusal_cause(response: &CallResponse) -> String {
                 set QUORATE_BACKUP_USER=root:PASSWORD. If both APIs have auth on, the user \
                 must be root in both"
             .into(),
-        404 => format!("it does not serve {BACKUP_PATH}, so it is not a Quorate member"),
+        404 => {
+            format!("it does not serve {BACKUP_PATH}, so it is not a client port, or it runs etcd")
+        }
         _ => response.summary(),
     }
 }

@@ -5,7 +5,7 @@ use alloc::string::{String, ToString as _};
 use alloc::vec::Vec;
 
 use super::{FindingList, Severity, has_joiner};
-use crate::api::diagnosis::remedy::{NamedMember, QuorumRemedy, Survivor, labels, tls_remedy};
+use crate::api::diagnosis::remedy::{NamedMember, QuorumRemedy, Survivor, endpoint_remedy, labels};
 use crate::api::diagnosis::report::{ClusterReport, MemberReport, MemberRole};
 use crate::api::diagnosis::responses::{EndpointResult, Responses};
 use crate::api::health::HealthProblem;
@@ -116,12 +116,14 @@ pub(super) fn check(
                  and the status page those in -trusted-ca-file");
             continue;
         }
-        let tls_remedy = error_kind(member).and_then(tls_remedy);
+        // The member has advertised this port, so another server there only shows that it is down.
+        let kind = error_kind(member).filter(|kind| *kind != CallErrorKind::WrongPort);
+        let access_remedy = kind.and_then(endpoint_remedy);
         if member.heard {
             // The leader is in contact with the member, so only this client cannot reach it.
             found.advise(
                 format!("{problem}. The leader can reach it"),
-                tls_remedy
+                access_remedy
                     .unwrap_or("look for a firewall between this machine and its client port"),
             );
             continue;
@@ -134,7 +136,7 @@ pub(super) fn check(
         };
         let remedy = if found.has_two_clusters {
             "first follow the remedy for the two clusters"
-        } else if let Some(remedy) = tls_remedy {
+        } else if let Some(remedy) = access_remedy {
             remedy
         } else if writes_fail {
             // Only a quorum can replace a member.
