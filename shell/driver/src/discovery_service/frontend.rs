@@ -70,7 +70,7 @@ impl<P: Platform> DiscoveryFrontend<P> {
     /// Serves until it is stopped, or fails to bind its addresses.
     pub async fn run(mut self) -> Exit {
         let (tasks, mut shutdown) = TaskGroup::new();
-        let listeners = match bind(&self.platform, &self.listen, TlsRole::Client).await {
+        let listeners = match bind(&self.platform, "listen", &self.listen, TlsRole::Client).await {
             Ok(listeners) => listeners,
             Err(error) => return Exit::Refused(error.into()),
         };

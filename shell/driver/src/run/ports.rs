@@ -34,10 +34,15 @@ impl<P: Platform, S: Service> Ports<P, S> {
         let (peer_urls, peer_port) = &self.peers;
         let (client_urls, client_port) = &self.clients;
         let metrics_urls = &self.shared.options.metrics_urls;
-        let peers = bind(&self.platform, peer_urls, TlsRole::Peer).await?;
-        let clients = bind(&self.platform, client_urls, TlsRole::Client).await?;
-        let http = bind(&self.platform, self.shared.exposure.http_urls(), TlsRole::Client).await?;
-        let metrics_listeners = bind(&self.platform, metrics_urls, TlsRole::Client).await?;
+        let client_flag =
+            if self.shared.options.tokens.is_some() { "listen" } else { "listen-client-urls" };
+        let http_urls = self.shared.exposure.http_urls();
+        let peers = bind(&self.platform, "listen-peer-urls", peer_urls, TlsRole::Peer).await?;
+        let clients = bind(&self.platform, client_flag, client_urls, TlsRole::Client).await?;
+        let http =
+            bind(&self.platform, "listen-client-http-urls", http_urls, TlsRole::Client).await?;
+        let metrics_listeners =
+            bind(&self.platform, "listen-metrics-urls", metrics_urls, TlsRole::Client).await?;
 
         let admission = Admission::new(peer::port_limits(&limits));
         for listener in peers {
