@@ -13,6 +13,7 @@ mod backend;
 mod expiry;
 mod limits;
 mod page;
+pub(crate) mod public_url;
 
 use alloc::format;
 use alloc::string::{String, ToString as _};

@@ -17,7 +17,8 @@ use quorate_core::api::discovery_service::{
     RateLimiter, ServiceConfig, ServiceRequest, TokenOp, TokenSweeper,
 };
 use quorate_core::api::{LocalRead, discovery_service as service};
-use quorate_core::base::http::{CallResponse, Reply};
+use quorate_core::base::http::{CallResponse, Reply, RequestHead};
+use quorate_core::internal::service_config_for;
 use quorate_core::state::v2::store::{Command, Watch};
 
 use crate::platform::{ConnectInfo, Platform};
@@ -103,26 +104,41 @@ impl<P: Platform, K: TokenStore> DiscoveryHandler<P, K> {
         Self { platform, store, state }
     }
 
-    async fn handle(&self, request: ServiceRequest, caller: &ConnectInfo) -> Reply {
+    async fn handle(
+        &self,
+        request: ServiceRequest,
+        head: &RequestHead,
+        caller: &ConnectInfo,
+    ) -> Reply {
         let label = metrics::request_label(&request);
-        let (Ok(reply) | Err(reply)) = self.execute(request, caller).await;
+        let (Ok(reply) | Err(reply)) = self.execute(request, head, caller).await;
         self.state.metrics.record(label, reply.status);
         reply
     }
 
-    async fn execute(&self, request: ServiceRequest, caller: &ConnectInfo) -> Result<Reply, Reply> {
+    async fn execute(
+        &self,
+        request: ServiceRequest,
+        head: &RequestHead,
+        caller: &ConnectInfo,
+    ) -> Result<Reply, Reply> {
         match request {
             ServiceRequest::Answer(reply) => Ok(reply),
             ServiceRequest::Health => Ok(self.store.health().await),
             ServiceRequest::Metrics => Ok(self.state.metrics.reply(&self.store.metrics().await)),
-            ServiceRequest::New { size } => self.create_token(caller, size).await,
+            ServiceRequest::New { size } => self.create_token(head, caller, size).await,
             ServiceRequest::Token { token, what: op } => {
-                self.handle_token(caller, &token, op).await
+                self.handle_token(head, caller, &token, op).await
             }
         }
     }
 
-    async fn create_token(&self, caller: &ConnectInfo, size: u64) -> Result<Reply, Reply> {
+    async fn create_token(
+        &self,
+        head: &RequestHead,
+        caller: &ConnectInfo,
+        size: u64,
+    ) -> Result<Reply, Reply> {
         let now = self.platform.mono();
         if !lock(&self.state.limits).admit_token(caller.address, now) {
             return Err(service::rate_limited());
@@ -131,11 +147,12 @@ impl<P: Platform, K: TokenStore> DiscoveryHandler<P, K> {
         for write in service::create_commands(&token, size, &self.state.config) {
             require_success(self.store.write(write).await)?;
         }
-        Ok(service::created(&token, &self.state.config))
+        Ok(service::created(&token, &service_config_for(&self.state.config, head)))
     }
 
     async fn handle_token(
         &self,
+        head: &RequestHead,
         caller: &ConnectInfo,
         token: &str,
         operation: TokenOp,
@@ -147,7 +164,7 @@ impl<P: Platform, K: TokenStore> DiscoveryHandler<P, K> {
                 let [size, members] = service::page_reads(token);
                 let size = require_success(store.read(&size).await)?;
                 let members = require_success(store.read(&members).await)?;
-                Ok(service::page(token, &state.config, &[size, members]))
+                Ok(service::page(token, &service_config_for(&state.config, head), &[size, members]))
             }
             TokenOp::Read(read) => Ok(service::forward_response(store.read(&read).await)),
             TokenOp::Register(request) => {

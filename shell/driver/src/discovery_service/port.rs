@@ -37,7 +37,7 @@ impl<P: Platform, K: TokenStore> Service for DiscoveryPort<P, K> {
                 let parsed = service::parse(head, &form);
                 tokio::select! {
                     biased;
-                    reply = self.handler.handle(parsed, caller) => reply,
+                    reply = self.handler.handle(parsed, head, caller) => reply,
                     () = body.closed(), if keys::is_watch(head) => return None,
                 }
             }
