@@ -8,6 +8,8 @@
 //! so that the compiler names each place that a new variant concerns.
 
 mod audit_quota;
+pub(crate) mod decision;
+mod decision_event;
 mod defragment;
 mod effects;
 mod exit;
@@ -28,6 +30,7 @@ mod timer;
 
 pub use crate::base::command_line::quote as shell_quote;
 pub use crate::base::dns::settings::ResolverSettings;
+pub use crate::base::escape::escape_controls;
 pub use crate::base::failure::FailureKind;
 pub use crate::base::http::call_error::{CallError, CallErrorKind};
 pub use crate::base::links::StreamDirection;
@@ -48,6 +51,7 @@ pub use crate::state::v3::keyspace::remap::{
 };
 pub use crate::storage::wal::unreadable::mark_unreadable_log_end;
 pub use audit_quota::{AuditClass, AuditQuota};
+pub use decision_event::{DataLossCause, DecisionEvent, ListSource};
 pub use defragment::is_defragmented;
 pub(crate) use effects::Effects;
 pub use exit::{Exit, FailureCause, StopCause};

@@ -99,6 +99,11 @@ impl Node {
         if let NodePhase::Booting(boot, _) = &self.phase { boot.wait() } else { None }
     }
 
+    /// Whether a booting node is in a wait that ends by itself.
+    pub(crate) fn is_wait_bounded(&self) -> bool {
+        matches!(&self.phase, NodePhase::Booting(boot, _) if boot.is_wait_bounded())
+    }
+
     /// Whether `ticket` is a directory check of a new member that has not seen its files yet.
     pub(crate) fn seeks_first_files(&self, ticket: Ticket) -> bool {
         matches!(&self.phase, NodePhase::Running(replica) if !replica.has_seen_files())

@@ -11,7 +11,7 @@ use crate::support::cluster::copy_dir;
 use crate::support::cluster::{Cluster, clean_command, dir_contents};
 use crate::support::membership::{id_of, list_members, remove};
 use crate::support::process::Process;
-use crate::support::refusal::{await_decision, explained_refusal, refusal_lines, run_explain};
+use crate::support::refusal::{explained_refusal, refusal_lines, run_explain, succeed};
 use crate::support::rng::SplitMix64;
 use crate::support::wait::{wait_for, wait_until};
 
@@ -173,7 +173,7 @@ fn explain_describes_the_peers() {
     }
     let mut command = cluster.command(2);
     command.args(["-initial-cluster", &cluster.initial_cluster()]);
-    let report = await_decision(&command);
+    let report = run_explain(&command).expect("explain prints a report");
     let peers = report["peers"].as_array().expect("a list");
     assert_eq!(peers.len(), 2);
     for peer in peers {
@@ -216,4 +216,20 @@ fn explain_reports_that_the_member_was_removed() {
     });
     let hints = hints(&command);
     assert!(hints.contains("the cluster has removed this member"), "{hints}");
+}
+
+#[test]
+fn explain_lists_default_settings_only_on_request() {
+    let cluster = Cluster::new(1);
+    let start = cluster.command(0);
+    let explain = |flags: &[&str]| {
+        succeed(
+            clean_command(start.get_program()).arg("explain").args(flags).args(start.get_args()),
+        )
+    };
+    let text = explain(&[]);
+    assert!(text.starts_with("infra0 would form a new cluster\n"), "{text}");
+    assert!(text.contains(r#"name = "infra0" (flag)"#) && !text.contains("(default)"), "{text}");
+    assert!(explain(&["-all-settings"]).contains("(default)"));
+    assert!(explain(&["-json"]).contains(r#""origin": "default""#));
 }

@@ -13,7 +13,7 @@ use serde_json::{Value, json};
 use crate::support::binary;
 use crate::support::cluster::{Cluster, dir_contents};
 use crate::support::etcd;
-use crate::support::refusal::{await_decision, exec_command, printed_command, run, run_explain};
+use crate::support::refusal::{exec_command, printed_command, run, run_explain};
 use crate::support::wait::wait_for;
 
 const TOKEN: &str = "6c007a14875d53d9";
@@ -167,7 +167,7 @@ fn bootstrap_securely_through(program: &Path) {
     cluster.await_log(0, "its certificate was refused here");
     cluster.kill(0);
 
-    let explanation = await_decision(&first(&cluster, &login));
+    let explanation = run_explain(&first(&cluster, &login)).expect("the flags are valid");
     assert_eq!(explanation["decision"], "register", "{explanation:#}");
     cluster.start_with(0, first(&cluster, &login));
     cluster.await_log(0, "found 1 peer(s), waiting for 1 more");

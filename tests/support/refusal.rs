@@ -7,7 +7,6 @@ use serde_json::Value;
 
 use super::cluster::{clean_command, clear_etcd_env};
 use super::process::Process;
-use super::wait::wait_for;
 use super::{QUORATE, binary};
 
 /// How a process exited.
@@ -55,13 +54,6 @@ pub(crate) fn run_explain(start: &Command) -> Option<Value> {
     let refuses = explanation["decision"] == "refuse";
     assert_eq!(output.status.code(), Some(refuses.into()), "{explanation:#}");
     Some(explanation)
-}
-
-/// Runs `quorate explain` until it has a decision. On a busy machine, a server may miss its timeout.
-pub(crate) fn await_decision(start: &Command) -> Value {
-    wait_for("explain reaches a decision", || {
-        Some(run_explain(start).expect("the flags are valid")).filter(|it| it["decision"] != "wait")
-    })
 }
 
 /// Extracts the error message and hints from a member's output.

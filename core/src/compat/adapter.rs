@@ -206,6 +206,8 @@ impl internal::Output {
             Self::Route(routes) => Output::Route(routes),
             Self::Note(note) => Output::Note(note),
             Self::Notice(notice) => Output::Note(notice.into()),
+            // A released driver gets the notes that describe the decision.
+            Self::Decision(_) => return,
             Self::Restart(_) => Output::Note(RESTART_NOTE),
             Self::Halt(exit) => Output::Halt(exit.into()),
         };

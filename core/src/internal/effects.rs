@@ -3,6 +3,7 @@
 use alloc::boxed::Box;
 use alloc::vec::Vec;
 
+use super::decision_event::DecisionEvent;
 use super::output::Output;
 use super::task::NodeTask;
 use crate::base::corruption::CheckEvent;
@@ -51,6 +52,10 @@ impl<'a> Effects<'a> {
 
     pub(crate) fn log(&mut self, note: Note) {
         self.out.push(Output::Note(note));
+    }
+
+    pub(crate) fn report(&mut self, decision: DecisionEvent) {
+        self.out.push(Output::Decision(decision));
     }
 
     pub(crate) fn log_repair(&mut self, event: RepairEvent) {

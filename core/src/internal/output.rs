@@ -4,6 +4,7 @@ use alloc::boxed::Box;
 use alloc::sync::Arc;
 use alloc::vec::Vec;
 
+use super::decision_event::DecisionEvent;
 use super::exit::Exit;
 use super::notice::Notice;
 use super::task::NodeTask;
@@ -87,6 +88,8 @@ pub enum Output {
     Note(Note),
     /// A newer kind of event for the log and the metrics.
     Notice(Notice),
+    /// A decision, for `explain` and the simulator.
+    Decision(DecisionEvent),
     /// End the process as a kill would, and start it again, because only a start can repair this
     /// member. If the driver cannot do that, the node continues as it is.
     Restart(RestartCause),

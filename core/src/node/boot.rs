@@ -173,6 +173,12 @@ impl Boot {
         self.survey.as_ref()?.lasting_wait()
     }
 
+    /// Whether the current wait ends without a change at any peer.
+    pub(crate) fn is_wait_bounded(&self) -> bool {
+        let cause = self.survey.as_ref().and_then(|survey| survey.wait_cause());
+        matches!(cause, Some(WaitCause::FirstResponses | WaitCause::Listening))
+    }
+
     /// Whether this member was removed, and has not found a new place.
     pub(crate) fn is_removed(&self) -> bool {
         self.rejoin == Some(RejoinCause::Removed)

@@ -14,12 +14,14 @@
 //! only reports whether it could.
 
 mod findings;
+mod progress;
 mod survey;
 #[cfg(test)]
 mod tests;
 mod text;
 
 use alloc::collections::{BTreeMap, VecDeque};
+use alloc::string::String;
 use alloc::sync::Arc;
 use alloc::vec::Vec;
 
@@ -29,24 +31,20 @@ use crate::base::error::Refusal;
 use crate::base::http::Call;
 use crate::base::id::{CallId, LogOwner};
 use crate::base::note::Note;
-use crate::base::time::{Duration, Instant, Now};
+use crate::base::time::{Instant, Now};
 use crate::base::url::Url;
 use crate::config::Config;
 use crate::interface::{ListenError, View};
-use crate::internal::{Exit, Input, Output, StopCause, Timer};
+use crate::internal::{DecisionEvent, Exit, Input, Output, StopCause, Timer};
 use crate::node::Node;
-use crate::peer::join::JOIN_PATH;
 use crate::proto::call::GrpcCall;
 use crate::state::cluster::Cluster;
 use crate::storage::{disk_state, etcd_files};
 use findings::BootState;
+use progress::Progress;
 use survey::Survey;
 
 pub use findings::{DnsLookup, Findings, PeerReport, StartDecision};
-
-/// How long the node may wait for its peers before the decision is "wait". It polls them several
-/// times until then.
-const WAIT_TIMEOUT: Duration = Duration::from_secs(3);
 
 /// A dry run of a start. It is driven like a [`Node`], and halts once its findings are complete.
 #[derive(Debug)]
@@ -54,11 +52,7 @@ pub struct Explainer {
     node: Node,
     findings: Findings,
     config: Config,
-    /// When the decision becomes "wait".
-    wait_until: Instant,
-    /// The reads, tasks and port checks in flight. While there are any, the node is slow rather
-    /// than waiting for peers.
-    in_flight: usize,
+    progress: Progress,
     listings: Listings,
     lookups: BTreeMap<CallId, DnsQuery>,
     view: Option<Arc<View>>,
@@ -83,10 +77,9 @@ impl Explainer {
         findings.observed.migrates = config.migrates_from_etcd();
         Self {
             node: Node::new(config.clone(), seed, now),
+            progress: Progress::new(now.mono, config.peer_slack()),
             config,
             findings,
-            wait_until: now.mono + WAIT_TIMEOUT,
-            in_flight: 0,
             listings: Listings::default(),
             lookups: BTreeMap::new(),
             view: None,
@@ -107,6 +100,12 @@ impl Explainer {
         &self.findings
     }
 
+    /// The URLs of the peers whose calls have timed out.
+    #[doc(hidden)]
+    pub fn silent_peers(&self) -> Vec<String> {
+        self.survey.iter().flat_map(|survey| survey.silent.clone()).collect()
+    }
+
     /// As [`Node::step`].
     #[doc(hidden)]
     pub fn step(&mut self, now: Now, mut input: Input, out: &mut Vec<Output>) {
@@ -120,19 +119,16 @@ impl Explainer {
             if self.findings.observed.is_beside_etcd {
                 self.disregard_etcd(&mut input);
             }
-            if matches!(input, Input::Disk(_) | Input::Computed { .. } | Input::Listening { .. }) {
-                self.in_flight = self.in_flight.saturating_sub(1);
-                self.wait_until = now.mono + WAIT_TIMEOUT;
-            }
+            self.progress.record_input(now.mono, &input);
             let before = out.len();
             self.step_node(now, input, out);
-            let is_work = |output: &&Output| {
-                matches!(output, Output::Disk(_) | Output::Compute { .. } | Output::Listen { .. })
-            };
-            self.in_flight += out[before..].iter().filter(is_work).count();
-            if self.findings.decision.is_none()
-                && self.may_be_waiting()
-                && now.mono >= self.wait_until
+            for output in &mut out[before..] {
+                self.progress.record_output(now.mono, output);
+            }
+            // The node decides only at the wake that follows its inputs.
+            if !matches!(self.node.next_timer(), Some((_, Timer::Flush)))
+                && self.findings.decision.is_none()
+                && self.waiting_at().is_some_and(|at| at <= now.mono)
             {
                 self.findings.conclude(BootState::Waiting);
                 if let Some(wait) = self.node.boot_wait() {
@@ -161,15 +157,18 @@ impl Explainer {
             _ if self.is_done => None,
             Some(survey) => Some((survey.deadline(), Timer::Boot)),
             None => {
-                let timeout = self.may_be_waiting().then_some((self.wait_until, Timer::Boot));
+                let timeout = self.waiting_at().map(|at| (at, Timer::Boot));
                 self.node.next_timer().into_iter().chain(timeout).min_by_key(|(at, _)| *at)
             }
         }
     }
 
-    /// A takeover asks its peers only once, and never waits for them.
-    const fn may_be_waiting(&self) -> bool {
-        self.in_flight == 0 && !self.findings.observed.has_etcd_data
+    /// When the decision becomes "wait". A takeover asks its peers only once, so it never waits.
+    fn waiting_at(&self) -> Option<Instant> {
+        if self.findings.observed.has_etcd_data || self.node.is_wait_bounded() {
+            return None;
+        }
+        self.progress.waiting_at()
     }
 
     fn disregard_etcd(&mut self, input: &mut Input) {
@@ -213,11 +212,13 @@ impl Explainer {
         match output {
             Output::Disk(op) => return self.intercept_op(op, out),
             Output::Http { ref request, .. } if is_write(request) => {
-                if request.url.contains(JOIN_PATH) {
-                    self.findings.mark_applying();
-                } else {
-                    self.findings.mark_registering();
+                self.findings.conclude(BootState::Writing)
+            }
+            Output::Decision(event) => {
+                if let DecisionEvent::Start(decision) = event {
+                    self.findings.observed.decision = Some(decision);
                 }
+                out.push(output);
             }
             Output::Dns { call, ref query } => {
                 self.lookups.insert(call, query.clone());
@@ -339,7 +340,11 @@ impl Explainer {
         let local = owner.map(|owner| owner.member);
         let others = cluster.into_iter().flat_map(Cluster::iter);
         let others = others.filter(|member| Some(member.id) != local);
-        let (survey, peers) = Survey::begin(others, owner, now, out);
+        let timeout = match self.findings.decision {
+            Some(StartDecision::Wait) => survey::TIMEOUT_AFTER_WAIT,
+            _ => progress::RESPONSE_TIMEOUT,
+        };
+        let (survey, peers) = Survey::begin(others, owner, now, timeout, out);
         self.findings.peers = peers;
         survey
     }

@@ -11,7 +11,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use quorate_core::base::error::Refusal;
 use quorate_core::base::time::{Instant, Now};
 use quorate_core::config::Settings;
-use quorate_core::internal::{Input, Output, Timer};
+use quorate_core::internal::{Input, Output, Timer, escape_controls};
 use quorate_core::tools::explain::{Explainer, Findings};
 use quorate_shell::Platform as _;
 use quorate_shell::internal::{Machine, NodeDriver};
@@ -34,7 +34,7 @@ pub(crate) fn run(mut cli: CommandLine) -> ExitCode {
     let output = if cli.is_subcommand_flag_set("json") {
         as_json(&findings, &log.lines(), &cli.settings)
     } else {
-        as_text(&findings, &log.lines(), &cli.settings)
+        as_text(&findings, &log.lines(), &cli)
     };
     match (findings.would_start(), console::text(&output)) {
         (true, status) => status,
@@ -59,8 +59,10 @@ fn dry_run(cli: &CommandLine) -> Result<Findings, Refusal> {
     let shared = SharedExplainer(Arc::new(Mutex::new(explainer)));
     let driver = NodeDriver::from_config(platform.clone(), shared.clone(), &config, add_signer);
     runtime.block_on(driver.run());
+    let silent = shared.explainer().silent_peers();
     let mut findings = shared.explainer().findings().clone();
-    for peer in &mut findings.peers {
+    // A silent peer would only cost another timeout.
+    for peer in findings.peers.iter_mut().filter(|peer| !silent.contains(&peer.url)) {
         if let Some(certificate) = runtime.block_on(platform.certificate_at(&peer.url)) {
             peer.certificate = certificate;
         }
@@ -88,17 +90,24 @@ impl Machine for SharedExplainer {
     }
 }
 
-fn as_text(findings: &Findings, log: &[String], settings: &Settings) -> String {
+fn as_text(findings: &Findings, log: &[String], cli: &CommandLine) -> String {
     let mut lines = findings.lines();
     if !log.is_empty() {
         lines.push("the log would say:".to_owned());
         lines.extend(log.iter().map(|line| format!("  {line}")));
     }
-    // A takeover has the settings with which etcd ran.
-    if settings.given("migrate-from-etcd").is_some() {
-        return lines.join("\n") + "\n";
-    }
-    format!("{}\n\n{}", lines.join("\n"), flags::print_config(settings, ConfigFormat::Text))
+    // The names of members come from the peers.
+    let report =
+        String::from_utf8_lossy(&escape_controls(lines.join("\n").as_bytes())).into_owned();
+    let format = if cli.is_subcommand_flag_set("all-settings") {
+        ConfigFormat::Text
+    } else if cli.settings.given("migrate-from-etcd").is_some() {
+        // A takeover has the settings with which etcd ran.
+        return report + "\n";
+    } else {
+        ConfigFormat::TextWithoutDefaults
+    };
+    format!("{report}\n\n{}", flags::print_config(&cli.settings, format))
 }
 
 fn as_json(findings: &Findings, log: &[String], settings: &Settings) -> String {

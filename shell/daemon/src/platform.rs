@@ -63,7 +63,7 @@ use socket::Socket;
 use tls::{IncomingConnection, MaybeTlsStream, PortTls, TlsManager};
 
 /// The timeout for fetching a peer's certificate.
-const CERTIFICATE_TIMEOUT: Duration = Duration::from_secs(2);
+const CERTIFICATE_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// The delay before each snapshot chunk. Without it, a snapshot occupies a whole CPU, which triples
 /// the p99.9 write latency on two cores. The core enlarges the chunks if the snapshot falls behind.

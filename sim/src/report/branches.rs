@@ -1,7 +1,7 @@
 //! The branches of boot and recovery, and how many runs take each.
 //!
-//! A branch is recognized by what a process does: its notes, refusals, calls and disk operations. So
-//! the core needs no markers. A branch that fewer than 1 % of the runs take counts as untested.
+//! A branch is recognized by the decisions that a process reports, and by its notes, refusals and disk
+//! operations. A branch that fewer than 1 % of the runs take counts as untested.
 
 mod recognize;
 
@@ -65,7 +65,7 @@ branches! {
     FormFromEarlierSrvList,
     /// A member joins with `-initial-cluster-state existing`.
     JoinListed,
-    /// A member finds itself in a running cluster, and joins it.
+    /// A member finds itself in a running cluster, or is admitted to it, and joins it.
     JoinFound,
     /// A member joins as a learner.
     JoinAsLearner,

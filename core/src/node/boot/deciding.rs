@@ -20,7 +20,7 @@ use super::{Boot, BootResult, changed_peer_urls, refusals};
 use crate::base::failure::{Failure, FailureKind};
 use crate::base::time::Instant;
 use crate::config::FormPolicy;
-use crate::internal::{Effects, Notice, Output};
+use crate::internal::{DecisionEvent, Effects, ListSource, Notice, Output};
 use crate::node::join_versions::VersionCheck;
 use crate::state::cluster::identity::Identity;
 use crate::state::cluster::list::InitialCluster;
@@ -31,6 +31,7 @@ impl Boot {
     pub(super) fn begin_survey(&mut self, now: Instant, role: Role) {
         let settings = SurveySettings {
             data_dir: self.config.data_dir.clone(),
+            listen_peer_urls: self.config.listen_peer_urls.clone(),
             slack: self.config.peer_slack(),
             election_timeout: self.config.election_timeout,
         };
@@ -131,9 +132,16 @@ impl Boot {
             return Ok(());
         };
         survey.advance(now);
-        match decide(&survey.facts(now)) {
+        let decision = decide(&survey.facts(now));
+        if !matches!(decision, Decision::Wait(_)) {
+            fx.report(DecisionEvent::Start(decision));
+        }
+        match decision {
             Decision::Wait(cause) => {
-                fx.out.extend(survey.record_wait(cause).map(|wait| wait.log_event()));
+                if let Some(wait) = survey.record_wait(cause) {
+                    fx.report(wait.decision_event());
+                    fx.out.push(wait.log_event());
+                }
                 survey.ask(now, |call| fx.http(call));
                 self.become_reachable(now, cause, fx)
             }
@@ -170,6 +178,7 @@ impl Boot {
             // The missing voter may be joining too, and wait to hear that this one has no data.
             WaitCause::VotersMissing if self.identity.is_none() => {
                 plant!(JoinWithoutListening, return Ok(()));
+                fx.report(DecisionEvent::AnnounceJoin);
                 self.advance(now, BootPath::Announce, fx)
             }
             WaitCause::OwnUrlSilent if !self.is_bound_and_locked => {
@@ -191,10 +200,12 @@ impl Boot {
         };
         match list {
             OtherList::Earlier(list) => {
+                fx.report(DecisionEvent::ReplaceList(ListSource::EarlierSrvRecords));
                 let earlier = NewCluster::new(list, own.params, &own.local.name)?;
                 self.stage = self.survey_as_founder(now, earlier, identity, fx);
             }
             OtherList::Current(found) => {
+                fx.report(DecisionEvent::ReplaceList(ListSource::RunningCluster));
                 let joiner =
                     Joiner::new(&self.config.name, Locator::Found(found), self.incarnation());
                 self.begin_survey(now, Role::Joiner(joiner));

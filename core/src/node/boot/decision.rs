@@ -14,7 +14,6 @@
 //!    that member's votes and acknowledgements.
 
 pub(crate) mod facts;
-pub(crate) mod outcome;
 
 use facts::{
     Application, Caller, Confirmation, Entry, Facts, Founding, Listing, Offer, OfferSource, OwnUrl,
@@ -24,6 +23,7 @@ use outcome::Decision::{self, Refuse, Wait};
 use outcome::{Doubt, RefusalCause, WaitCause};
 
 use crate::base::id::MemberId;
+pub(crate) use crate::internal::decision as outcome;
 
 /// Decides how a process starts.
 pub fn decide(facts: &Facts) -> Decision {

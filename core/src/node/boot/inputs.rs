@@ -25,7 +25,7 @@ use crate::base::note::Note;
 use crate::base::time::Instant;
 use crate::config::{Config, MemberSource};
 use crate::interface::ListenError;
-use crate::internal::{Effects, NodeTaskResult};
+use crate::internal::{DecisionEvent, Effects, ListSource, NodeTaskResult};
 use crate::node::join_versions::VersionStatus;
 use crate::peer::members::report::PeerReport;
 use crate::state::cluster::identity::Identity;
@@ -321,6 +321,7 @@ impl Boot {
                     && let Some(listed) = refresh.handle_dns(now, call, answer, fx)
                     && listed.list != cluster.list
                 {
+                    fx.report(DecisionEvent::ReplaceList(ListSource::NewSrvRecords));
                     let params = cluster.params.clone();
                     self.use_srv_list(now, listed, params, fx)?;
                 }

@@ -13,7 +13,6 @@ use super::serving::clients::conf_changes::admit_forwarded;
 use crate::base::disk::OpResult;
 use crate::base::http::CallResponse;
 use crate::base::id::{CallId, ClientId, MemberId};
-use crate::base::note::Note;
 use crate::base::owner::Owner;
 use crate::base::time::{Instant, Now};
 use crate::interface::{LinkEvent, Request, Response, TaskResult};
@@ -141,8 +140,8 @@ impl Replica {
             return;
         }
         self.cx.leadership.record_contact(self.cx.now, from);
-        if let Some(cause) = data_loss::check_heartbeat(&self.cx, &message) {
-            self.handle_data_loss(cause, fx);
+        if let Some(loss) = data_loss::check_heartbeat(&self.cx, &message) {
+            self.handle_data_loss(loss, fx);
         }
         let cx = &mut self.cx;
         match &mut message.body {
@@ -224,12 +223,12 @@ impl Replica {
     }
 
     fn check_for_data_loss(&mut self, peer: MemberId, intro: Introduction, fx: &mut Effects<'_>) {
-        if let Some(cause) = self.data_loss.check_peer_record(&self.cx, peer, intro) {
-            self.handle_data_loss(cause, fx);
+        if let Some(loss) = self.data_loss.check_peer_record(&self.cx, peer, intro) {
+            self.handle_data_loss(loss, fx);
         }
     }
 
-    fn handle_data_loss(&mut self, cause: String, fx: &mut Effects<'_>) {
+    fn handle_data_loss(&mut self, loss: data_loss::DataLoss, fx: &mut Effects<'_>) {
         if self.data_loss.mark_data_lost() {
             self.log_comparison.restart();
             self.enforce_fitness();
@@ -237,7 +236,7 @@ impl Replica {
             // The held messages may contain votes and acknowledgements that are no longer valid.
             self.log.durability.drop_held();
             self.lifecycle.restart_publish(cx);
-            fx.log(Note::Behind { cause });
+            loss.report(fx);
             self.peers.exit_if_replaced(cx);
         }
     }

@@ -12,8 +12,8 @@ use crate::base::error::Refusal;
 use crate::base::id::{ClusterId, MemberId};
 use crate::base::note::Note;
 use crate::base::repair::RepairEvent;
+use crate::internal::decision::{Decision, WaitCause};
 use crate::node::boot::BootWait;
-use crate::node::boot::decision::outcome::WaitCause;
 use crate::storage::disk_state::DiskState;
 
 /// What a start would do.
@@ -81,14 +81,15 @@ pub(super) enum BootState {
     Started,
     /// The node is still waiting for its peers.
     Waiting,
+    /// The node is about to change the data of another server.
+    Writing,
 }
 
-/// The facts gathered from the node's log events.
+/// The facts that the node has reported.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(super) struct ObservedStart {
-    formed: bool,
-    joined: bool,
-    forced: bool,
+    /// The last decision. A restart that has no peer to ask needs none.
+    pub(super) decision: Option<Decision>,
     pub(super) takes_over: bool,
     pub(super) has_etcd_data: bool,
     /// Whether `-migrate-from-etcd` is set.
@@ -242,9 +243,6 @@ impl Findings {
                 self.hints =
                     missing.iter().map(|(peer, cause)| format!("{peer}: {cause}")).collect();
             }
-            Note::Formed => self.observed.formed = true,
-            Note::Joined => self.observed.joined = true,
-            Note::Forced { .. } => self.observed.forced = true,
             Note::ProxyAgain { .. } => {
                 self.observed.proxy = Some("its data directory was that of a proxy before");
             }
@@ -275,45 +273,57 @@ impl Findings {
         self.observed.proxy.is_none() || self.observed.has_polled
     }
 
-    /// Derives the decision from the log events.
+    /// Gives the verdict, from the node's last decision.
     pub(super) fn conclude(&mut self, state: BootState) {
-        const EMPTY_DIR: &str = "its data directory holds no member";
-        let ObservedStart { formed, joined, forced, proxy, .. } = self.observed;
-        let (decision, reason) = if let Some(reason) = proxy {
-            (StartDecision::Proxy, reason.into())
-        } else if state == BootState::Waiting {
-            (StartDecision::Wait, format!("{EMPTY_DIR}, and others are missing"))
-        } else if forced {
-            (StartDecision::Force, "-force-new-cluster is set".into())
-        } else if joined {
-            (StartDecision::Join, format!("{EMPTY_DIR}, and the cluster lists this member"))
-        } else if formed {
-            (StartDecision::Form, format!("{EMPTY_DIR}, and all initial members are ready"))
-        } else {
-            let reason = "its data directory holds a member, so the bootstrap flags are ignored";
-            (StartDecision::Restart, reason.into())
+        use StartDecision::{Force, Form, Join, Proxy, Register, Restart, Wait};
+        let empty = |cause| format!("its data directory holds no member, and {cause}");
+        let (verdict, reason) = match (self.observed.proxy, state, self.observed.decision) {
+            (Some(reason), ..) => (Proxy, reason.into()),
+            (_, BootState::Waiting, _) => (Wait, empty("others are missing")),
+            (.., Some(Decision::Apply(_))) => return self.mark_applying(),
+            (_, BootState::Writing, _) => (Register, empty("the token has a place")),
+            (.., Some(Decision::Force)) => (Force, "-force-new-cluster is set".into()),
+            (.., Some(Decision::Join(_))) => (Join, empty("the cluster lists this member")),
+            (.., Some(Decision::StartLate)) => (Form, empty("its peers list it as never started")),
+            (.., Some(Decision::Form)) => (Form, empty("all initial members are ready")),
+            _ => {
+                let reason =
+                    "its data directory holds a member, so the bootstrap flags are ignored";
+                (Restart, reason.into())
+            }
         };
-        if decision != StartDecision::Wait {
+        if verdict != Wait {
             self.hints.clear();
         }
-        if decision == StartDecision::Form {
+        if self.observed.decision == Some(Decision::Form) {
             self.hints.push("a real start first listens for members of an earlier cluster".into());
         }
-        self.decision = Some(decision);
+        self.decision = Some(verdict);
         self.reason = reason;
     }
 
     /// Records why the node waits. A dry run binds no port, so no URL can lead to it.
     pub(super) fn record_wait(&mut self, wait: &BootWait) {
-        if wait.cause == WaitCause::OwnUrlSilent {
-            self.mark_applying();
-            self.hints =
-                ["it replaces the member at its peer URL, once that URL leads to it".into()].into();
-            return;
-        }
-        if wait.cause == WaitCause::MoveUnannounced {
-            self.reason = "its data directory may be a clone".into();
-        }
+        let reason = match wait.cause {
+            WaitCause::OwnUrlSilent => {
+                self.mark_applying();
+                let hint = "it replaces the member at its peer URL, once that URL leads to it";
+                self.hints = [hint.into()].into();
+                return;
+            }
+            WaitCause::MoveUnannounced => "its data directory may be a clone",
+            WaitCause::CallerMayHaveData => {
+                "a member of an earlier cluster may still have its data"
+            }
+            WaitCause::VotersMissing => "not all voters have confirmed that it has never started",
+            WaitCause::QuorumMissing => "no quorum has confirmed that it has never started",
+            WaitCause::Admission => "no leader has agreed to add it",
+            WaitCause::OwnUrlInUse => "another process responds at its peer URL",
+            WaitCause::FoundersMissing | WaitCause::FirstResponses | WaitCause::Listening => {
+                &self.reason
+            }
+        };
+        self.reason = reason.into();
         let missing = wait.missing.iter().map(|(peer, cause)| format!("{peer}: {cause}"));
         self.hints = missing.chain(wait.remedy.clone()).collect();
     }
@@ -332,7 +342,7 @@ impl Findings {
     }
 
     /// Records that the node would ask the leader to admit it.
-    pub(super) fn mark_applying(&mut self) {
+    fn mark_applying(&mut self) {
         self.decision = Some(StartDecision::Join);
         self.reason =
             "its data directory holds no member, and -auto-join has found a quorum".into();
@@ -345,11 +355,5 @@ impl Findings {
             "{}. Once a quorum runs without it, -auto-join sets its files aside, and replaces it",
             damage.message
         );
-    }
-
-    /// Records that the node would register with a discovery service.
-    pub(super) fn mark_registering(&mut self) {
-        self.decision = Some(StartDecision::Register);
-        self.reason = "its data directory holds no member, and the token has a place".into();
     }
 }

@@ -10,12 +10,13 @@ use crate::base::id::{CallId, LogOwner};
 use crate::base::member::{Member, display_name};
 use crate::base::time::{Duration, Instant};
 use crate::base::tls::TlsRole;
-use crate::internal::{Input, Output};
+use crate::internal::{CallErrorKind, Input, Output};
 use crate::node::join_versions;
 use crate::peer::members::report;
 use crate::peer::poll::PeerPoll;
 
-const TIMEOUT: Duration = Duration::from_secs(2);
+/// The timeout for the peers of a start that waits. The silent ones have had their time already.
+pub(super) const TIMEOUT_AFTER_WAIT: Duration = Duration::from_secs(2);
 
 /// The first call ID of the survey. The node counts from 1, and never gets this far.
 const FIRST_CALL: u64 = 1 << 32;
@@ -37,6 +38,8 @@ pub(super) struct Survey {
     listed_by: usize,
     /// How many peers in that cluster do not.
     unlisted_by: usize,
+    /// The URLs at which a call has timed out.
+    pub(super) silent: Vec<String>,
 }
 
 impl Survey {
@@ -45,6 +48,7 @@ impl Survey {
         members: impl Iterator<Item = &'a Member>,
         local: Option<LogOwner>,
         now: Instant,
+        timeout: Duration,
         out: &mut Vec<Output>,
     ) -> (Self, Vec<PeerReport>) {
         let mut peers = Vec::new();
@@ -63,13 +67,14 @@ impl Survey {
             queries.map(|(path, query)| {
                 let call = CallId(next_call);
                 next_call += 1;
-                let request = Call::get(format!("{url}{path}"), TlsRole::Peer, TIMEOUT);
+                let request = Call::get(format!("{url}{path}"), TlsRole::Peer, timeout);
                 out.push(Output::Http { call, request });
                 (call, query)
             })
         });
         // The driver enforces the timeout of each call, but name resolution may take longer.
-        (Self { poll, deadline: now + TIMEOUT * 2, local, listed_by: 0, unlisted_by: 0 }, peers)
+        let deadline = now + timeout * 2;
+        (Self { poll, deadline, local, listed_by: 0, unlisted_by: 0, silent: Vec::new() }, peers)
     }
 
     /// When the survey stops waiting for responses.
@@ -92,6 +97,9 @@ impl Survey {
         let Input::Http { call, result } = input else { return };
         let Some((index, query)) = self.poll.finish(call) else { return };
         let Some(peer) = peers.get_mut(index) else { return };
+        if result.as_ref().is_err_and(|error| error.kind == CallErrorKind::TimedOut) {
+            self.silent.push(peer.url.clone());
+        }
         let parsed = result.map_err(|error| error.message).and_then(|response| match query {
             SurveyQuery::Members => self.record_members(peer, &response),
             SurveyQuery::Version => parse_version(peer, &response),

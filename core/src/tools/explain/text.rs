@@ -6,6 +6,7 @@ use alloc::vec::Vec;
 
 use super::{DnsLookup, Findings, PeerReport, StartDecision};
 use crate::base::command_line::quote;
+use crate::internal::decision::Decision;
 
 impl Findings {
     /// The findings as lines of text. The first line states the decision.
@@ -43,6 +44,9 @@ impl Findings {
                 }
             }
             Some(StartDecision::Restart) => "restart with its existing data",
+            Some(StartDecision::Form) if self.observed.decision == Some(Decision::StartLate) => {
+                "start in the cluster that its peers have formed"
+            }
             Some(StartDecision::Form) => "form a new cluster",
             Some(StartDecision::Join) => "join a running cluster",
             Some(StartDecision::Register) => "register with the discovery service",

@@ -267,7 +267,8 @@ static DISCOVERY_FLAGS: [Flag; 5] = [
         "URL",
         Grammar::Service,
         "",
-        "Base of the discovery URLs that the service creates (default: the first URL of -listen).",
+        "Base of the discovery URLs that the service creates (default: the first URL of -listen). \
+         The host of the request replaces a wildcard address.",
     ),
     Flag::new(
         "token-ttl",
@@ -322,8 +323,10 @@ static JOIN_FLAGS: [Flag; 2] = [
     ),
 ];
 
-static EXPLAIN_FLAGS: [Flag; 1] =
-    [Flag::new("json", "", Grammar::Bool, "false", "Print one JSON object.")];
+static EXPLAIN_FLAGS: [Flag; 2] = [
+    Flag::new("all-settings", "", Grammar::Bool, "false", "List the default settings too."),
+    Flag::new("json", "", Grammar::Bool, "false", "Print one JSON object, with all settings."),
+];
 
 static REPLAY_FLAGS: [Flag; 3] = [
     Flag::new(

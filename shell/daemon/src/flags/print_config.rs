@@ -7,10 +7,12 @@ use quorate_core::config::flags::{FLAGS, find};
 use quorate_core::config::{Flag, FlagGroup, Origin, Settings, ValueSource, variable_name};
 use serde_json::{Map, Value, json};
 
-/// The value of `-print-config`.
+/// How to print the settings.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum ConfigFormat {
     Text,
+    /// For `explain`, whose verdict the defaults would push off the screen.
+    TextWithoutDefaults,
     Json,
 }
 
@@ -18,7 +20,10 @@ pub(crate) enum ConfigFormat {
 /// tokens, because anyone who has a token can register with it.
 pub(crate) fn print_config(settings: &Settings, format: ConfigFormat) -> String {
     match format {
-        ConfigFormat::Text => as_text(settings),
+        ConfigFormat::Text => as_text(settings, |_| true),
+        ConfigFormat::TextWithoutDefaults => {
+            as_text(settings, |flag| !matches!(settings.effective(flag.name).1, Origin::Default))
+        }
         ConfigFormat::Json => as_json(settings),
     }
 }
@@ -33,10 +38,11 @@ pub(crate) fn command_line(settings: &Settings) -> Vec<String> {
     std::iter::once("quorate".to_owned()).chain(args).collect()
 }
 
-fn as_text(settings: &Settings) -> String {
+fn as_text(settings: &Settings, is_shown: impl Fn(&Flag) -> bool) -> String {
     let mut text = String::new();
     for (group, flags) in FLAGS {
-        let visible: Vec<&Flag> = visible_flags(settings, group, flags).collect();
+        let visible: Vec<&Flag> =
+            visible_flags(settings, group, flags).filter(|flag| is_shown(flag)).collect();
         if visible.is_empty() {
             continue;
         }

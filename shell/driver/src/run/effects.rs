@@ -227,8 +227,8 @@ impl<P: Platform> Effects<P> {
                 // The process is still here, so the operator must do it.
                 log::repair::log_restart_request();
             }
-            // `execute_all` handles it.
-            Output::Halt(_) => {}
+            // `execute_all` handles a halt, and the notes describe each decision.
+            Output::Halt(_) | Output::Decision(_) => {}
         }
     }
 

@@ -1,11 +1,12 @@
-//! Infers the branches that a process takes from its inputs and outputs.
+//! Maps the decisions, notes and disk operations of a process to the branches that it takes.
 
 use quorate_core::base::disk::{Op, Ticket};
 use quorate_core::base::error::Refusal;
 use quorate_core::base::note::Note;
-use quorate_core::internal::{Exit, FailureKind, Input, Notice, Output, StopCause};
-use quorate_core::peer::join::JOIN_PATH;
-use quorate_core::peer::members::{STATE_FORMED, STATE_HEADER};
+use quorate_core::internal::boot_decision::{Decision, WaitCause};
+use quorate_core::internal::{
+    DataLossCause, DecisionEvent, Exit, FailureKind, Input, ListSource, Notice, Output, StopCause,
+};
 use quorate_core::storage::disk_state::{IDENTITY, REGISTRATION, WAL};
 
 use super::{Branch, BranchCounts};
@@ -18,18 +19,6 @@ const INJECTED_ERRORS: &[(&str, Branch)] = &[
     (NO_FILES, Branch::RefuseWithoutFiles),
     (IO_ERROR, Branch::RefuseFailedDisk),
 ];
-
-/// Words in the cause of a data loss, and its branch. The first match counts.
-const LOSSES: &[(&str, Branch)] = &[
-    ("start number", Branch::LoseBoot),
-    ("has recorded that", Branch::LoseAcknowledgement),
-    ("reports that", Branch::LoseCommittedEntries),
-    ("it stopped before", Branch::ResumeRecovery),
-];
-
-fn find(table: &[(&str, Branch)], text: &str) -> Option<Branch> {
-    table.iter().find(|(words, _)| text.contains(words)).map(|(_, branch)| *branch)
-}
 
 impl Branch {
     /// The branch of a refusal.
@@ -67,7 +56,8 @@ impl Branch {
             | FailureKind::EtcdAlarm
             | FailureKind::PeerNotReady => Self::RefuseOther,
             FailureKind::Other => {
-                find(INJECTED_ERRORS, &refusal.message).unwrap_or(Self::RefuseOther)
+                let quoted = INJECTED_ERRORS.iter().find(|(it, _)| refusal.message.contains(it));
+                quoted.map_or(Self::RefuseOther, |(_, branch)| *branch)
             }
         }
     }
@@ -78,40 +68,29 @@ impl Branch {
 pub(crate) struct BootObserver {
     /// Whether the process has its log, or runs as a proxy.
     has_booted: bool,
-    /// How often the process has chosen its IDs for a first start.
-    decisions: u32,
+    /// Whether the process has chosen its IDs for a first start.
+    has_ids: bool,
     /// A pending read, and the branch that follows if the file exists.
     read: Option<(Ticket, Branch)>,
     has_identity: bool,
     log_segments: u32,
     has_read_checkpoint: bool,
-    has_called_peers: bool,
-    has_met_formed_peer: bool,
-    has_checked_versions: bool,
-    is_after_lookup: bool,
-    /// Whether the process has bound its ports after it called its peers.
-    listens_as_joiner: bool,
+    /// The last decision of the start. It counts once the process has its log.
+    decision: Option<Decision>,
+    has_found_cluster: bool,
+    is_alone: bool,
     is_learner: bool,
 }
 
 impl BootObserver {
     pub(crate) fn on_input(&mut self, input: &Input, counts: &mut BranchCounts) {
-        if self.has_booted {
-            return;
-        }
-        self.is_after_lookup = matches!(input, Input::Dns { .. });
-        match input {
-            Input::Disk(done) => match self.read.take_if(|(ticket, _)| *ticket == done.ticket) {
-                _ if done.result.is_err() => {}
-                // A restart reads that file too, so only the boot decision counts it.
-                Some((_, Branch::ReuseIdentity)) => self.has_identity = true,
-                Some((_, branch)) => counts.count(branch),
-                None => {}
-            },
-            Input::Http { result: Ok(response), .. } => {
-                self.has_met_formed_peer |= response.header(STATE_HEADER) == Some(STATE_FORMED);
-            }
-            _ => {}
+        let (Input::Disk(done), false) = (input, self.has_booted) else { return };
+        match self.read.take_if(|(ticket, _)| *ticket == done.ticket) {
+            _ if done.result.is_err() => {}
+            // A restart reads that file too, so only the boot decision counts it.
+            Some((_, Branch::ReuseIdentity)) => self.has_identity = true,
+            Some((_, branch)) => counts.count(branch),
+            None => {}
         }
     }
 
@@ -126,12 +105,7 @@ impl BootObserver {
         for output in outputs {
             match output {
                 Output::Note(note) => self.on_note(machine, note, counts),
-                Output::Notice(notice @ Notice::FoundersMissing { .. }) => {
-                    self.on_note(machine, &notice.clone().into(), counts);
-                }
-                Output::Notice(Notice::FormingBlocked { .. }) => {
-                    counts.count(Branch::WaitForUnlistedMember);
-                }
+                Output::Decision(event) => self.on_decision(*event, counts),
                 Output::Notice(Notice::ForceDeclined { .. }) => {
                     counts.count(Branch::IgnoreForceFlag);
                 }
@@ -161,23 +135,10 @@ impl BootObserver {
                     Branch::RemoveTemporarySnapshotFile
                 });
             }
-            Output::Http { request, .. } if request.url.contains("/members") => {
-                if std::mem::take(&mut self.listens_as_joiner) {
-                    counts.count(Branch::AnnounceJoin);
-                }
-                self.has_called_peers = true;
-            }
-            Output::Http { request, .. } if request.url.ends_with("/version") => {
-                self.has_checked_versions = true;
-            }
-            // An admission takes the place of that check.
-            Output::Http { request, .. } if request.url.contains(JOIN_PATH) => {
-                self.has_checked_versions = true;
-            }
-            Output::Listen { .. } => self.listens_as_joiner = self.has_called_peers,
             Output::Publish(view) => {
                 let local = view.member.and_then(|id| view.cluster.members.get(&id));
                 self.is_learner = local.is_some_and(|member| member.learner);
+                self.is_alone = view.cluster.members.len() == 1;
             }
             Output::Route(_) => self.has_booted = true,
             Output::Halt(Exit::Stopped(StopCause::Requested)) => {
@@ -187,27 +148,52 @@ impl BootObserver {
         }
     }
 
+    fn on_decision(&mut self, event: DecisionEvent, counts: &mut BranchCounts) {
+        counts.count(match event {
+            DecisionEvent::Start(decision) => {
+                self.decision = Some(decision);
+                return;
+            }
+            DecisionEvent::Wait { cause, is_founder, lists_differ } => match cause {
+                WaitCause::FoundersMissing if lists_differ => Branch::WaitForEqualLists,
+                WaitCause::FoundersMissing => Branch::WaitToForm,
+                WaitCause::CallerMayHaveData => Branch::WaitForUnlistedMember,
+                WaitCause::VotersMissing if is_founder => Branch::WaitAsLateMember,
+                _ => Branch::WaitToJoin,
+            },
+            DecisionEvent::ReplaceList(source) => match source {
+                ListSource::NewSrvRecords => Branch::ReplaceSrvList,
+                ListSource::EarlierSrvRecords => Branch::FormFromEarlierSrvList,
+                ListSource::RunningCluster => {
+                    self.has_found_cluster = true;
+                    return;
+                }
+            },
+            DecisionEvent::AnnounceJoin => Branch::AnnounceJoin,
+            DecisionEvent::DataLost(cause) => match cause {
+                DataLossCause::UnknownBoot => Branch::LoseBoot,
+                DataLossCause::MissingAcknowledgement => Branch::LoseAcknowledgement,
+                DataLossCause::MissingCommittedEntry => Branch::LoseCommittedEntries,
+                DataLossCause::UnfinishedRecovery => Branch::ResumeRecovery,
+                // Repairs have counters of their own.
+                DataLossCause::Repair => return,
+            },
+        });
+    }
+
     fn on_note(&mut self, machine: &impl Machine, note: &Note, counts: &mut BranchCounts) {
-        let mentions = |missing: &[(String, String)], words| {
-            missing.iter().any(|(_, cause)| cause.contains(words))
-        };
         let branch = match note {
             Note::BootDecided { restart: true, .. } => return self.on_restart(machine, counts),
             Note::BootDecided { .. } => return self.on_first_start(counts),
-            Note::Formed if self.has_met_formed_peer => Branch::FormLate,
-            Note::Formed if self.has_called_peers => Branch::FormTogether,
-            Note::Formed => Branch::FormAlone,
+            Note::Formed if self.decision == Some(Decision::StartLate) => Branch::FormLate,
+            Note::Formed if self.is_alone => Branch::FormAlone,
+            Note::Formed => Branch::FormTogether,
             Note::Joined => {
-                let is_found = self.decisions > 1;
+                let is_found =
+                    self.has_found_cluster || self.decision == Some(Decision::JoinAsAdmitted);
                 counts.count(if is_found { Branch::JoinFound } else { Branch::JoinListed });
                 if self.is_learner { Branch::JoinAsLearner } else { Branch::JoinAsVoter }
             }
-            Note::WaitingToForm { missing } if mentions(missing, "differs") => {
-                Branch::WaitForEqualLists
-            }
-            Note::WaitingToForm { .. } => Branch::WaitToForm,
-            Note::WaitingToComeLate { .. } => Branch::WaitAsLateMember,
-            Note::WaitingToJoin { .. } => Branch::WaitToJoin,
             Note::WaitingForRecords { .. } => Branch::WaitForRecords,
             Note::Discovered { missing: 1.., .. } => Branch::WaitForRegistrations,
             Note::DiscoveryFailed { .. } => Branch::RetryDiscovery,
@@ -223,10 +209,6 @@ impl BootObserver {
             Note::PeerUrlsDiffer(_) | Note::ListDiffers { .. } | Note::AloneDespiteList { .. } => {
                 Branch::ReportStaleFlags
             }
-            Note::Behind { cause } => match find(LOSSES, cause) {
-                Some(branch) => branch,
-                None => return,
-            },
             Note::BroughtBack => Branch::Recover,
             _ => return,
         };
@@ -235,16 +217,14 @@ impl BootObserver {
     }
 
     fn on_first_start(&mut self, counts: &mut BranchCounts) {
-        self.decisions += 1;
-        let branch = match self.decisions {
-            1 if self.log_segments > 0 => Branch::DiscardBlankLog,
-            1 if self.has_identity => Branch::ReuseIdentity,
-            2.. if self.is_after_lookup => Branch::ReplaceSrvList,
-            // A join has a version check before its decision; the earlier list has none.
-            2.. if !self.has_checked_versions => Branch::FormFromEarlierSrvList,
-            _ => return,
-        };
-        counts.count(branch);
+        if std::mem::replace(&mut self.has_ids, true) {
+            return;
+        }
+        if self.log_segments > 0 {
+            counts.count(Branch::DiscardBlankLog);
+        } else if self.has_identity {
+            counts.count(Branch::ReuseIdentity);
+        }
     }
 
     fn on_restart(&mut self, machine: &impl Machine, counts: &mut BranchCounts) {

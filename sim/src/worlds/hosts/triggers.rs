@@ -50,10 +50,10 @@ impl<'a> HostEvent<'a> {
         })
     }
 
-    /// The event of an output; `None` for a view, which the trace omits too.
+    /// The event of an output; `None` for a view and for a decision, which only accompany others.
     pub(crate) fn of_output(output: &'a Output) -> Option<Self> {
         Some(match output {
-            Output::Publish(_) => return None,
+            Output::Publish(_) | Output::Decision(_) => return None,
             Output::Send(message) => Self::new("send", message_kind(&message.body)),
             Output::Note(Note::CorruptionCheck(CheckEvent::Repair(event))) => {
                 Self::new("repair", "").with_variant(event)

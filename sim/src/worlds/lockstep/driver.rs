@@ -261,7 +261,7 @@ impl World {
             // The clients of this world do not use HTTP, so no request is forwarded.
             Output::Route(_) => {}
             Output::Note(note) => self.handle_note(process, &note),
-            Output::Notice(_) => {}
+            Output::Notice(_) | Output::Decision(_) => {}
             Output::Restart(RestartCause::DamagedValue(_)) if self.divergence.is_some() => {
                 self.restart_during_divergence(process.host);
             }

@@ -9,6 +9,7 @@ use super::observations::Query;
 use super::{Role, Survey};
 use crate::base::error::Refusal;
 use crate::base::id::LogOwner;
+use crate::internal::CallErrorKind;
 use crate::node::boot::decision::outcome::RefusalCause;
 use crate::node::boot::refusals;
 use crate::peer::members::report::ClusterInfo;
@@ -76,7 +77,15 @@ impl Survey {
         let rows = self.seen.rows(Query::Confirmed);
         let causes =
             rows.filter_map(|(url, it)| Some(format!("{url}/members: {}", it?.describe())));
-        causes.fold(refusal, Refusal::hint).hint(
+        let refusal = causes.fold(refusal, Refusal::hint);
+        if self.has_call_failed(CallErrorKind::TimedOut) {
+            // The cluster may well be running, so forming another one is no remedy.
+            return refusal.hint(
+                "check that these machines are up, that -initial-cluster has their addresses, and \
+                 that no firewall drops the traffic to their peer ports",
+            );
+        }
+        refusal.hint(
             "start at least one of these members; to form a new cluster, use -initial-cluster-state new",
         )
     }

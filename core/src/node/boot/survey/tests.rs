@@ -345,6 +345,31 @@ fn joiner_retries_a_timeout_for_a_minute() {
         c.0.advance(c.0.now + TICK);
     }
     assert_eq!((c.decide(), c.0.now.since(START).as_secs()), (Refuse(NoCluster), 60));
+    assert!(c.text().contains("firewall") && !c.text().contains("state new"), "{}", c.text());
+}
+
+#[test]
+fn founder_names_a_listener_that_its_peers_cannot_reach() {
+    for (listener, is_local) in [("http://localhost:1", true), ("http://0.0.0.0:1", false)] {
+        let mut c = static_founder();
+        c.0.settings.listen_peer_urls = Url::parse_list(listener).unwrap();
+        let refused = CallError::new(CallErrorKind::Refused, "connection refused");
+        c.hear(Query::Members, 'a', PeerReport::Silent(refused));
+        assert!(c.text().contains("-listen-peer-urls"), "{}", c.text());
+        assert_eq!(c.text().contains(listener), is_local, "{}", c.text());
+    }
+}
+
+#[test]
+fn caller_is_not_called_another_cluster_before_it_responds() {
+    let mut founder_dials = Process::applicant("t", "abc", None).dialled_by("a");
+    assert!(founder_dials.text().contains("another ID"), "an empty founder responds at that URL");
+    founder_dials.hear(Query::Members, 'a', silence());
+    let mut added_member_dials = Process::applicant("t", "abc", None).dialled_by("d");
+    for c in [&founder_dials, added_member_dials.after(0)] {
+        assert_eq!(c.decide(), Wait(CallerMayHaveData));
+        assert!(!c.text().contains("another ID") && !c.text().contains("-force"), "{}", c.text());
+    }
 }
 
 #[test]

@@ -18,7 +18,7 @@ use crate::base::member::Member;
 use crate::base::note::Note;
 use crate::base::status::WaitReport;
 use crate::base::url::Url;
-use crate::internal::{Notice, Output};
+use crate::internal::{CallErrorKind, DecisionEvent, Notice, Output};
 use crate::node::boot::decision::facts::{Offer, OfferSource, PeerState, Search};
 use crate::node::boot::decision::outcome::{Doubt, WaitCause};
 use crate::node::boot::decision::{accepts, doubt};
@@ -59,6 +59,7 @@ pub(crate) struct BootWait {
     /// The remedy for all of them.
     pub(crate) remedy: Option<String>,
     is_founder: bool,
+    lists_differ: bool,
 }
 
 impl BootWait {
@@ -68,6 +69,11 @@ impl BootWait {
             Output::Note(Note::WaitingToJoin { .. } | Note::WaitingToComeLate { .. })
         );
         WaitReport { text: self.to_string(), remedy: self.remedy.clone(), is_joining }
+    }
+
+    pub(crate) const fn decision_event(&self) -> DecisionEvent {
+        let Self { cause, is_founder, lists_differ, .. } = *self;
+        DecisionEvent::Wait { cause, is_founder, lists_differ }
     }
 
     pub(crate) fn log_event(&self) -> Output {
@@ -113,7 +119,8 @@ impl Survey {
             (Role::Restarter(restarter), ..) => Vec::from_iter(self.unannounced_move(restarter)),
             (Role::Founder(_) | Role::HastyFounder | Role::Forcer(_), ..) => Vec::new(),
         };
-        BootWait { cause, missing, remedy, is_founder: self.founder().is_some() }
+        let lists_differ = !self.differences().is_empty();
+        BootWait { cause, missing, remedy, is_founder: self.founder().is_some(), lists_differ }
     }
 
     /// The reports from the URLs of a member.
@@ -165,7 +172,21 @@ impl Survey {
             return "start all listed members with the same list and token".into();
         }
         let names = Vec::from_iter(missing.iter().map(|(name, _)| name.as_str())).join(" and ");
-        let start = format!("start {names} if down");
+        let mut start = format!("start {names} if down");
+        let (listeners, advertised) = (&self.settings.listen_peer_urls, &founder.local.peer_urls);
+        if listens_only_locally(listeners, advertised) {
+            return format!(
+                "{start}, and check -listen-peer-urls on all members: this one advertises {}, but \
+                 listens only on {}",
+                join_urls(advertised),
+                join_urls(listeners)
+            );
+        }
+        if self.has_call_failed(CallErrorKind::Refused)
+            || self.has_call_failed(CallErrorKind::TimedOut)
+        {
+            start += ", or else check -listen-peer-urls and the firewall there";
+        }
         // `-auto-join` refuses the flag, and the state `auto` ignores it.
         let may_form_by_majority = self.applicant().is_none()
             && !founder.may_join
@@ -183,6 +204,26 @@ impl Survey {
         )
     }
 
+    /// Whether the last call to any peer has failed in this way.
+    pub(super) fn has_call_failed(&self, kind: CallErrorKind) -> bool {
+        let mut reports = self.seen.reports.values().flatten();
+        reports.any(|report| matches!(report, PeerReport::Silent(error) if error.kind == kind))
+    }
+
+    /// Whether the response from a caller's URLs has yet to show which cluster it belongs to.
+    ///
+    /// A dial alone does not: it may arrive before this process has a cluster ID to compare, and a
+    /// founder that was replaced has an ID that is on no list.
+    fn awaits_response_of(&self, founder: &Founder, caller: &[Url]) -> bool {
+        let rows = || self.seen.reports.iter().filter(|((_, url), _)| caller.contains(url));
+        if founder.others().flat_map(|it| &it.peer_urls).any(|url| caller.contains(url)) {
+            // If an empty founder responds there, the caller only claims that URL.
+            !rows().any(|(_, report)| matches!(report, Some(PeerReport::Empty(_))))
+        } else {
+            rows().any(|(_, report)| report.is_none())
+        }
+    }
+
     /// The callers that block forming: first those of the other founders, then this one's.
     fn callers_of(&self, founder: &Founder) -> Missing {
         let reported = founder.others().filter_map(|other| {
@@ -194,6 +235,14 @@ impl Survey {
         });
         let own = self.blocking_callers().into_iter().map(|id| {
             let cause = match self.seen.dials.get(&id) {
+                Some(dial)
+                    if self.now < dial.until && self.awaits_response_of(founder, &dial.urls) =>
+                {
+                    format!(
+                        "it contacted this member, which awaits its response at {}",
+                        join_urls(&dial.urls)
+                    )
+                }
                 Some(dial) if !self.seen.unlisted.contains(&id) => {
                     format!("it is at {}, and {OTHER_ID_CALLER}", join_urls(&dial.urls))
                 }
@@ -285,6 +334,18 @@ impl Survey {
         );
         Some((restarter.name.clone(), cause))
     }
+}
+
+/// Whether a member listens only on loopback, as by default, but advertises another address. That
+/// works only behind a local proxy, or with a host name that resolves to the listener.
+fn listens_only_locally(listeners: &[Url], advertised: &[Url]) -> bool {
+    let misses = |listener: &Url, url: &Url| {
+        !url.is_local() || listener.ip().zip(url.ip()).is_some_and(|(one, other)| one != other)
+    };
+    !listeners.is_empty()
+        && listeners
+            .iter()
+            .all(|it| it.is_loopback() && advertised.iter().all(|url| misses(it, url)))
 }
 
 fn describe_voter(founder: &Founder, voter: &Member, report: &PeerReport) -> String {

@@ -24,13 +24,27 @@ use crate::base::id::MemberId;
 use crate::base::note::Note;
 use crate::base::retry::Retry;
 use crate::base::time::Instant;
-use crate::internal::Effects;
+use crate::internal::{DataLossCause, DecisionEvent, Effects};
 use crate::node::replica::context::{Context, Start, TIMER_SLACK};
 use crate::node::replica::durable_file::{DurableFile, DurableFileKind, WriteEvent};
 use crate::node::replica::membership::peers::ack_of;
 use crate::raft::{Body, Integrity, Message};
 use crate::state::cluster::boots::{AckPosition, BootHistory, PeerHistory};
 use crate::state::cluster::identity::{Identity, Incarnation, Introduction};
+
+/// The evidence of a data loss.
+#[derive(Debug)]
+pub(crate) struct DataLoss {
+    cause: DataLossCause,
+    description: String,
+}
+
+impl DataLoss {
+    pub(crate) fn report(self, fx: &mut Effects<'_>) {
+        fx.report(DecisionEvent::DataLost(self.cause));
+        fx.log(Note::Behind { cause: self.description });
+    }
+}
 
 /// The identity of this member, and the acknowledgements that it has sent.
 #[derive(Clone, Debug, Serialize, Deserialize)]
@@ -175,13 +189,15 @@ impl DataLossDetector {
                 Integrity::Sound
             }
             true => {
-                let cause = if cx.is_restoring {
-                    "a repair has discarded damaged data"
+                let (cause, description) = if cx.is_restoring {
+                    (DataLossCause::Repair, "a repair has discarded damaged data")
                 } else {
-                    "it stopped before the leader had restored it"
+                    (
+                        DataLossCause::UnfinishedRecovery,
+                        "it stopped before the leader had restored it",
+                    )
                 };
-                let cause = cause.into();
-                fx.log(Note::Behind { cause });
+                DataLoss { cause, description: description.into() }.report(fx);
                 Integrity::Behind
             }
             false if start == Start::First || is_only_voter => Integrity::Sound,
@@ -195,22 +211,25 @@ impl DataLossDetector {
         cx: &Context,
         peer: MemberId,
         intro: Introduction,
-    ) -> Option<String> {
+    ) -> Option<DataLoss> {
         self.contacted.insert(peer);
         let identity = self.identity;
         // The record may be of another data directory that had this member's ID.
         let peer_record =
             intro.evidence.filter(|record| record.incarnation == identity.incarnation)?;
         let history = peer_record.past;
-        let cause = self.find_loss(peer, history)?;
-        if !identity.boots.holds(history.boot) {
+        let loss = self.find_loss(peer, history)?;
+        let cause = if identity.boots.holds(history.boot) {
+            DataLossCause::MissingAcknowledgement
+        } else {
             self.set_identity(Identity {
                 boots: identity.boots.with_boot(history.boot),
                 ..identity
             });
-        }
+            DataLossCause::UnknownBoot
+        };
         let name = cx.state.cluster.display_name(peer);
-        Some(format!("member {name} has recorded that {cause}"))
+        Some(DataLoss { cause, description: format!("member {name} has recorded that {loss}") })
     }
 
     /// Records that this member has lost data. Returns false if that was already known.
@@ -318,7 +337,7 @@ impl DataLossDetector {
 
 /// Describes the data loss that a heartbeat reveals. Its commit index covers only entries that this
 /// member has acknowledged, so the index cannot be beyond the end of an intact log.
-pub(crate) fn check_heartbeat(cx: &Context, message: &Message) -> Option<String> {
+pub(crate) fn check_heartbeat(cx: &Context, message: &Message) -> Option<DataLoss> {
     if planted!(CommitOutOfRange) {
         return None;
     }
@@ -327,9 +346,10 @@ pub(crate) fn check_heartbeat(cx: &Context, message: &Message) -> Option<String>
     (message.term >= cx.raft.term() && commit > last).then(|| {
         let from = cx.state.cluster.display_name(message.from);
         let log = if last == 0 { "is empty".into() } else { format!("ends at {last}") };
-        format!(
+        let description = format!(
             "leader {from} reports that this member acknowledged entry {commit}, but its log {log}"
-        )
+        );
+        DataLoss { cause: DataLossCause::MissingCommittedEntry, description }
     })
 }
 

@@ -1,4 +1,6 @@
-//! The results of the decision. A number is the index of the peer, survivor or offer that is the evidence.
+//! The results of the decision of a start.
+//!
+//! A number is the index of the peer, survivor or offer that is the evidence.
 
 /// What a starting process does next.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
