@@ -26,6 +26,7 @@ mod client {
     mod commands;
     mod etcd_names;
     mod help_pages;
+    mod mistakes;
     mod paths;
     mod v2;
     mod v3;

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use quorate_core::base::http::CallResponse;
-use quorate_core::internal::{CallError, CallErrorKind};
+use quorate_core::internal::{CallError, CallErrorKind, shell_quote};
 use quorate_core::tools::client::{EndpointError, Endpoints};
 use quorate_shell::Platform;
 use quorate_shell::outbound::{HttpClient, PendingResponse};
@@ -299,9 +299,10 @@ fn all_failed(causes: &[String], retryable: bool, unreachable: bool) -> RequestE
 
 /// Formats a request as a curl command, without the credentials.
 fn curl_command(url: &str, request: &Request) -> String {
-    let mut line = format!("cURL Command: curl -X {} {url}{}", request.method, request.path);
+    let url = shell_quote(&format!("{url}{}", request.path));
+    let mut line = format!("cURL Command: curl -X {} {url}", request.method);
     if !request.body.is_empty() {
-        line.push_str(&format!(" -d {:?}", String::from_utf8_lossy(&request.body)));
+        line.push_str(&format!(" -d {}", shell_quote(&String::from_utf8_lossy(&request.body))));
     }
     line.push('\n');
     line

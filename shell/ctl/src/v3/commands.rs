@@ -100,7 +100,7 @@ pub(crate) static COMMANDS: [Command; 20] = [
         ],
     ),
     group("snapshot", "save, inspect and restore snapshots in etcd's format", &SNAPSHOT),
-    command("move-leader", "transfer leadership to a member", "<memberID>", &[Member], &[]),
+    command("move-leader", "transfer leadership to a member", "<memberID or name>", &[Member], &[]),
     command("defrag", "defragment the storage of each endpoint", " ", &[], &flags::DEFRAG),
     group(
         "downgrade",

@@ -134,7 +134,7 @@ fn peer_urls(line: &CommandLine) -> Result<Vec<String>, CliError> {
 /// Asks the leader to transfer its leadership. The leader must be among the endpoints.
 pub(super) async fn move_leader<P: Platform>(context: &Context<'_, P>) -> Result<(), CliError> {
     let [target] = context.line.texts("move-leader command needs 1 argument")?;
-    let target_id = go::parse_hex_u64(&target).map_err(bad_arguments)?;
+    let target_id = find_member(context, &target).await?;
     let mut failure = None;
     for url in &context.settings.common.endpoints {
         let client = context.client.for_endpoint(url);
