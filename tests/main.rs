@@ -15,6 +15,7 @@ mod bootstrap {
     mod identity;
     mod resolvers;
     mod restart_messages;
+    mod resumed;
     mod second_cluster;
     mod static_bootstrap;
     mod transcripts;

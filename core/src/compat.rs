@@ -728,7 +728,7 @@ pub mod internal {
     }
     /// The decision of a start, for the model checker and the manual.
     pub mod boot_decision {
-        pub use crate::node::boot::decision::{decide, facts::*, outcome::*};
+        pub use crate::node::boot::decision::{decide, evidence::*, facts::*, flags::*, outcome::*};
     }
 }
 pub mod node {

@@ -36,6 +36,7 @@ mod peer_links;
 mod proxy;
 mod refusals;
 mod resources;
+mod resume;
 mod runtime;
 mod sanitize;
 pub mod security;

@@ -22,6 +22,7 @@ pub(crate) mod origin;
 pub mod peers;
 pub mod provenance;
 pub(crate) mod roster;
+pub(crate) mod saved_flags;
 pub mod snap;
 pub mod wal;
 

@@ -121,6 +121,33 @@ fn restarted_founder_names_both_clusters_and_keeps_its_data() {
 }
 
 #[test]
+fn wiped_founder_learns_of_a_survivor_that_is_being_forced() {
+    let mut cluster = Cluster::new(3).with_initial(&[0, 1]);
+    cluster.start(0);
+    cluster.start(1);
+    cluster.await_member(0);
+    add(&cluster, 0, 2);
+    join(&mut cluster, 2, &[0, 1, 2]);
+    cluster.await_member(2);
+    cluster.put(2, "/kept", "yes");
+    cluster.kill_all();
+    for founder in [0, 1] {
+        fs::remove_dir_all(cluster.data_dir(founder)).expect("the directory is removed");
+    }
+    // The second founder stays down, so that the outcome depends on no race.
+    cluster.start(0);
+    let members = format!("{}/members", cluster.peer_url(0));
+    wait_until("the founder waits", || {
+        cluster.client.get(&members).is_ok_and(|it| it.status == 200)
+    });
+    cluster.start_with_args(2, &["-force-new-cluster"]);
+    cluster.await_member(2);
+    // Only the dials of the forced start can have led the founder to this cluster.
+    assert!(await_refusal(&mut cluster).contains("is no longer in cluster"));
+    assert_eq!(cluster.get_quorum(2, "/kept").at("/node/value"), "yes");
+}
+
+#[test]
 fn founder_is_not_stopped_by_a_stranger_that_claims_its_cluster_id() {
     let cluster = start_founder();
     let stranger = Cluster::started(1);

@@ -226,6 +226,10 @@ impl From<Notice> for Note {
             Notice::FoundersAbsent { founders, members } => {
                 Self::ListDiffers { listed: founders, known: members, quorum: false }
             }
+            Notice::BootstrapResumed { .. } => {
+                let cause = "it resumes with the bootstrap flags of an earlier start";
+                Self::WaitingToForm { missing: [("this member".into(), cause.into())].into() }
+            }
             Notice::AuthLeftOff => {
                 Self::RootUnchanged { cause: "root exists, and auth is disabled".into() }
             }

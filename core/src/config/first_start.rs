@@ -103,7 +103,7 @@ pub enum FormPolicy {
 }
 
 /// The flags that select the source of the member list. At most one may be given.
-const SOURCE_FLAGS: [&str; 4] =
+pub(super) const SOURCE_FLAGS: [&str; 4] =
     ["initial-cluster", "discovery", "discovery-endpoints", "discovery-srv"];
 
 impl Bootstrap {

@@ -40,6 +40,11 @@ pub enum Notice {
         /// The members of the cluster, in the form of `-initial-cluster`.
         members: String,
     },
+    /// The directory has no cluster yet, so this start takes the flags that it lacks from an earlier one.
+    BootstrapResumed {
+        /// The name and the value of each of those flags. They contain no password.
+        flags: Vec<(String, String)>,
+    },
     /// `-root-password-file` has no effect, because root is set up already and auth is disabled.
     AuthLeftOff,
     /// The store has reached the memory limit, so writes that would grow it are refused.
@@ -71,6 +76,7 @@ impl Notice {
             Self::NewestLogWins { .. }
             | Self::ForceDeclined { .. }
             | Self::FoundersAbsent { .. }
+            | Self::BootstrapResumed { .. }
             | Self::AuthLeftOff
             | Self::MemoryFull { .. }
             | Self::MemoryFilling { .. } => None,

@@ -20,6 +20,7 @@
 //! Nothing is created or changed before the member list is valid and the ports are bound, so a
 //! wrong flag leaves no trace. Until then, a member that uses a discovery service only queries it.
 //! The member registers after its identity is written. The registrations then form the member list.
+//! The first file holds the bootstrap flags, so that a later start can do without them.
 //! A directory of etcd is read first, and taken over after the lock. The member then restarts from it.
 
 mod deciding;
@@ -61,6 +62,7 @@ use crate::state::cluster::version::Version;
 use crate::storage::checkpoint::StoredFile;
 use crate::storage::origin::{self, MemberFlags, Origin};
 use decision::outcome::WaitCause;
+use directory::earlier_start::FlagRecord;
 pub(crate) use outcome::{BootOutcome, BootRepairs, BootResult, RestoredSnapshot};
 use sources::srv::SrvRefresh;
 use stage::BootStage;
@@ -75,6 +77,7 @@ pub(crate) struct Boot {
     stage: BootStage,
     /// Whether the ports are bound and the data directory is locked.
     is_bound_and_locked: bool,
+    flag_record: FlagRecord,
     identity: Option<Identity>,
     /// Set if the member list comes from DNS.
     srv_refresh: Option<Box<SrvRefresh>>,
@@ -104,6 +107,7 @@ impl Boot {
             seed,
             stage: BootStage::Idle,
             is_bound_and_locked: false,
+            flag_record: FlagRecord::Final,
             identity: None,
             srv_refresh: None,
             survey: None,
@@ -161,11 +165,15 @@ impl Boot {
             (BootStage::Forming(..), Some(srv_refresh)) => srv_refresh.deadline(),
             _ => None,
         };
-        let survey = self.survey.as_ref().filter(|_| self.stage.awaits_decision());
+        let survey = self.survey.as_ref().filter(|_| self.may_decide());
         [self.stage.deadline(), srv_refresh, survey.and_then(|it| it.deadline())]
             .into_iter()
             .flatten()
             .min()
+    }
+
+    const fn may_decide(&self) -> bool {
+        self.stage.awaits_decision() && !self.flag_record.is_updating()
     }
 
     /// Why this process has not started yet, once that has lasted.
@@ -203,7 +211,8 @@ impl Boot {
         self.stage.members()
     }
 
-    pub(super) fn config(&self) -> &Config {
+    /// The configuration, with any bootstrap flags that the directory has supplied.
+    pub(super) const fn config(&self) -> &Arc<Config> {
         &self.config
     }
 

@@ -14,7 +14,6 @@ pub(super) struct BootProgress {
     peers: AskedPeers,
     /// The replica continues with this.
     pub(super) outage: OutageEvidence,
-    is_declared_new: bool,
     /// Whether the last input was a result of the disk or of a task.
     is_working: bool,
     /// The replica will need to know this when it drains.
@@ -28,7 +27,6 @@ impl BootProgress {
             timer,
             peers: AskedPeers::default(),
             outage: OutageEvidence::None,
-            is_declared_new: is_declared_new(config),
             is_working: false,
             is_port_open: false,
         }
@@ -67,7 +65,8 @@ impl BootProgress {
     /// member's certificate overrules that.
     fn awaits_other_starts(&self, boot: &Boot) -> bool {
         if boot.awaits_founders() {
-            self.are_peers_idle(boot) || self.is_declared_new && !self.peers.has_failed_handshake()
+            self.are_peers_idle(boot)
+                || is_declared_new(boot.config()) && !self.peers.has_failed_handshake()
         } else {
             // Members that are started together get the time to be truly ready.
             self.timer.is_stalled() && self.are_peers_idle(boot)

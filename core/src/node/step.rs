@@ -1,7 +1,6 @@
 //! Passes each input to the current phase of a node, and moves the node to its next phase.
 
 use alloc::boxed::Box;
-use alloc::sync::Arc;
 use alloc::vec::Vec;
 
 use super::boot::{self, Boot, BootResult};
@@ -44,7 +43,7 @@ impl Node {
         let next = match (task_exit, &mut self.phase) {
             (Some(exit), _) => Transition::Exit(exit),
             (None, NodePhase::Booting(boot, early)) => {
-                handle_booting(boot, early, &self.config, self.seed, now, input, &mut fx)
+                handle_booting(boot, early, self.seed, now, input, &mut fx)
             }
             (None, NodePhase::Running(replica)) => {
                 replica.set_blocking_value(self.failed_tasks.blocking_value());
@@ -128,7 +127,6 @@ enum Transition {
 fn handle_booting(
     boot: &mut Boot,
     early: &mut EarlyRequests,
-    config: &Arc<Config>,
     seed: [u8; 32],
     now: Now,
     input: Input,
@@ -186,7 +184,9 @@ fn handle_booting(
         }
     };
     early.progress.advance(now.mono, boot, &fx.out[first_output..]);
-    match result.map(|()| boot.take_result()) {
+    let result = result.map(|()| boot.take_result());
+    let config = boot.config();
+    match result {
         Ok(None) => {
             early.publish(boot, fx);
             Transition::Stay

@@ -74,6 +74,11 @@ impl JoinRequest {
         (!request.name.is_empty() && !request.urls.is_empty()).then_some(request)
     }
 
+    /// Whether the process with this [ID](process_id) has sent the query, with whichever token.
+    pub(crate) fn is_from(query: &str, process: &str) -> bool {
+        form_urlencoded::parse(query.as_bytes()).any(|(key, id)| key == "process" && id == process)
+    }
+
     pub(crate) fn has_url(&self, url: &Url) -> bool {
         self.urls.iter().any(|own| own.canonical() == url.canonical())
     }

@@ -122,7 +122,8 @@ impl JoinPolicy {
         }
         let request = self.token.as_ref().map(|token| JoinRequest::decode(&head.query, token));
         let request = match request {
-            Some(Some(request)) if request.process == self.process => {
+            // A resumed start has its token from the directory, where this policy does not see it.
+            _ if JoinRequest::is_from(&head.query, &self.process) => {
                 return Err(error(STATUS_OWN_REQUEST, "this URL points to the requesting member"));
             }
             _ if !view.formed => return Err(error(503, "it is starting, or has no data")),

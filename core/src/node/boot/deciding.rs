@@ -4,6 +4,7 @@ use alloc::boxed::Box;
 use core::mem;
 
 use super::decision::decide;
+use super::decision::flags::shows_cluster;
 use super::decision::outcome::{Decision, RefusalCause, WaitCause};
 use super::directory::recovery::Recovery;
 use super::directory::restore::LoadedMember;
@@ -121,18 +122,24 @@ impl Boot {
         let is_duplicate =
             self.origin.as_ref().is_some_and(|it| matches!(it.kind, OriginKind::Duplicate(_)));
         let fallback = self.restarter(stored).filter(|_| !is_duplicate && !stored.needs_peers());
-        let forcer = Forcer::new(force.loaded.owner, force.nonce, &force.peers, fallback);
+        let (owner, incarnation) = (force.loaded.owner, stored.identity.incarnation);
+        let forcer = Forcer::new(owner, incarnation, force.nonce, &force.peers, fallback);
         self.begin_survey(now, Role::Forcer(Box::new(forcer)));
         Ok(BootStage::AboutToForce(Box::new(force)))
     }
 
     /// Decides from the current facts, and asks the peers that are due.
     pub(super) fn run_survey(&mut self, now: Instant, fx: &mut Effects<'_>) -> Result<(), Failure> {
-        let Some(survey) = self.survey.as_mut().filter(|_| self.stage.awaits_decision()) else {
-            return Ok(());
-        };
+        let (true, Some(survey)) = (self.may_decide(), &mut self.survey) else { return Ok(()) };
         survey.advance(now);
-        let decision = decide(&survey.facts(now));
+        let facts = survey.facts(now);
+        let decision = decide(&facts);
+        if shows_cluster(&facts, decision) {
+            self.flag_record.mark_cluster_seen(fx.ops);
+        }
+        if self.flag_record.is_updating() {
+            return Ok(());
+        }
         if !matches!(decision, Decision::Wait(_)) {
             fx.report(DecisionEvent::Start(decision));
         }

@@ -1,7 +1,12 @@
 //! The one decision of a start: restart, force, form, join, wait or refuse.
 //!
 //! [`decide`] is pure, and runs again whenever a [fact](facts) changes. In each function, the first
-//! rule that fits wins. `sim/tests/model/boot.rs` checks the rules exhaustively.
+//! rule that fits wins. [`flags`] chooses the flags that count, and [`evidence`] turns reports into facts.
+//! `sim/tests/model/boot.rs` runs all three in small scopes, and says what those leave out.
+//!
+//! Two refusals need a running member, and are elsewhere: that of a swapped directory in
+//! `lifecycle/swapped_directory.rs`, and that of a duplicate cluster in `membership/origin.rs`. At each
+//! later start, `check_origin` in `inputs.rs` repeats the second.
 //!
 //! A *founder* is a member in the list of a new cluster, whether that comes from the flags, from a
 //! discovery service or from DNS. A *caller* is a member that dials this process, but is not in that list.
@@ -13,7 +18,9 @@
 //! 2. An empty directory never takes the ID of a member that has had data, because it would forget
 //!    that member's votes and acknowledgements.
 
+pub(crate) mod evidence;
 pub(crate) mod facts;
+pub(crate) mod flags;
 
 use facts::{
     Application, Caller, Confirmation, Entry, Facts, Founding, Listing, Offer, OfferSource, OwnUrl,

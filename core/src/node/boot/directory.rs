@@ -1,6 +1,7 @@
 //! What the data directory holds, and how a member is loaded from it.
 
 pub(crate) mod dry_run;
+pub(super) mod earlier_start;
 pub(crate) mod lost_files;
 pub(super) mod lost_identity;
 pub(super) mod probe;

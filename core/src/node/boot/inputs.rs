@@ -40,6 +40,9 @@ impl Boot {
         done: OpResult,
         fx: &mut Effects<'_>,
     ) -> Result<(), Failure> {
+        if done.result.is_ok() && self.flag_record.handle_write(done.ticket, fx.ops) {
+            return Ok(());
+        }
         match core::mem::replace(&mut self.stage, BootStage::Finished) {
             BootStage::CreatingLog(mut initial_wal) => {
                 if let Some(wal) = initial_wal.handle_disk(&self.config, &done, fx.ops)? {
@@ -137,6 +140,12 @@ impl Boot {
                 None => self.stage = BootStage::Probing(probe),
                 Some(found) => self.choose_path(now, found, fx)?,
             },
+            BootStage::ReadingFlags(mut reader, disk) => {
+                match reader.handle_disk(&self.config, done, fx.ops)? {
+                    true => self.resume_flags(now, reader, &disk, fx)?,
+                    false => self.stage = BootStage::ReadingFlags(reader, disk),
+                }
+            }
             BootStage::Reprobing(mut probe, path) => {
                 match probe.handle_disk(&self.config, done, fx.ops)? {
                     None => self.stage = BootStage::Reprobing(probe, path),
@@ -219,6 +228,12 @@ impl Boot {
                 }
                 BootStage::Reprobing(DirProbe::begin(&self.config, fx.ops), path)
             }
+            BootStage::SavingFlags(mut file, path) => {
+                if file.done(ticket, fx.ops) {
+                    return self.advance(now, path, fx);
+                }
+                BootStage::SavingFlags(file, path)
+            }
             BootStage::WritingIdentity(mut file, identity, path) => {
                 if file.done(ticket, fx.ops) {
                     self.identity = Some(identity);
@@ -263,16 +278,8 @@ impl Boot {
             (ProbeResult::Etcd(source), BootPath::TakeOver(plan)) => *source == plan.source,
             (ProbeResult::Etcd(_), _) => false,
             (ProbeResult::Dir(disk), _) => match (table::try_decide(disk, &self.config)?, &path) {
-                (
-                    BootPlan::First(_),
-                    BootPath::Form(_)
-                    | BootPath::Join(_)
-                    | BootPath::AwaitPlace
-                    | BootPath::SearchAgain
-                    | BootPath::Announce
-                    | BootPath::Discover(_),
-                )
-                | (BootPlan::Proxy, BootPath::Proxy(_)) => true,
+                (BootPlan::First(_), path) if path.is_first_start() => true,
+                (BootPlan::Proxy, BootPath::Proxy(_)) => true,
                 (BootPlan::First(bootstrap), BootPath::Proxy(_)) => {
                     matches!(bootstrap.members, MemberSource::Discovery(_))
                 }

@@ -3,6 +3,7 @@
 use alloc::boxed::Box;
 use alloc::vec::Vec;
 
+use super::directory::earlier_start::EarlierStartReader;
 use super::directory::lost_identity::IdentityRepair;
 use super::directory::probe::DirProbe;
 use super::directory::recovery::Recovery;
@@ -24,6 +25,7 @@ use crate::base::time::Instant;
 use crate::node::join_versions::VersionCheck;
 use crate::state::cluster::identity::Identity;
 use crate::state::cluster::list::InitialCluster;
+use crate::storage::disk_state::DiskState;
 
 /// The stage that the boot sequence is in.
 #[derive(Debug)]
@@ -31,6 +33,8 @@ pub(super) enum BootStage {
     /// Before the first wake.
     Idle,
     Probing(DirProbe),
+    /// Looks for the flags of an earlier start, in a directory without a log.
+    ReadingFlags(EarlierStartReader, DiskState),
     /// Reads the ID of a removed member, before it asks whether it was added again.
     ReadingOldId(Ticket),
     /// Reads the files that etcd has left in the data directory.
@@ -51,6 +55,7 @@ pub(super) enum BootStage {
     Listening(BootPath),
     Locking(Ticket, BootPath),
     Reprobing(DirProbe, BootPath),
+    SavingFlags(AtomicWrite, BootPath),
     /// Asks the peers whether a takeover is safe.
     CheckingTakeover(Preflight),
     /// Replaces etcd's files by those of a Quorate member.
@@ -106,6 +111,19 @@ pub(super) enum BootPath {
 }
 
 impl BootPath {
+    /// Whether the path may leave a directory without a log.
+    pub(super) const fn is_first_start(&self) -> bool {
+        matches!(
+            self,
+            Self::Form(_)
+                | Self::Join(_)
+                | Self::AwaitPlace
+                | Self::SearchAgain
+                | Self::Announce
+                | Self::Discover(_)
+        )
+    }
+
     /// Whether this member is known to be the only one.
     pub(super) fn is_single_member(&self) -> bool {
         matches!(self, Self::Form(cluster) if cluster.list.len() == 1)

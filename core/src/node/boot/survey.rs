@@ -1,8 +1,8 @@
 //! The one poller of a starting process. It fills the [table of observations](observations), and
 //! condenses that to the facts for the [decision](super::decision).
 //!
-//! Each [`Role`] has a module that chooses its peers, and interprets their responses. None of them
-//! decides anything.
+//! Each [`Role`] has a module that chooses its peers, and finds the members and URLs in their responses.
+//! The rules for what those prove are in [`evidence`](super::decision::evidence).
 
 pub(super) mod applicant;
 pub(super) mod founder;
@@ -22,6 +22,7 @@ use alloc::string::String;
 use alloc::vec::Vec;
 use core::mem;
 
+use super::decision::evidence::caller;
 use super::decision::facts::{Caller, Facts, Founding};
 use super::decision::outcome::WaitCause;
 use super::decision::{blocks, doubt};
@@ -267,14 +268,15 @@ impl Survey {
     }
 
     fn callers(&self, now: Instant) -> BTreeMap<MemberId, Caller> {
-        let dialling = self.seen.dials.iter().filter(|(_, dial)| now < dial.until);
-        let dialling = dialling.map(|(id, dial)| match self.applicant() {
-            Some(applicant) if !applicant.is_stranger(&dial.urls) => (*id, Caller::MayShareToken),
-            _ => (*id, Caller::Stranger),
-        });
         let asked = self.applicant().into_iter().flat_map(Applicant::callers_with_data);
-        let with_data = self.seen.unlisted.iter().copied().chain(asked);
-        dialling.chain(with_data.map(|id| (id, Caller::HasData))).collect()
+        let with_data = BTreeSet::from_iter(self.seen.unlisted.iter().copied().chain(asked));
+        let classify = |id: &MemberId| {
+            let dial = self.seen.dials.get(id).filter(|dial| now < dial.until);
+            let may_share_token =
+                self.applicant().zip(dial).is_some_and(|(it, dial)| !it.is_stranger(&dial.urls));
+            Some((*id, caller(with_data.contains(id), dial.is_some(), may_share_token)?))
+        };
+        self.seen.dials.keys().chain(&with_data).filter_map(classify).collect()
     }
 
     /// The callers that keep this founder from forming. The other founders must wait for them too.

@@ -1,5 +1,7 @@
 //! Tests what a start reports: why it waits, and damaged files in both layouts of a directory.
 
+mod resumed;
+
 use alloc::collections::VecDeque;
 use alloc::format;
 use alloc::string::String;

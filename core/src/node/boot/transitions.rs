@@ -6,6 +6,8 @@ use alloc::format;
 use alloc::sync::Arc;
 use alloc::vec::Vec;
 
+use super::decision::evidence::has_run_elsewhere;
+use super::directory::earlier_start::EarlierStartReader;
 use super::directory::probe::{DirProbe, ProbeResult};
 use super::directory::restore::LoadedMember;
 use super::directory::takeover::{Preflight, SourceReader, Takeover, refuse_to_form};
@@ -28,8 +30,8 @@ use crate::base::note::Note;
 use crate::base::rng::{Rng, RngStream};
 use crate::base::time::{Duration, Instant};
 use crate::base::url::{Scheme, Url};
-use crate::config::{Bootstrap, ClusterState, Config, MemberSource};
-use crate::internal::{Effects, Output};
+use crate::config::{Bootstrap, ClusterState, Config, MemberSource, ProxyMode};
+use crate::internal::{Effects, Notice, Output};
 use crate::state::cluster::list::InitialCluster;
 use crate::storage::disk_state::{self, DiskState};
 use crate::storage::roster::{self, Roster};
@@ -68,7 +70,7 @@ impl Boot {
         Ok(())
     }
 
-    /// Looks up the contents of the data directory in the boot table.
+    /// Continues with what the probe has found in the data directory.
     pub(super) fn choose_path(
         &mut self,
         now: Instant,
@@ -84,7 +86,39 @@ impl Boot {
                 return Ok(());
             }
         };
-        match table::try_decide(&disk, &self.config)? {
+        let may_bootstrap =
+            self.config.proxying.mode == ProxyMode::Off && !self.config.force_new_cluster;
+        if may_bootstrap && matches!(disk, DiskState::Empty | DiskState::Foreign(_)) {
+            self.stage = BootStage::ReadingFlags(EarlierStartReader::begin(fx.ops), disk);
+            return Ok(());
+        }
+        self.follow_table(now, &disk, fx)
+    }
+
+    /// Completes the flags from an earlier start. The rest of the process takes them as given.
+    pub(super) fn resume_flags(
+        &mut self,
+        now: Instant,
+        earlier: EarlierStartReader,
+        disk: &DiskState,
+        fx: &mut Effects<'_>,
+    ) -> Result<(), Failure> {
+        let flags = earlier.resumed_flags(&self.config)?;
+        if !flags.is_empty() {
+            self.config = Arc::new(Config::clone(&self.config).with_flags(&flags));
+            fx.out.push(Output::Notice(Notice::BootstrapResumed { flags }));
+        }
+        self.flag_record = earlier.into_record(&self.config);
+        self.follow_table(now, disk, fx)
+    }
+
+    fn follow_table(
+        &mut self,
+        now: Instant,
+        disk: &DiskState,
+        fx: &mut Effects<'_>,
+    ) -> Result<(), Failure> {
+        match table::try_decide(disk, &self.config)? {
             BootPlan::Restart => self.advance(now, BootPath::Restart, fx),
             BootPlan::Proxy => self.advance(now, BootPath::Proxy(InitialCluster::default()), fx),
             BootPlan::First(bootstrap) => {
@@ -200,7 +234,8 @@ impl Boot {
         self.advance(now, BootPath::Form(new_cluster), fx)
     }
 
-    /// Takes the next step on `path`: binds the ports, gets the identity, then follows the path.
+    /// Takes the next step on `path`: binds the ports, saves the flags of a first start, gets the
+    /// identity, then follows the path.
     pub(super) fn advance(
         &mut self,
         now: Instant,
@@ -209,6 +244,12 @@ impl Boot {
     ) -> Result<(), Failure> {
         if !self.is_bound_and_locked {
             return self.listen(path, fx);
+        }
+        if path.is_first_start()
+            && let Some(file) = self.flag_record.save(fx.ops)
+        {
+            self.stage = BootStage::SavingFlags(file, path);
+            return Ok(());
         }
         self.stage = match (path, self.identity) {
             (BootPath::Proxy(members), _) => {
@@ -242,9 +283,7 @@ impl Boot {
             }
             (BootPath::Join(joined), Some(identity)) => {
                 // The decision may have come before this directory had an incarnation.
-                let mut has_run = joined.known.iter().any(|known| *known != identity.incarnation);
-                plant!(AcceptWiped, has_run = false);
-                if has_run {
+                if has_run_elsewhere(identity.incarnation, &joined.known) {
                     let Config { name, data_dir, .. } = &*self.config;
                     let refusal = refusals::already_bootstrapped(joined.owner, name, data_dir);
                     return Err(refusal.with_kind(FailureKind::AlreadyBootstrapped));

@@ -24,6 +24,12 @@ pub(crate) fn log_notice(notice: &Notice) {
              If the founders will not return, list the current members instead: {members}",
             founders.join(", ")
         ),
+        Notice::BootstrapResumed { flags } => info!(
+            event = "bootstrap_resumed",
+            "the data directory has no cluster yet, so this start resumes an earlier one, with {}. To \
+             replace those flags, pass the member list or the discovery flags",
+            Vec::from_iter(flags.iter().map(|(flag, value)| format!("-{flag}={value}"))).join(" ")
+        ),
         Notice::AuthLeftOff => warn!(
             event = "flag_ignored",
             flag = "root-password-file",

@@ -8,15 +8,16 @@ use alloc::string::String;
 use alloc::vec::Vec;
 use core::slice;
 
-use super::listing::JoinInfo;
+use super::listing::{JoinInfo, listed_in};
 use super::observations::{MAX_CALLERS, Observations, Query, Target};
 use crate::base::id::{CallId, ClusterId, MemberId};
 use crate::base::time::{Duration, Instant};
 use crate::base::url::Url;
 use crate::config::flags::DEFAULT_CLUSTER_TOKEN;
 use crate::config::{Config, RejoinCause};
+use crate::node::boot::decision::evidence::{DataSign, are_founders_empty, has_data_after};
 use crate::node::boot::decision::facts::{
-    Application, Entry, Facts, Founding, Offer, OfferSource, OwnUrl, PeerState, Search,
+    Application, Entry, Facts, Founding, Offer, OfferSource, OwnUrl, Search,
 };
 use crate::peer::join::{JoinRequest, process_id};
 use crate::peer::members::report::{
@@ -153,17 +154,18 @@ impl Applicant {
             self.has_other_founder(info) || info.member_at(&self.request.urls).is_some()
         });
         let Some(Contact { reason, has_data }) = self.contacts.get_mut(url) else { return };
-        match reason {
-            // The member may only be out of reach.
-            _ if matches!(report, PeerReport::Silent(_)) => {}
-            Reason::Caller { had_founders, has_other_token, .. } => {
-                *had_founders |= has_founder;
-                *has_other_token =
-                    matches!(report, PeerReport::Denied { has_other_token: true, .. });
-                // A caller that restarts responds like an empty process, and may have other flags.
-                *has_data |= report.shows_data() && !*has_other_token;
-            }
-            Reason::Own | Reason::Founder | Reason::Member(_) => *has_data = report.shows_data(),
+        let sign = match report {
+            PeerReport::Silent(_) => DataSign::Silence,
+            PeerReport::Denied { has_other_token: true, .. } => DataSign::OtherToken,
+            _ if report.shows_data() => DataSign::Data,
+            _ => DataSign::NoData,
+        };
+        *has_data = has_data_after(*has_data, sign, matches!(reason, Reason::Caller { .. }));
+        if sign != DataSign::Silence
+            && let Reason::Caller { had_founders, has_other_token, .. } = reason
+        {
+            *had_founders |= has_founder;
+            *has_other_token = sign == DataSign::OtherToken;
         }
         plant!(FormBesideOriginal if matches!(reason, Reason::Own), *has_data = false);
     }
@@ -290,9 +292,7 @@ impl Applicant {
         let entry = match listed {
             _ if self.old_id.is_some_and(|id| info.member(id).is_some()) => Entry::OldId,
             None => Entry::Absent,
-            Some(member) if member.has_started() => Entry::Started,
-            Some(member) if member.learner => Entry::UnstartedLearner,
-            Some(_) => Entry::UnstartedVoter,
+            Some(member) => listed_in(info, member).entry(),
         };
         // A member that has run could be the removed one, unless that has a known ID. And only
         // `-auto-join` could replace it.
@@ -334,10 +334,4 @@ impl Applicant {
         let token = self.token.as_deref().unwrap_or(DEFAULT_CLUSTER_TOKEN);
         ClusterId::derive(self.founders.iter().map(|urls| MemberId::derive(urls, token)))
     }
-}
-
-fn are_founders_empty(Founding { others, peers, has_listened, .. }: &Founding) -> bool {
-    let empty =
-        peers.iter().filter(|it| matches!(it.state, PeerState::Empty { is_listening: false, .. }));
-    *has_listened && others.iter().all(|id| empty.clone().any(|peer| peer.id == Some(*id)))
 }

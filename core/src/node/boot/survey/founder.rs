@@ -4,12 +4,13 @@ use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::string::String;
 use alloc::vec::Vec;
 
-use super::listing::{JoinInfo, listing, place_of};
+use super::listing::{JoinInfo, listed_in, listing};
 use super::observations::{Observations, Query, Target};
 use crate::base::id::{ClusterId, LogOwner, MemberId};
 use crate::base::member::Member;
 use crate::base::time::{Duration, Instant};
 use crate::base::url::Url;
+use crate::node::boot::decision::evidence::trusted_directory;
 use crate::node::boot::decision::facts::{Caller, Founding, Peer, PeerState, Place};
 use crate::node::boot::sources::srv;
 use crate::peer::members::report::{ClusterInfo, PeerReport};
@@ -147,7 +148,8 @@ impl Founder {
         match self.find_in(info) {
             None if self.has_id(info.cluster) => Place::Absent,
             None => Place::OtherCluster,
-            Some((entry, other_list)) => match place_of(info, entry, Some(self.incarnation)) {
+            Some((entry, other_list)) => match listed_in(info, entry).place(Some(self.incarnation))
+            {
                 place if place.is_free() && other_list.is_some() => Place::InOtherList,
                 place => place,
             },
@@ -190,12 +192,8 @@ impl Founder {
                 PeerReport::Running(info) if self.place(info).is_free() => info.incarnation?,
                 _ => return None,
             };
-            // The process may lack its volume, so the records of the running peers come first.
             let known: Vec<_> = self.lists(seen).filter_map(|it| it.incarnation_of(id)).collect();
-            match known.first() {
-                Some(other) if !known.contains(&claimed) => Some((id, *other)),
-                _ => Some((id, claimed)),
-            }
+            Some((id, trusted_directory(claimed, &known)))
         };
         seen.rows(Query::Members).filter_map(incarnation).collect()
     }

@@ -4,7 +4,7 @@ use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::string::{String, ToString as _};
 use alloc::vec::Vec;
 
-use super::listing::{JoinInfo, listing, place_of};
+use super::listing::{JoinInfo, listed_in, listing};
 use super::observations::{Observations, Query, Target};
 use crate::base::error::Refusal;
 use crate::base::id::LogOwner;
@@ -141,7 +141,8 @@ impl Joiner {
             }
             Some(PeerReport::Running(info)) => {
                 let entry = self.find_in(url, info).ok();
-                let place = entry.map_or(Place::Absent, |it| place_of(info, it, self.incarnation));
+                let place =
+                    entry.map_or(Place::Absent, |it| listed_in(info, it).place(self.incarnation));
                 let state = PeerState::Running(listing(info, entry.map(|it| it.id), place));
                 let mut id = info.responder;
                 plant!(

@@ -4,6 +4,7 @@ use alloc::vec::Vec;
 
 use crate::base::id::{LogOwner, MemberId};
 use crate::base::member::Member;
+use crate::node::boot::decision::evidence::Listed;
 use crate::node::boot::decision::facts::{Confirmation, Listing, Place};
 use crate::peer::members::report::{ClusterInfo, ConfirmedBy};
 use crate::state::cluster::identity::Incarnation;
@@ -26,19 +27,10 @@ impl JoinInfo {
     }
 }
 
-/// The state of this member's `entry` in a list. `own` is its incarnation, once it has one.
-///
-/// A member may vote before the log records its start. But each peer records its incarnation first.
-pub(super) fn place_of(info: &ClusterInfo, entry: &Member, own: Option<Incarnation>) -> Place {
-    let known = info.incarnation_of(entry.id);
-    let mut has_run =
-        entry.has_started() || known.zip(own).is_some_and(|(known, own)| known != own);
-    plant!(AcceptWiped, has_run = false);
-    match (has_run, entry.learner) {
-        (true, _) => Place::Taken,
-        (false, true) => Place::Learner,
-        (false, false) => Place::Voter,
-    }
+/// What a response says about one `entry` of its list.
+pub(super) fn listed_in(info: &ClusterInfo, entry: &Member) -> Listed<Incarnation> {
+    let directory = info.incarnation_of(entry.id);
+    Listed { has_started: entry.has_started(), is_learner: entry.learner, directory }
 }
 
 pub(super) fn listing(info: &ClusterInfo, local: Option<MemberId>, place: Place) -> Listing {

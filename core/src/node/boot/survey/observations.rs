@@ -22,6 +22,8 @@ pub(super) enum Query {
     Identity,
     /// Whether its cluster has a place for this process.
     Place,
+    /// Nothing. The request is a dial, which shows an empty founder that this member has data.
+    Dial,
 }
 
 /// One question to one URL.

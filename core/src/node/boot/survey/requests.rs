@@ -30,7 +30,11 @@ impl Survey {
     }
 
     fn request(&self, target @ (query, url): &Target) -> Call {
+        if let (Query::Dial, Role::Forcer(forcer)) = (query, &self.role) {
+            return forcer.dial(url, self.timeout(target));
+        }
         let mut url = match (query, self.applicant()) {
+            (Query::Dial, _) => unreachable!("only a forced start dials"),
             (Query::Members, _) => format!("{url}/members"),
             (Query::Identity, _) => format!("{url}/members?{OWN_URL_QUERY}"),
             (Query::Place, Some(Applicant { request, token: Some(token), .. })) => {
@@ -53,13 +57,15 @@ impl Survey {
             (Query::Confirmed, _) => Duration::from_secs(10),
             (Query::Place, _) | (_, Role::Restarter(_)) => Duration::from_secs(5),
             // This leaves time for one lost SYN.
-            (Query::Members, _) => Duration::from_secs(2),
+            (Query::Members | Query::Dial, _) => Duration::from_secs(2),
         }
     }
 
     /// The pause between the end of a call and the next one. `None` if its end starts no other.
     pub(super) fn pause_after(&self, query: Query) -> Option<Duration> {
         match (query, &self.role) {
+            // As often as a running member dials, because a founder listens only briefly.
+            (Query::Dial, _) => Some(Duration::from_millis(100)),
             (Query::Identity, _) | (_, Role::Forcer(_)) => None,
             (_, Role::Applicant(it, _)) if it.token.is_none() => None,
             (_, Role::Restarter(_)) => Some(Duration::from_secs(1)),

@@ -1,18 +1,25 @@
 //! The reading of the observations by a member that has data: at a restart, and at a forced start.
 
 use alloc::collections::BTreeMap;
+use alloc::format;
 use alloc::string::String;
 use alloc::vec::Vec;
 
 use super::observations::{Observations, Query, Target};
+use crate::base::http::Call;
 use crate::base::id::{LogOwner, MemberId};
 use crate::base::member::Member;
+use crate::base::time::Duration;
+use crate::base::tls::TlsRole;
 use crate::base::url::Url;
+use crate::node::boot::decision::evidence::unproven_survivor;
 use crate::node::boot::decision::facts::{Facts, OwnUrl, Survivor};
+use crate::peer::headers::{LocalMember, NO_RECEIVER, StreamKind};
 use crate::peer::members::report::{
     ClusterInfo, ClusterKey, ClusterMatch, ConfirmedBy, PeerReport,
 };
-use crate::state::cluster::identity::Nonce;
+use crate::state::cluster::identity::{Incarnation, Introduction, Nonce};
+use crate::state::cluster::version::VersionProfile;
 use crate::storage::roster::Roster;
 
 /// A member as its directory records it, beside the flags of this start.
@@ -103,6 +110,7 @@ impl Restarter {
 pub(crate) struct Forcer {
     pub(super) owner: LogOwner,
     cluster: ClusterKey,
+    dial_headers: Vec<(String, String)>,
     /// The ordinary start that this one becomes if the peers have a quorum.
     fallback: Option<Restarter>,
     /// The member that was last listed at each URL.
@@ -116,6 +124,7 @@ pub(crate) struct Forcer {
 impl Forcer {
     pub(crate) fn new(
         owner: LogOwner,
+        incarnation: Incarnation,
         nonce: Option<Nonce>,
         members: &[Member],
         fallback: Option<Restarter>,
@@ -123,7 +132,22 @@ impl Forcer {
         let cluster = ClusterKey { id: owner.cluster, nonce };
         let fallback = fallback.filter(Restarter::is_in_place);
         let (peers, survivors) = Default::default();
-        let mut forcer = Self { owner, cluster, fallback, peers, survivors, rival: None };
+        let local = LocalMember {
+            member: owner.member,
+            cluster_id: owner.cluster,
+            personality: VersionProfile::UNDECIDED,
+            cluster: &members.iter().cloned().collect(),
+            said: Introduction {
+                incarnation: Some(incarnation),
+                nonce,
+                knows_v3: true,
+                ..Introduction::default()
+            },
+            peers: &BTreeMap::new(),
+        };
+        let dial_headers = local.stream_headers(NO_RECEIVER);
+        let mut forcer =
+            Self { owner, cluster, dial_headers, fallback, peers, survivors, rival: None };
         forcer.add_peers(members);
         forcer
     }
@@ -142,7 +166,23 @@ impl Forcer {
                 |url: &Url| [Query::Members, Query::Confirmed].map(|query| (query, url.clone()));
             targets.extend(self.peers.keys().flat_map(both));
         }
+        // Wiped founders do not ask a member that was added later. They would form an empty cluster
+        // unless it dials them, as it does while it runs.
+        let may_be_empty = |url: &&Url| seen.running(Query::Members).all(|(it, _)| it != *url);
         targets
+            .extend(self.peers.keys().filter(may_be_empty).map(|url| (Query::Dial, url.clone())));
+        targets
+    }
+
+    /// A request for a stream that every process refuses, but that makes this member known.
+    pub(super) fn dial(&self, url: &Url, timeout: Duration) -> Call {
+        let target = format!("{url}{}", StreamKind::Message.path(self.owner.member));
+        Call { headers: self.dial_headers.clone(), ..Call::get(target, TlsRole::Peer, timeout) }
+    }
+
+    /// Whether a peer could prove by a nonce that it is in this cluster, but has not.
+    const fn is_unproven(&self, info: &ClusterInfo) -> bool {
+        self.cluster.nonce.is_some() && info.runs_quorate && info.nonce.is_none()
     }
 
     pub(super) fn remember(&mut self, url: &Url, report: &PeerReport) {
@@ -152,8 +192,15 @@ impl Forcer {
         {
             self.rival = Some(member);
         }
-        let Some(info) = report.running_in(self.cluster) else { return };
+        let Some(info) = report.running() else { return };
         let id = info.responder.unwrap_or_else(|| self.peers[url]);
+        // A nonce settles the cluster of the peer's earlier response too.
+        if info.nonce.is_some() && self.survivors.get(&id).is_some_and(|it| self.is_unproven(it)) {
+            self.survivors.remove(&id);
+        }
+        if info.compare(self.cluster) == ClusterMatch::Other {
+            return;
+        }
         // Each peer is asked in two ways, and only one of them can be confirmed.
         if self.survivors.get(&id).is_none_or(|last| last.confirmed_by != ConfirmedBy::Quorum) {
             self.survivors.insert(id, info.clone());
@@ -162,10 +209,16 @@ impl Forcer {
     }
 
     pub(super) fn facts(&self, seen: &Observations, has_listened: bool) -> Facts {
-        let survivor = |(id, info): (&MemberId, &ClusterInfo)| Survivor {
-            voter: info.can_vote.then_some(*id),
-            voters: info.members.iter().filter(|it| !it.learner).map(|it| it.id).collect(),
-            is_confirmed: info.confirmed_by == ConfirmedBy::Quorum,
+        let survivor = |(id, info): (&MemberId, &ClusterInfo)| {
+            let claimed = Survivor {
+                voter: info.can_vote.then_some(*id),
+                voters: info.members.iter().filter(|it| !it.learner).map(|it| it.id).collect(),
+                is_confirmed: info.confirmed_by == ConfirmedBy::Quorum,
+            };
+            if !self.is_unproven(info) {
+                return claimed;
+            }
+            unproven_survivor(claimed, info.member(self.owner.member).is_some(), has_listened)
         };
         Facts::Force {
             own_url: self.fallback.as_ref().map_or(OwnUrl::Silent, |it| it.own_url(seen)),

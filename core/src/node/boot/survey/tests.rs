@@ -53,6 +53,10 @@ impl Reply {
         self.with("confirmed", "quorum")
     }
 
+    fn nonce(self, byte: u8) -> Self {
+        self.with("nonce", &Nonce::new(&[byte; 32]).to_string())
+    }
+
     fn empty(self) -> Self {
         self.with("state", "forming")
     }
@@ -398,15 +402,39 @@ fn reports_are_deduplicated_and_rate_limited() {
     }
 }
 
+fn forcer() -> Process {
+    let owner = LogOwner { member: id('c', DEFAULT), cluster: list("abc").cluster_id(DEFAULT) };
+    let (incarnation, nonce) = (Incarnation::new(&[1; 32]), Some(Nonce::new(&[1; 32])));
+    let forcer = Forcer::new(owner, incarnation, nonce, &list("abc").members(DEFAULT), None);
+    Process::new(Role::Forcer(Box::new(forcer)))
+}
+
+#[test]
+fn forced_start_does_not_take_an_empty_cluster_for_its_quorum() {
+    for (members, later_nonce, expected) in [
+        ("ab", None, Force),
+        ("abc", Some(2), Force),
+        ("ab", Some(1), Refuse(PeersHaveQuorum(0))),
+        ("abc", None, Refuse(PeersHaveQuorum(0))),
+    ] {
+        let (mut c, at_a) = (forcer(), reply('a', members).confirmed());
+        assert_eq!(c.hear(Query::Confirmed, 'a', at_a.clone()), Wait(FirstResponses));
+        if let Some(byte) = later_nonce {
+            c.hear(Query::Confirmed, 'a', at_a.nonce(byte));
+        }
+        for _ in 0..FORCE_TICKS {
+            c.after(1);
+        }
+        assert_eq!(c.decide(), expected, "{members} {later_nonce:?}");
+    }
+}
+
 #[test]
 fn forced_start_is_refused_only_by_a_quorum_of_its_own_cluster() {
     let is_refused = |hosts: &str, change: fn(Reply) -> Reply| {
-        let owner = LogOwner { member: id('c', DEFAULT), cluster: list("abc").cluster_id(DEFAULT) };
-        let forcer =
-            Forcer::new(owner, Some(Nonce::new(&[1; 32])), &list("abc").members(DEFAULT), None);
-        let mut c = Process::new(Role::Forcer(Box::new(forcer)));
+        let mut c = forcer();
         hosts.chars().any(|host| {
-            matches!(c.hear(Query::Members, host, change(reply(host, "abc"))), Refuse(_))
+            matches!(c.hear(Query::Members, host, change(reply(host, "abc").nonce(1))), Refuse(_))
         })
     };
     assert!(is_refused("ab", Reply::of_etcd), "etcd confirms nothing");
@@ -414,8 +442,8 @@ fn forced_start_is_refused_only_by_a_quorum_of_its_own_cluster() {
     assert!(is_refused("a", Reply::confirmed));
     assert!(!is_refused("ab", Reply::empty));
     assert!(!is_refused("ab", |it| it.with("votes", "false")));
-    assert!(!is_refused("ab", |_| reply_with(DEFAULT, 'a', "ab", "abc").confirmed()));
-    assert!(!is_refused("ab", |it| it.with("nonce", &Nonce::new(&[2; 32]).to_string())));
+    assert!(!is_refused("ab", |_| reply_with(DEFAULT, 'a', "ab", "abc").nonce(1).confirmed()));
+    assert!(!is_refused("ab", |it| it.nonce(2)));
 }
 
 #[test]

@@ -1,0 +1,100 @@
+//! Which flags a first start saves, and how a later start compares and combines them with its own.
+
+use alloc::collections::BTreeSet;
+use alloc::string::String;
+use alloc::vec::Vec;
+
+use super::first_start::SOURCE_FLAGS;
+use super::{Config, Flag, flags};
+use crate::storage::saved_flags::SavedFlags;
+
+const STATE: &str = "initial-cluster-state";
+
+/// The flags that select a cluster, together with one of [`SOURCE_FLAGS`].
+const SELECTORS: [&str; 3] = ["initial-cluster-token", "discovery-token", "discovery-srv-name"];
+
+/// The driver sets up TLS before the node reads its directory, so saved values would have no effect.
+/// Without these flags, the member would trust other CAs than its operator has chosen.
+const TLS_FLAGS: [&str; 6] = [
+    "discovery-ca-file",
+    "discovery-cacert",
+    "discovery-cert",
+    "discovery-key",
+    "discovery-server-name",
+    "discovery-insecure-skip-tls-verify",
+];
+
+impl SavedFlags {
+    /// Whether the flags say where the other members are found.
+    pub(crate) fn has_source(&self) -> bool {
+        SOURCE_FLAGS.iter().any(|flag| self.values.contains_key(*flag))
+    }
+
+    /// Whether the state is `existing`.
+    pub(crate) fn only_joins(&self) -> bool {
+        self.values.get(STATE).is_some_and(|state| state == "existing")
+    }
+
+    /// Whether none of these flags selects another cluster than the `earlier` ones.
+    pub(crate) fn agrees_with(&self, earlier: &Self) -> bool {
+        SOURCE_FLAGS.into_iter().chain(SELECTORS).all(|flag| {
+            let default = flags::get(flag).default;
+            let before = earlier.values.get(flag).map_or(default, String::as_str);
+            self.values.get(flag).is_none_or(|now| items(now) == items(before))
+        })
+    }
+}
+
+/// A script may list the same members in another order at each start.
+fn items(list: &str) -> BTreeSet<&str> {
+    list.split(',').collect()
+}
+
+impl Config {
+    /// The given bootstrap flags, without passwords.
+    pub(crate) fn flags_to_save(&self) -> SavedFlags {
+        let mut saved = SavedFlags::default();
+        for (flag, given) in self.first_start.iter() {
+            let is_saved = matches!(flag, "auto-join" | "peer-addr")
+                || flags::find(flag).is_some_and(Flag::is_ignored_with_data);
+            if !is_saved {
+                continue;
+            }
+            let has_password = self.first_start.expose(flag) != given.text;
+            let sets_tls = TLS_FLAGS.contains(&flag) && !flags::get(flag).is_default(&given.text);
+            if has_password || sets_tls {
+                saved.to_repeat.insert(flag.into());
+            }
+            saved.values.insert(flag.into(), given.text.clone());
+        }
+        saved
+    }
+
+    /// The `saved` flags that this start lacks. With `stays_founder`, they also replace its state.
+    pub(crate) fn flags_to_resume(
+        &self,
+        saved: &SavedFlags,
+        stays_founder: bool,
+    ) -> Vec<(String, String)> {
+        let given = self.flags_to_save();
+        let mut resumed = saved.values.clone();
+        resumed.retain(|flag, _| !given.values.contains_key(flag));
+        if given.has_source() {
+            // A start that repeats the list has dropped this flag on purpose.
+            resumed.remove("auto-join");
+        }
+        if stays_founder {
+            // The operator may also have added this member meanwhile, and `auto` fits both cases.
+            resumed.insert(STATE.into(), "auto".into());
+        }
+        resumed.into_iter().collect()
+    }
+
+    /// This configuration, as if these bootstrap flags had been given too.
+    pub(crate) fn with_flags(mut self, flags: &[(String, String)]) -> Self {
+        for (flag, value) in flags {
+            self.first_start = self.first_start.flag(flag, value);
+        }
+        self
+    }
+}
