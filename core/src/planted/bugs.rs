@@ -19,7 +19,7 @@ macro_rules! bugs {
             /// The bugs that random runs must find.
             pub const SEARCHED: &[Self] = &[$(Self::$name),+];
 
-            /// The undone fixes of real bugs, which the scripts in `sim/regressions/` must find.
+            /// The bugs that the scripts in `sim/regressions/` must find. Most undo the fix of a real bug.
             pub const REGRESSIONS: &[Self] = &[$(Self::$regression),+];
 
             const NAMES: &[&str] = &[$(stringify!($name),)+ $(stringify!($regression),)+];
@@ -148,8 +148,6 @@ bugs! {
     EchoRequestContext,
     /// A member responds to clients before it publishes the view with their writes.
     RespondBeforeView,
-    /// A member retains no applied entries for lagging followers.
-    RetainNoEntries,
     /// A second configuration change is accepted before the first is applied.
     TwoChangesAtOnce,
     /// A removed member still counts toward the quorum.
@@ -215,8 +213,6 @@ bugs! {
     SkipLazyWrite,
     /// `-force-new-cluster` does not commit the removals that it appends.
     ForceWithoutCommit,
-    /// The permission for one v2 key also allows recursive requests.
-    IgnoreRecursion,
     /// A cluster imported from etcd 3.5 keeps that version, and joining members refuse it.
     KeepImportedVersion,
     /// A new cluster enables the v3 API only once its leader has heard from every member.
@@ -320,8 +316,6 @@ bugs! {
     KeepSessionOfOldPassword,
     /// A member compares the timestamp of a session with its own wall clock.
     ExpireSessionsByWallClock,
-    /// An anonymous client of a proxy acts as the user in the proxy's certificate.
-    LendProxyCertificate,
     /// The alarm `NOSPACE` also refuses deletions.
     RefuseDeletionWhenFull,
     /// Periodic compaction discards the history up to the current revision.
@@ -411,8 +405,6 @@ bugs! {
     TrustDamagedIndex,
     /// A renewal overtakes the task that is revoking its lease.
     RenewDuringRevocation,
-    /// The sweep continues while a task applies entries to a copy of the state.
-    SweepDuringApply,
     /// A member adopts the result of a task that began before it installed a snapshot.
     AdoptAfterSnapshot,
     /// A large watch response loses the event that does not fit into a chunk.
@@ -463,8 +455,6 @@ bugs! {
     DropAtHandover,
     /// A write goes to the next leader although its client has given up.
     RepeatAbandonedWrite,
-    /// A leader never hands over to a higher priority.
-    IgnorePriorities,
     /// Members do not verify the checksums of their requests and streams.
     TrustPeerBytes,
     /// A cluster that has removed all its founders no longer dials them.
@@ -479,6 +469,8 @@ bugs! {
     @regressions
     /// After each quorum check, a leader regards all followers as silent until they respond again.
     ForgetFollowersAtCheck,
+    /// A leader never hands over to a higher priority.
+    IgnorePriorities,
     /// A damaged member with `-auto-join` waits for a place forever, and never reads its files again.
     LatchDamage,
     /// A process with `-auto-join` forms a cluster, although a member with data responds at its URL.

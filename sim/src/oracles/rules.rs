@@ -20,10 +20,8 @@ mod campaigns;
 mod disturbance;
 mod facts;
 mod following;
-mod housekeeping;
 mod leadership_transfer;
 mod observer;
-mod priorities;
 mod read_index;
 mod replication;
 mod responses;
@@ -60,8 +58,6 @@ struct Process {
 struct ProcessOracles {
     campaigns: campaigns::Campaigns,
     following: following::Following,
-    housekeeping: housekeeping::Housekeeping,
-    priorities: priorities::Priorities,
     reads: read_index::ReadIndex,
     replication: replication::Replication,
     responses: responses::Responses,
@@ -102,10 +98,8 @@ impl Rules {
         oracles.responses.on_input(observer, input);
         oracles.reads.on_input(observer, input, committed);
         oracles.transfer.on_input(observer, input);
-        oracles.priorities.on_input(observer, input);
         oracles.campaigns.on_input(input);
         oracles.following.on_input(input);
-        oracles.housekeeping.on_input(input);
     }
 
     /// Checks what `node` has done about the last input, at the true `time`.
@@ -121,7 +115,6 @@ impl Rules {
         observer.on_outputs(outputs);
         oracles.responses.check(observer, node, outputs)?;
         oracles.transfer.check_stop(observer, node, outputs, &oracles.responses)?;
-        oracles.priorities.check(observer, node, outputs)?;
         let Some(step) = observer.step(node, outputs) else { return Ok(()) };
         if !step.is_idle() {
             self.disturbance.check(&step, time)?;
@@ -140,8 +133,7 @@ impl ProcessOracles {
         self.campaigns.check(step)?;
         self.following.check(step)?;
         self.replication.check(step)?;
-        self.transfer.check(step, &self.priorities)?;
-        self.reads.check(step)?;
-        self.housekeeping.check(step)
+        self.transfer.check(step)?;
+        self.reads.check(step)
     }
 }

@@ -70,8 +70,6 @@ excuses! {
     /// A member repairs a file without damage, after a lost directory, a damaged download, or a crash
     /// while it set its log aside.
     IndirectDamage: 5,
-    /// A start is not compared with `verify`: it may misread, lack memory, or await a restore.
-    UnverifiedStart: 55,
     /// A member is restarted to find its damage, because its scrubber would take an hour.
     HiddenDamage: 5,
     /// A first start is refused, because a lookup has failed or returned wrong records.

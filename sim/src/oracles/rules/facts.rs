@@ -7,7 +7,7 @@ use quorate_core::base::id::{LogId, MemberId};
 use quorate_core::base::time::Duration;
 use quorate_core::config::Bounds;
 use quorate_core::interface::LinkEvent;
-use quorate_core::internal::{Output, Threshold, Thresholds};
+use quorate_core::internal::Output;
 use quorate_core::raft::{Body, Entry, Integrity, Log, Message, Raft};
 
 /// The settings of a process that its rules depend on.
@@ -16,27 +16,16 @@ pub(super) struct Settings {
     pub(super) heartbeat_interval: Duration,
     pub(super) election_timeout: Duration,
     pub(super) priority: u64,
-    pub(super) snapshot_count: u64,
-    pub(super) catch_up_entries: u64,
     pub(super) bounds: Bounds,
-    pub(super) apply_entries: usize,
-    pub(super) apply_keys: usize,
-    pub(super) sweep_records: usize,
 }
 
 impl Settings {
     pub(super) fn of(config: &Config) -> Self {
-        let thresholds = Thresholds::of(config);
         Self {
             heartbeat_interval: config.heartbeat_interval,
             election_timeout: config.election_timeout,
             priority: config.leader_priority(),
-            snapshot_count: config.snapshot_count,
-            catch_up_entries: config.snapshot_catch_up_entries,
             bounds: config.bounds,
-            apply_entries: thresholds.get(Threshold::ApplyEntries),
-            apply_keys: thresholds.get(Threshold::ApplyKeys),
-            sweep_records: thresholds.get(Threshold::SweepRecords),
         }
     }
 }

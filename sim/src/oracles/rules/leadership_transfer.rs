@@ -1,13 +1,13 @@
 //! The `leadership_transfer` oracle: why and how a leader hands over to another voter.
 //!
 //! - A leader transfers only if a client or peer asks for that, or if it stops, is being removed, has
-//!   a full or stalled disk or is out of service, or for [a priority](super::priorities).
+//!   a full or stalled disk or is out of service, or if a fit peer has reported a higher priority.
 //! - The target is another voter. It gets `TimeoutNow` as soon as it has the whole log and counts for
 //!   the quorum, and not before.
 //! - The leader appends nothing for an election timeout, or the target would fall behind again.
 //! - A member that is asked to stop exits as soon as it has handed over, its client port has closed,
 //!   and its requests have their responses. The handover gets an election timeout, and the requests get
-//!   the request timeout.
+//!   the request timeout. A member that is not ready waits for its port only if it serves backups.
 //! - So does a removed member, but only after a second, in which its peers can learn of the commit.
 
 use std::collections::BTreeSet;
@@ -24,7 +24,6 @@ use quorate_core::state::entry::conf_change::{ConfChange, ConfChangeKind};
 
 use super::Violation;
 use super::observer::Observer;
-use super::priorities::Priorities;
 use super::responses::Responses;
 use super::step::Step;
 
@@ -36,6 +35,7 @@ const REMOVAL_GRACE: Duration = Duration::from_secs(1);
 pub(super) struct LeadershipTransfer {
     /// Whether the member was asked to transfer.
     is_asked: bool,
+    knows_higher_priority: bool,
     /// Whether a snapshot has failed since the previous wake.
     lacks_space: bool,
     /// When the member was asked to stop, and when it learned of its removal.
@@ -62,6 +62,11 @@ impl LeadershipTransfer {
             Input::Stop => self.stopped_at = self.stopped_at.or(Some(process.now)),
             Input::TaskFailed { call, .. } => drop(self.failed_tasks.insert(*call)),
             Input::Computed { call, .. } => drop(self.failed_tasks.remove(call)),
+            Input::Http { result: Ok(response), .. } => {
+                let priority = response.header("x-quorate-priority").and_then(|it| it.parse().ok());
+                self.knows_higher_priority |= priority.unwrap_or(1) > process.settings.priority
+                    && response.header("x-quorate-fit") != Some("false");
+            }
             Input::ClientPort { is_open } => self.is_port_open = *is_open,
             Input::Link { event: LinkEvent::SaysRemoved, .. } if process.state.is_some() => {
                 self.removed_at = self.removed_at.or(Some(process.now));
@@ -123,18 +128,20 @@ impl LeadershipTransfer {
             }
             // The retry timer of a membership change ends only at the wake after its response.
             Some(_) if outputs.iter().any(is_change_response) => true,
-            Some(_) => hands_over || self.is_port_open || member.ready && responses.is_any_due(),
+            Some(_) if member.ready => hands_over || self.is_port_open || responses.is_any_due(),
+            Some(_) => {
+                // A survivor may have accepted a backup before it went out of service.
+                let may_send_backup = (process.view.as_ref())
+                    .is_some_and(|it| it.serves_local_backup() || it.is_out_of_service());
+                hands_over || self.is_port_open && may_send_backup
+            }
         };
         let action = if stops { "exits" } else { "keeps running" };
         ensure!(process, is_valid, "{action} at {now:?}, with {self:?}");
         Ok(())
     }
 
-    pub(super) fn check(
-        &mut self,
-        step: &Step<'_>,
-        priorities: &Priorities,
-    ) -> Result<(), Violation> {
+    pub(super) fn check(&mut self, step: &Step<'_>) -> Result<(), Violation> {
         let (before, after) = (&step.before, &step.after);
         self.lacks_space |= step.notes().any(|note| matches!(note, Note::SnapshotFailed { .. }));
         if self.led_term != after.led_term() {
@@ -165,7 +172,7 @@ impl LeadershipTransfer {
             ensure!(step, is_told || !is_caught_up(to), "sends no TimeoutNow to {to}");
         }
         if step.is_wake() {
-            self.check_start(step, priorities)?;
+            self.check_start(step)?;
             self.lacks_space = false;
             self.led_term = after.led_term().filter(|_| step.view.is_some());
         }
@@ -173,7 +180,7 @@ impl LeadershipTransfer {
     }
 
     /// Checks the transfers that have begun since the previous wake.
-    fn check_start(&mut self, step: &Step<'_>, priorities: &Priorities) -> Result<(), Violation> {
+    fn check_start(&mut self, step: &Step<'_>) -> Result<(), Violation> {
         let Some(since) = step.last_wake.filter(|_| self.led_term.is_some()) else { return Ok(()) };
         for note in step.notes() {
             let Note::Transferring { to } = *note else { continue };
@@ -189,7 +196,7 @@ impl LeadershipTransfer {
                     || leaves
                     || is_sick
                     || step.may_be_ineligible
-                    || priorities.justify(to, step.after.term, step.now),
+                    || self.knows_higher_priority,
                 "transfers its leadership to {to} without a reason"
             );
             let is_voter = step.conf.is_voter(to) || step.voters().contains(&to);

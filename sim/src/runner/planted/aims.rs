@@ -59,18 +59,48 @@ pub(super) fn suits(bug: Bug, it: &Options) -> bool {
         RebuildWithoutAllRecords | AskForValuesOnce | TrustDamagedIndex => {
             has_segments && it.damaged_files > 0
         }
-        VoteAfterReset | TakeDamageForCrash | IgnoreDurableMarker | FetchNoEntries
-        | IgnoreMissingFile | ForgetResetAtRestart => it.damaged_files > 0,
+        VoteAfterReset | VoteWithLostEnd | TakeDamageForCrash | IgnoreDurableMarker
+        | FetchNoEntries | IgnoreMissingFile | ForgetResetAtRestart => it.damaged_files > 0,
         HashOnlyKeys => it.divergence > 2,
         OutvoteWithoutMajority | ForgetQuarantine => it.divergence > 0,
-        RenewDuringRevocation | SweepDuringApply | AdoptAfterSnapshot => it.slow_apply_ms > 0,
-        SkipCleared | SilentSnapshot => it.watchers > 0,
-        CompactedPrevKv => it.v3_streams > 0,
+        RenewDuringRevocation | AdoptAfterSnapshot => it.slow_apply_ms > 0,
+        SkipCleared | EventBeforeAsked | MissFirstEvent | SilentSnapshot => it.watchers > 0,
+        CompactedPrevKv | KeepCanceledWatch => it.v3_streams > 0,
         AbandonSharedLock => it.v3_lockers > 0,
         ProclaimAfterResigning => it.v3_candidates > 0,
         AssumeLan => it.round_trip_ms >= 400,
-        IgnorePriorities => it.priority_seed > 0,
         TrustPeerBytes => it.changed_ppm > 0 && it.tls == 0,
+        AcceptSwapped => it.swap_mean_ms > 0,
+        IgnoreFailedSync | TrustCache => it.sync_error_ppm > 0,
+        StartClone | IgnoreForeignCall | YieldAfterRestart | AdmitClientCertificate => {
+            it.neighbours > 0
+        }
+        RemoveWithoutQuorum | TwoChangesAtOnce | JoinUnconfirmed | SnapshotOfLaterMembers => {
+            it.change_mean_ms > 0 || it.auto_joins()
+        }
+        CountPreVotes | VoteDespiteLeader | CompareTermsOnly | KeepOverwritten => it.members > 1,
+        ForceUnasked => it.forced_starts > 0,
+        SkipLazyWrite => it.operations > 0,
+        HashLaterState => it.corrupt_check_ms > 0,
+        CompactToLatestSample => it.compaction_ms > 0,
+        ExpireChangesAcrossBase => it.backup_keep_ms > 0,
+        JournalDeferredEntry => it.backup_feed_bytes > 0 && it.writes_v3(),
+        KeepSweptDeletion | RewriteKeepsDropped | RemoveFallbackSegments | UseDamagedSegment => {
+            has_segments
+        }
+        ExpireSessionsByWallClock
+        | IgnoreGapInPermissions
+        | KeepSessionOfOldPassword
+        | LosePasswordRevision => it.v3_users > 0,
+        RefuseDeletionWhenFull => it.quota_bytes > 0,
+        CheckpointAtHalfTtl
+        | RenewAtFormerLeader
+        | RenewInMemory
+        | ReportFailedRenewalAsExpired
+        | StaleLeaseKeys => it.v3_leases > 0,
+        ListHiddenKeys => it.v2_wide > 0,
+        SkipEventAfterChunk => it.low_thresholds > 0 && it.writes_v3(),
+        ConvertWithoutLock => it.takeovers > 0 && it.careless_takeovers > 0,
         _ => true,
     }
 }

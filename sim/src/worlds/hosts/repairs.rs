@@ -1,5 +1,5 @@
 //! The `repair` oracle: a member repairs what is damaged and nothing else, discards only data that
-//! its peers have, and ends with intact files. It also compares each start with the verdict of `verify`.
+//! its peers have, and ends with intact files. It never starts alone on files that `verify` finds unusable.
 
 use std::collections::BTreeSet;
 
@@ -9,7 +9,7 @@ use quorate_core::base::note::Note;
 use quorate_core::base::repair::RepairEvent;
 use quorate_core::interface::View;
 use quorate_core::internal::{
-    DamagedValue, Exit, Input, Output, PanicCause, PanicRemedy, RestartCause, confirms_load,
+    DamagedValue, Input, Output, PanicCause, PanicRemedy, RestartCause, confirms_load,
     first_damaged_value,
 };
 use quorate_core::peer::members::{CONFIRMED_BY_QUORUM, CONFIRMED_HEADER};
@@ -40,8 +40,8 @@ const MAX_SALVAGES: u64 = 6;
 pub(super) struct RepairWatch {
     /// Whether the process has begun to use its directory.
     has_started: bool,
-    /// The verdict of `verify` on the directory, until the start has decided or a fault has changed it.
-    verdict: Option<DirHealth>,
+    /// Whether `verify` has found the directory unusable, until a repair or a fault changes that.
+    is_unusable: bool,
     /// The indexes of the snapshots that leaders have sent. The note of an installation may come too late.
     offered_snapshots: BTreeSet<u64>,
     has_loaded: bool,
@@ -74,7 +74,7 @@ impl RepairWatch {
 
     /// Records that the start may read something else than `verify` has.
     pub(super) const fn on_misread(&mut self) {
-        self.verdict = None;
+        self.is_unusable = false;
     }
 
     pub(super) fn on_input(&mut self, input: &Input) {
@@ -141,7 +141,6 @@ pub(super) fn on_output(world: &mut impl Hosts, host: usize, output: &Output) {
         Output::Restart(cause) => {
             check_cause(world, host, cause).and_then(|()| on_restart(world, host, *cause))
         }
-        Output::Halt(exit) => on_exit(world, host, exit),
         _ => Ok(()),
     };
     world.check(verdict);
@@ -197,7 +196,6 @@ fn on_lock(world: &mut impl Hosts, host: usize) -> Result<(), Violation> {
     let applied = if is_whole && stats.restored == 0 { applied } else { 0 };
     let may_salvage = stats.salvages < MAX_SALVAGES;
     let is_due = stats.verified.is_multiple_of(3);
-    let may_lack_memory = options.small_hosts > 0;
     let files = world.files(host);
     // A restart applies a first write that was never synced, and a power loss may then take it.
     let applied = if !has_damage && files.has_no_writes() { 0 } else { applied };
@@ -205,15 +203,10 @@ fn on_lock(world: &mut impl Hosts, host: usize) -> Result<(), Violation> {
     let (found, health) = salvage::verify(host, files, promises)?;
     let salvages = may_salvage && (is_due || health != DirHealth::Intact);
     let salvaged = if salvages { salvage::run(host, &found, health, promises)? } else { None };
-    // `verify` cannot know whether the member has the memory to rebuild a segment.
-    let may_rebuild = health == DirHealth::Degraded && files.has_corrupt(FileKind::Segment);
-    let is_certain = !(files.will_misread() || may_rebuild && may_lack_memory);
-    let verdict = (is_certain && !salvage::awaits_restore(files)).then_some(health);
+    let is_unusable =
+        health == DirHealth::Unusable && !files.will_misread() && !salvage::awaits_restore(files);
     let WorldParts { host_states, oracles, stats, .. } = world.parts();
-    host_states[host].repair.verdict = verdict;
-    if verdict.is_none() {
-        stats.excuse(Excuse::UnverifiedStart);
-    }
+    host_states[host].repair.is_unusable = is_unusable;
     stats.verified += 1;
     stats.verified_degraded += u64::from(health == DirHealth::Degraded);
     stats.verified_unusable += u64::from(health == DirHealth::Unusable);
@@ -271,9 +264,7 @@ fn on_event(world: &mut impl Hosts, host: usize, event: &RepairEvent) -> Result<
         return Ok(());
     }
     watch.awaits_peers |= matches!(event, RepairEvent::Waiting { .. });
-    if let Some(health @ (DirHealth::Intact | DirHealth::Degraded)) = watch.verdict.take() {
-        return violation(host, format!("verify has found {health:?}, but the start: {event:?}"));
-    }
+    watch.is_unusable = false;
     if matches!(event, RepairEvent::Reset { .. }) {
         let has_evidence = is_partial || watch.has_seen_quorum || has_log && watch.has_seen_log;
         world.parts().host_states[host].was_reset = true;
@@ -291,7 +282,7 @@ fn on_loaded(world: &mut impl Hosts, host: usize) -> Result<(), Violation> {
     world.files(host).forget_missing_logs();
     let watch = &mut world.parts().host_states[host].repair;
     watch.awaits_peers = false;
-    if watch.verdict.take() == Some(DirHealth::Unusable) {
+    if watch.is_unusable {
         return violation(host, "verify has found Unusable, but the member starts alone");
     }
     Ok(())
@@ -306,17 +297,6 @@ fn on_restart(world: &mut impl Hosts, host: usize, cause: RestartCause) -> Resul
         RestartCause::DamagedValue(_) | RestartCause::PeersCanRestore => {
             stats.restarts_for_peers += 1;
         }
-    }
-    Ok(())
-}
-
-fn on_exit(world: &mut impl Hosts, host: usize, exit: &Exit) -> Result<(), Violation> {
-    let Exit::Refused(refusal, _) = exit else { return Ok(()) };
-    let watch = &world.parts().host_states[host].repair;
-    if let Some(health @ (DirHealth::Intact | DirHealth::Degraded)) = watch.verdict
-        && refusal.hints.iter().any(|hint| hint.contains("quorate salvage"))
-    {
-        return violation(host, format!("verify has found {health:?}, but the start: {refusal:?}"));
     }
     Ok(())
 }

@@ -45,14 +45,9 @@ pub(super) fn run_steps(
                     || claim.hash == *ROOT_HASH && claim.password == PASSWORDS[0];
                 next.verified(is_valid, rng.seed(), now, context)
             }
-            CallStep::Sign(text, next) => next.signed(Some(&fake_signature(&text)), context),
+            CallStep::Sign(..) => unreachable!("no simulated member issues JWTs"),
         };
     }
-}
-
-/// Signing is the driver's job, so a checksum stands in for it.
-pub(super) fn fake_signature(text: &str) -> [u8; 4] {
-    crc32fast::hash(text.as_bytes()).to_be_bytes()
 }
 
 /// Encodes a streamed range as the driver does, and decodes it as a client does.

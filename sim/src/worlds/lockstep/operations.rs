@@ -1,5 +1,5 @@
 //! The operations phase, which follows the liveness phase in some runs: an operator administers the
-//! converged cluster through both APIs, and finally recovers one member with
+//! converged cluster, and finally recovers one member with
 //! `-force-new-cluster`. In other runs, the operator watches the cluster survive sick disks,
 //! and a member replace its deleted snapshots.
 //!
@@ -14,19 +14,14 @@ mod lost_snapshots;
 mod members;
 mod moved_addresses;
 mod neighbours;
-mod observer;
 mod recovery;
-mod rpc;
 mod sick_disks;
-mod tokens;
-mod users;
 
 use std::sync::Arc;
 
 use quorate_core::base::time::Now;
 use quorate_core::interface::{Request, Response, View};
 use quorate_core::internal::Input;
-use quorate_core::state::v2::auth::PasswordCache;
 
 use super::{Event, MS, World};
 use crate::report::Violation;
@@ -64,7 +59,6 @@ struct Operator<'a> {
     /// The hosts of the members that can reach each other.
     hosts: Vec<usize>,
     rng: SimRng,
-    passwords: PasswordCache,
     /// The boot number and the term of each of these hosts. If they change, a fault of the safety
     /// phase has had a late effect, and a failure proves nothing.
     epochs: Vec<Option<(u32, u64)>>,
@@ -114,17 +108,9 @@ impl World {
 
 impl<'a> Operator<'a> {
     fn new(world: &'a mut World, hosts: Vec<usize>) -> Self {
-        let mut rng = SimRng::new(world.seed, RngStream::Operations);
-        let (passwords, epochs) = (PasswordCache::new(rng.seed()), world.epochs(&hosts));
-        Self {
-            world,
-            hosts,
-            rng,
-            passwords,
-            epochs,
-            expects_elections: false,
-            expects_restarts: false,
-        }
+        let rng = SimRng::new(world.seed, RngStream::Operations);
+        let epochs = world.epochs(&hosts);
+        Self { world, hosts, rng, epochs, expects_elections: false, expects_restarts: false }
     }
 
     fn run(&mut self) -> Result<(), Failure> {
@@ -144,17 +130,13 @@ impl<'a> Operator<'a> {
         self.promote_learners()?;
         self.check_health()?;
         self.change_members()?;
-        // With users, a join would need a peer certificate.
         if let Some(survivor) = self.pick_survivor() {
             return self.lose_majority(survivor);
         }
-        self.change_users()?;
-        // The oracles assume that they know all v3 clients, and that a quorum survives.
+        // The forced start must keep this user.
+        self.add_root_user()?;
+        // The oracles assume that a quorum survives.
         self.world.oracles_ended = true;
-        if self.view(self.hosts[0])?.has_v3 {
-            self.observe_election()?;
-            self.use_tokens()?;
-        }
         if self.duplicate_cluster()? { self.force_new_cluster() } else { Ok(()) }
     }
 

@@ -101,7 +101,7 @@ impl Space {
         puts: u64,
         mut on_drop: impl FnMut(DroppedRecord),
     ) {
-        if cx.background_apply.is_some() && !planted!(SweepDuringApply) {
+        if cx.background_apply.is_some() {
             return;
         }
         let new_puts = (puts - core::mem::replace(&mut self.earlier_puts, puts)) as usize;

@@ -202,7 +202,6 @@ impl V2Permissions {
     /// Whether a key may be read or written. A pattern that ends in `*` covers all keys with that
     /// prefix. Any other pattern covers one key, and no `recursive` request.
     pub(super) fn allows(&self, key: &str, recursive: bool, write: bool) -> bool {
-        let recursive = if planted!(IgnoreRecursion) { false } else { recursive };
         let patterns = if write { &self.kv.write } else { &self.kv.read };
         patterns.iter().flatten().any(|pattern| match pattern.strip_suffix('*') {
             Some(prefix) => key.starts_with(prefix),

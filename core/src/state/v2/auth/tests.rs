@@ -2,6 +2,7 @@ use alloc::string::ToString as _;
 use alloc::vec::Vec;
 
 use super::*;
+use crate::base::http::{Method, PROXY_HEADER, RequestHead};
 use crate::state::v2::store::{Command, Store, Verb};
 
 fn permissions(json: &str) -> V2Permissions {
@@ -98,8 +99,8 @@ fn certificate_is_used_without_authorization_header() {
     ]);
     let check = |header: Option<&str>, name, key| {
         let header = header.map(|value| ("authorization".to_string(), value.to_string()));
-        let head = crate::base::http::RequestHead {
-            method: crate::base::http::Method::Get,
+        let head = RequestHead {
+            method: Method::Get,
             path: "/v2/keys/a".to_string(),
             query: "".to_string(),
             headers: header.into_iter().collect::<Vec<_>>(),
@@ -123,4 +124,17 @@ fn certificate_is_used_without_authorization_header() {
         panic!("the password has to be verified");
     };
     assert_eq!((user.as_str(), granted), ("bob", true));
+}
+
+#[test]
+fn certificate_of_a_proxy_grants_nothing_to_its_clients() {
+    let auth = auth_from(&[
+        ("/2/enabled", "true"),
+        ("/2/users/root", r#"{"user":"root","password":"h","roles":["root"]}"#),
+    ]);
+    let path = "/v2/auth/users".into();
+    let mut head = RequestHead { method: Method::Get, path, query: "".into(), headers: Vec::new() };
+    assert_eq!(authorize(&auth, &head, Some("root"), Access::Root), AuthVerdict::Granted);
+    head.headers.push((PROXY_HEADER.into(), "*/*".into()));
+    assert_eq!(authorize(&auth, &head, Some("root"), Access::Root), AuthVerdict::Refused);
 }

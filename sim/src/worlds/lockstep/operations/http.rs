@@ -1,20 +1,13 @@
 //! Serves the operator's HTTP requests with the core's functions, in the order in which the driver
-//! calls them.
+//! calls them. The operator may do anything, so no credentials are checked.
 
-use base64::Engine as _;
-use base64::engine::general_purpose::STANDARD;
 use quorate_core::api::router::{Route, route};
 use quorate_core::api::v2::auth::change::AuthStep;
 use quorate_core::api::v2::auth::{self, AuthAction, AuthTarget};
-use quorate_core::api::v2::keys;
 use quorate_core::api::v2::members::change::{self, MemberTarget};
-use quorate_core::api::v2::render::{Rendered, render};
-use quorate_core::api::v3::forward::PROXY_HEADER;
-use quorate_core::api::{KeyAction, KeyTarget, RenderContext};
 use quorate_core::base::http::{Method, Reply, RequestHead};
-use quorate_core::base::time::WallTime;
-use quorate_core::interface::{Request, Task, View};
-use quorate_core::state::v2::auth::{Access, AuthVerdict, authorize_both_apis, password};
+use quorate_core::interface::{Request, Task};
+use quorate_core::state::v2::auth::password;
 use serde_json::Value;
 
 use super::{Failure, Operator, expect};
@@ -26,24 +19,11 @@ pub(super) struct HttpRequest {
     /// The path, with the query.
     target: String,
     body: String,
-    /// A user name and a password.
-    pub(super) credentials: Option<(&'static str, &'static str)>,
-    /// The common name in the certificate of the connection.
-    pub(super) certificate: Option<&'static str>,
-    /// Whether the connection is a proxy's.
-    pub(super) is_proxied: bool,
 }
 
 impl HttpRequest {
     pub(super) fn new(method: Method, target: impl Into<String>) -> Self {
-        Self {
-            method,
-            target: target.into(),
-            body: String::new(),
-            credentials: None,
-            certificate: None,
-            is_proxied: false,
-        }
+        Self { method, target: target.into(), body: String::new() }
     }
 
     pub(super) fn with_json(self, body: &Value) -> Self {
@@ -53,15 +33,7 @@ impl HttpRequest {
     fn head(&self) -> RequestHead {
         let (path, query) = self.target.split_once('?').unwrap_or((&self.target, ""));
         let content_type = (!self.body.is_empty()).then(|| "application/json".to_owned());
-        let authorization = self.credentials.map(|(user, password)| {
-            format!("Basic {}", STANDARD.encode(format!("{user}:{password}")))
-        });
-        let headers = [
-            ("content-type", content_type),
-            ("authorization", authorization),
-            (PROXY_HEADER, self.is_proxied.then(|| "*/*".to_owned())),
-        ];
-        let headers = headers.into_iter().filter_map(|(name, value)| Some((name.into(), value?)));
+        let headers = content_type.into_iter().map(|value| ("content-type".into(), value));
         let (path, query) = (path.to_owned(), query.to_owned());
         RequestHead { method: self.method, path, query, headers: headers.collect() }
     }
@@ -82,7 +54,6 @@ impl Operator<'_> {
         self.world.stats.operations += 1;
         let reply = match route(&request.head()) {
             Route::Reply(reply) => reply,
-            Route::Keys(target) => self.serve_keys(host, request, &target)?,
             Route::Members(target) => self.serve_members(host, request, &target)?,
             Route::Auth(target) => self.serve_auth(host, request, &target)?,
             Route::Resource(mut resource) => {
@@ -97,63 +68,6 @@ impl Operator<'_> {
         Ok(reply)
     }
 
-    fn has_access(&mut self, view: &View, request: &HttpRequest, access: Access<'_>) -> bool {
-        match authorize_both_apis(
-            &view.auth,
-            &view.users,
-            &request.head(),
-            request.certificate,
-            access,
-        ) {
-            AuthVerdict::Password { user, password, hash, granted } => {
-                if self.passwords.is_known_correct(&user, &password, &hash) {
-                    return granted;
-                }
-                if self.passwords.is_known_wrong(&password, &hash) {
-                    return false;
-                }
-                let is_correct = password::verify(&password, &hash);
-                if is_correct {
-                    self.passwords.remember(user, &password, hash);
-                } else {
-                    self.passwords.remember_wrong(&password, &hash);
-                }
-                is_correct && granted
-            }
-            verdict => verdict == AuthVerdict::Granted,
-        }
-    }
-
-    fn serve_keys(
-        &mut self,
-        host: usize,
-        request: &HttpRequest,
-        target: &KeyTarget,
-    ) -> Result<Reply, Failure> {
-        let view = self.view(host)?;
-        let (head, cluster) = (&request.head(), view.cluster_id);
-        let action = match keys::parse(head, target, &[], cluster) {
-            Ok(action) => action,
-            Err(refusal) => return Ok(refusal),
-        };
-        if !self.has_access(&view, request, target.access(head.method, &action)) {
-            return Ok(keys::unauthorized(cluster));
-        }
-        let response = match action {
-            KeyAction::Read(read) => read.execute(&view),
-            KeyAction::Command { command, .. } => self.request(host, Request::Keys(command))?,
-            // The operator only checks that it may watch.
-            KeyAction::Watch(_) => {
-                return Ok(Reply { status: 200, headers: Vec::new(), body: Vec::new().into() });
-            }
-        };
-        let now = WallTime::default();
-        match render(&response, RenderContext { cluster, now, no_value_on_success: false }) {
-            Rendered::Whole(reply) => Ok(reply),
-            other => Err(Failure::Wrong(format!("{response:?} is rendered as {other:?}"))),
-        }
-    }
-
     fn serve_members(
         &mut self,
         host: usize,
@@ -162,9 +76,6 @@ impl Operator<'_> {
     ) -> Result<Reply, Failure> {
         let (head, body) = (&request.head(), request.body.as_bytes());
         let view = self.view(host)?;
-        if !self.has_access(&view, request, Access::Root) {
-            return Ok(auth::unauthorized());
-        }
         let parsed = change::parse(head, target, body, view.cluster_id);
         match parsed.and_then(|it| change::check_peer_urls(&it, &view).map(|()| it)) {
             Ok(request) => {
@@ -183,10 +94,6 @@ impl Operator<'_> {
     ) -> Result<Reply, Failure> {
         let (head, body) = (&request.head(), request.body.as_bytes());
         let view = self.view(host)?;
-        if target.access(head.method).is_some_and(|access| !self.has_access(&view, request, access))
-        {
-            return Ok(auth::unauthorized());
-        }
         let mut change = match auth::parse(head, target, body, &view, self.rng.seed()) {
             AuthAction::Read(reply) => return Ok(reply),
             AuthAction::Change(change) => change,

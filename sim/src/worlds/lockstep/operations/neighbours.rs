@@ -59,17 +59,22 @@ impl Operator<'_> {
                 &[voter, new, new + 1],
             )?;
         }
-        let root = json!({ "user": "root", "password": "secret" });
-        self.call(&HttpRequest::new(Method::Put, "/v2/auth/users/root").with_json(&root), 201)?;
+        self.add_root_user()?;
         self.call(&HttpRequest::new(Method::Put, "/v2/auth/enable"), 200)?;
         self.world.stats.client_joins += self.world.options.tls;
         self.refuse("a client without any permission", &[new], &self.hosts.clone())?;
         for resource in ["enable", "users/root", "roles/guest"] {
-            let mut request = HttpRequest::new(Method::Delete, format!("/v2/auth/{resource}"));
-            request.credentials = Some(("root", "secret"));
+            let request = HttpRequest::new(Method::Delete, format!("/v2/auth/{resource}"));
             self.call(&request, 200)?;
         }
         Ok(())
+    }
+
+    /// Adds the v2 user `root`, without enabling auth.
+    pub(super) fn add_root_user(&mut self) -> Result<(), Failure> {
+        let root = json!({ "user": "root", "password": "secret" });
+        let request = HttpRequest::new(Method::Put, "/v2/auth/users/root").with_json(&root);
+        self.call(&request, 201).map(drop)
     }
 
     fn refuse(&mut self, subject: &str, hosts: &[usize], listed: &[usize]) -> Result<(), Failure> {

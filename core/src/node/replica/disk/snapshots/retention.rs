@@ -61,9 +61,6 @@ impl Snapshots {
         let mut by_count = last.saturating_sub(cx.config.snapshot_catch_up_entries);
         // A follower cannot respond to its clients' writes if it gets them in a snapshot.
         by_count = cx.raft.slowest_match().map_or(by_count, |matched| matched.min(by_count));
-        if planted!(RetainNoEntries) {
-            by_count = last;
-        }
         let by_bytes = compaction_index(cx.raft.log(), by_count, last, bytes);
         cx.bounds_reached.catch_up_bytes |= by_bytes > by_count;
         cx.raft.compact(self.log_needed_after(cx).map_or(by_bytes, |needed| needed.min(by_bytes)));

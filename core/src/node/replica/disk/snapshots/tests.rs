@@ -2,7 +2,9 @@
 
 mod backpressure;
 mod harness;
+mod housekeeping;
 mod repair;
+mod verify;
 
 use alloc::format;
 use alloc::string::String;

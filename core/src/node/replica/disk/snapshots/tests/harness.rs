@@ -37,6 +37,9 @@ use crate::storage::wal::MIN_SEGMENT_BYTES;
 /// The last entry of etcd's snapshots.
 pub(super) const LAST: LogId = LogId { term: 5, index: 100 };
 
+/// The applied entries between two snapshots.
+pub(super) const SNAPSHOT_COUNT: u64 = 10;
+
 pub(super) struct Member {
     node: Node,
     settings: Settings,
@@ -48,10 +51,14 @@ pub(super) struct Member {
     pub(super) disk_budget: usize,
     /// While checkpoints are paused, the results of their tasks.
     paused_results: Option<Vec<Input>>,
+    /// While the tasks that apply entries are paused, their results.
+    paused_applies: Option<Vec<Input>>,
     /// Whether the next segment that the scrubber reads is deleted just before.
     loses_scrubbed_segment: bool,
     late_verdict: Option<Input>,
     pub(super) view: Arc<View>,
+    /// If set, it collects the views that later ones replace.
+    pub(super) earlier_views: Option<Vec<Arc<View>>>,
     /// The introduction of the peer.
     pub(super) intro: Introduction,
     pub(super) sent: Vec<Message>,
@@ -82,7 +89,7 @@ impl Member {
     fn start_on(disk: MockDisk, settings: Settings) -> Self {
         let mut config = Config::validate(settings.clone(), [7; 32]).unwrap();
         config.wal_segment_bytes = MIN_SEGMENT_BYTES;
-        (config.snapshot_count, config.snapshot_catch_up_entries) = (10, 1);
+        (config.snapshot_count, config.snapshot_catch_up_entries) = (SNAPSHOT_COUNT, 1);
         // A few keys make several segments.
         config.bounds.log_bytes = 16 << 10;
         let now = Now { mono: Instant::from_nanos(1), wall: WallTime::from_unix_nanos(1) };
@@ -95,8 +102,10 @@ impl Member {
             disk,
             disk_budget: usize::MAX,
             paused_results: None,
+            paused_applies: None,
             loses_scrubbed_segment: false,
             late_verdict: None,
+            earlier_views: None,
             view: Arc::new(View::new([])),
             intro: Introduction { server: Some(Version::new(3, 5, 30)), ..Default::default() },
             sent: Vec::new(),
@@ -137,8 +146,10 @@ impl Member {
             Output::Disk(op) => self.disk.push(op),
             Output::Compute { call, task } if self.loses_scrubbed_segment => self.scrub(call, task),
             Output::Compute { call, task } => {
-                let paused =
-                    self.paused_results.as_mut().filter(|_| !matches!(task, NodeTask::Apply(_)));
+                let paused = match task {
+                    NodeTask::Apply(_) => self.paused_applies.as_mut(),
+                    _ => self.paused_results.as_mut(),
+                };
                 let result = task.run_without_files();
                 paused.unwrap_or(&mut self.inputs).push(Input::Computed { call, result });
             }
@@ -157,7 +168,12 @@ impl Member {
                 let response = CallResponse { status: 404, headers: vec![], body: Bytes::new() };
                 self.inputs.push(Input::Http { call, result: Ok(response) });
             }
-            Output::Publish(view) => self.view = view,
+            Output::Publish(view) => {
+                let earlier = mem::replace(&mut self.view, view);
+                if let Some(views) = &mut self.earlier_views {
+                    views.push(earlier);
+                }
+            }
             Output::SendSnapshot(snapshot) => self.snapshots.push(*snapshot),
             Output::Send(message) => self.sent.push(message),
             Output::Reply { id, response, .. } => self.responses.push((id, *response)),
@@ -199,6 +215,15 @@ impl Member {
 
     pub(super) fn resume_checkpoints(&mut self) {
         self.inputs.extend(self.paused_results.take().into_iter().flatten());
+        self.settle();
+    }
+
+    pub(super) fn pause_applies(&mut self) {
+        self.paused_applies = Some(Vec::new());
+    }
+
+    pub(super) fn resume_applies(&mut self) {
+        self.inputs.extend(self.paused_applies.take().into_iter().flatten());
         self.settle();
     }
 

@@ -1,0 +1,110 @@
+//! Tests that a member applies, sweeps, compacts and saves in time, and in bounded steps.
+
+use super::harness::SNAPSHOT_COUNT;
+use super::*;
+use crate::interface::View;
+use crate::internal::Threshold;
+use crate::storage::snap;
+
+/// More keys than one iteration of the event loop may visit or sweep.
+const MANY_KEYS: usize = 1200;
+
+fn follower(keys: &KeyspaceImage) -> Member {
+    let mut member = Member::start(settings());
+    member.receive(&member.etcd_body(keys)).unwrap();
+    member.earlier_views = Some(Vec::new());
+    member
+}
+
+fn put() -> Proposal {
+    Proposal::Put(PutRequest { key: "k".into(), ..PutRequest::default() })
+}
+
+/// Appends entries, and commits them together once all are durable.
+fn commit(member: &mut Member, proposals: impl IntoIterator<Item = Proposal>) {
+    let prev = member.raft().log().last();
+    let entries = Vec::from_iter((prev.index + 1..).zip(proposals).map(|(index, proposal)| {
+        let header = Some(RequestHeader { id: index, ..RequestHeader::default() });
+        let data = RaftRequest { id: 0, proposal: Some(proposal), header }.encode_to_vec().into();
+        Entry { term: LAST.term, index, kind: EntryKind::Normal, data }
+    }));
+    let commit = prev.index + entries.len() as u64;
+    member.deliver(LAST.term, Body::Append { prev, entries, commit: prev.index });
+    member.deliver(LAST.term, Body::Heartbeat { commit, context: Bytes::new() });
+}
+
+/// The largest change of a quantity from one view to the next.
+fn largest_step(member: &Member, quantity: impl Fn(&View) -> usize) -> usize {
+    let views = member.earlier_views.iter().flatten().chain([&member.view]);
+    let values = Vec::from_iter(views.map(|view| quantity(view)));
+    values.windows(2).map(|pair| pair[0].abs_diff(pair[1])).max().unwrap()
+}
+
+/// A follower that has just compacted the history of [`MANY_KEYS`] puts.
+fn compacted_follower() -> Member {
+    let mut keys = Keyspace::new();
+    for number in 0..MANY_KEYS {
+        keys.put(&PutRequest { key: format!("{number}").into(), ..PutRequest::default() }).unwrap();
+    }
+    let mut member = follower(&keys.image());
+    let revision = member.view.keys.revision();
+    commit(&mut member, [Proposal::Compaction(CompactionRequest { revision, physical: false })]);
+    member
+}
+
+fn history_len(view: &View) -> usize {
+    view.keys.changes(0).count()
+}
+
+#[test]
+fn follower_compacts_its_log_but_retains_entries_for_lagging_peers() {
+    let mut member = follower(&keys(1));
+    for _ in 0..30 {
+        commit(&mut member, [put()]);
+        let retained = member.raft().applied_index() - member.raft().log().base().index;
+        assert!((1..=SNAPSHOT_COUNT).contains(&retained), "{retained}");
+    }
+}
+
+#[test]
+fn small_store_is_saved_at_each_snapshot_count() {
+    let mut member = follower(&keys(1));
+    for number in 1..=3 * SNAPSHOT_COUNT {
+        let files = member.disk.list(snap::DIR);
+        commit(&mut member, [put()]);
+        let is_saved = member.disk.list(snap::DIR) != files;
+        assert_eq!(is_saved, number.is_multiple_of(SNAPSHOT_COUNT), "entry {number}");
+    }
+}
+
+#[test]
+fn backlog_is_applied_in_bounded_batches() {
+    let limit = Threshold::ApplyEntries.default_value();
+    let mut member = follower(&keys(1));
+    commit(&mut member, vec![put(); 2 * limit]);
+    assert_eq!(member.view.applied, LAST.index + 2 * limit as u64);
+    assert_eq!(largest_step(&member, |view| view.applied as usize), limit);
+}
+
+#[test]
+fn history_is_swept_in_bounded_batches() {
+    let mut member = compacted_follower();
+    member.pass(SECOND);
+    assert!(!member.view.keys.needs_sweep());
+    assert_eq!(largest_step(&member, history_len), Threshold::SweepRecords.default_value());
+}
+
+/// The task works on a copy of the keys, so its result would bring swept records back.
+#[test]
+fn sweep_waits_while_a_task_applies_a_large_write() {
+    let mut member = compacted_follower();
+    member.pause_applies();
+    let (key, range_end) = ("\0".into(), "\0".into());
+    let delete_all = DeleteRangeRequest { key, range_end, ..DeleteRangeRequest::default() };
+    commit(&mut member, [Proposal::DeleteRange(delete_all)]);
+    assert!(!member.view.keys.is_empty(), "the event loop has applied the write");
+    member.pass(SECOND);
+    assert_eq!(history_len(&member.view), MANY_KEYS);
+    member.resume_applies();
+    assert!(member.view.keys.is_empty() && !member.view.keys.needs_sweep());
+}
