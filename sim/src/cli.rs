@@ -4,7 +4,6 @@ pub(crate) mod digests;
 #[cfg(feature = "planted")]
 pub(crate) mod planted;
 pub(crate) mod replay;
-pub(crate) mod results;
 pub(crate) mod run;
 pub(crate) mod shrink;
 pub(crate) mod timeline;

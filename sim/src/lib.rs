@@ -110,8 +110,8 @@
 //!   streams; members of older releases.
 //! - In bootstrap runs: damaged files; faults during the routines; configuration files; TLS for v3
 //!   discovery or through `-discovery-proxy`; search domains; the daemon's code that binds addresses.
-//! - Certificates at the client port, v2 writes to a full store; wide clients together with tenants. v2 users,
-//!   JWTs and `Observe` run only without faults, in the operations phase of `lockstep`. A forced
+//! - Certificates at the client port, v2 writes to a full store; wide clients together with tenants. The
+//!   permissions of v2 users, JWTs and `Observe`: unit and process tests cover those. A forced
 //!   start removes members only after the faults have ended.
 //! - In `migration`: disk faults of etcd's members, and damage to the files that a takeover reads;
 //!   wiped, swapped or restored directories; TLS, JWTs and v2 clients; etcd's own Raft, its
@@ -149,5 +149,7 @@ pub mod report;
 pub mod rng;
 pub mod runner;
 pub mod scenario;
+#[cfg(all(test, feature = "world"))]
+mod tour;
 pub mod workloads;
 pub mod worlds;

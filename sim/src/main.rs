@@ -29,7 +29,6 @@ struct Arguments {
 enum Command {
     Run(cli::run::Run),
     Replay(cli::replay::Replay),
-    Results(cli::results::Results),
     Shrink(cli::shrink::Shrink),
     Timeline(cli::timeline::Timeline),
     Digests(cli::digests::Digests),
@@ -65,10 +64,12 @@ fn main() -> ExitCode {
     let result = match arguments.command {
         Command::Run(command) => command.run(),
         Command::Replay(command) => command.run(),
-        Command::Results(command) => command.run(),
         Command::Shrink(command) => command.run(),
         Command::Timeline(command) => command.run(),
-        Command::Digests(command) => command.run(),
+        Command::Digests(command) => {
+            command.run();
+            Ok(None)
+        }
         #[cfg(feature = "planted")]
         Command::Search(command) => command.run(),
         #[cfg(feature = "planted")]

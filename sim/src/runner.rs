@@ -1,11 +1,9 @@
 //! Runs many seeds on several threads. Each run stays on one thread, so its result does not depend
 //! on their number.
 
-pub mod digests;
 pub mod explanation;
 #[cfg(feature = "planted")]
 pub mod planted;
-pub mod results;
 pub mod shrink;
 pub mod timeline;
 

@@ -1,6 +1,7 @@
 //! A member behaves the same through the released `Node::handle` as through the internal interface.
 
 use std::cell::Cell;
+use std::ops::Range;
 
 use quorate_core::Node;
 use quorate_core::base::note::Note;
@@ -68,7 +69,17 @@ fn assert_same_run(mut adapted: Report, direct: &Report, seed: u64) {
 
 #[test]
 fn lockstep_runs_are_equal_through_the_adapter() {
-    for seed in 4000..4008 {
+    assert_equal_runs(4000..4003);
+}
+
+#[test]
+#[ignore = "slow"]
+fn more_lockstep_runs_are_equal_through_the_adapter() {
+    assert_equal_runs(4003..4008);
+}
+
+fn assert_equal_runs(seeds: Range<u64>) {
+    for seed in seeds {
         let scenario = Scenario::draw(seed);
         let adapted = lockstep::run_wrapped::<ReleasedInterface>(&scenario, false);
         assert_same_run(adapted, &WorldKind::Lockstep.run(&scenario, false), seed);
@@ -77,7 +88,7 @@ fn lockstep_runs_are_equal_through_the_adapter() {
 
 #[test]
 fn migrations_are_equal_through_the_adapter() {
-    for seed in 4000..4004 {
+    for seed in (4000..4050).take_while(|seed| *seed < 4004 || ETCD_SNAPSHOTS.get() == 0) {
         let scenario = WorldKind::Migration.scenario(seed);
         let adapted = migration::run_wrapped::<ReleasedInterface>(&scenario);
         assert_same_run(adapted, &WorldKind::Migration.run(&scenario, false), seed);

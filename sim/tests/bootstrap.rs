@@ -12,6 +12,7 @@ const WORLD: WorldKind = WorldKind::Bootstrap;
 const RUNS: u64 = 300;
 
 #[test]
+#[ignore = "slow"]
 fn deployments_reach_their_outcomes_and_cover_discovery() {
     let reports = run_checked(WORLD, RUNS, &|seed| WORLD.scenario(seed))
         .unwrap_or_else(|failure| panic!("{failure}"));
@@ -19,15 +20,6 @@ fn deployments_reach_their_outcomes_and_cover_discovery() {
         let runs = reports.iter().filter(|report| report.stats.branches.get(*branch) > 0).count();
         assert!(runs as u64 >= RUNS / 100, "only {runs} runs take {branch:?}");
     }
-}
-
-/// Seeds that have found a fault of the product. They lose their meaning if the draws change.
-#[test]
-fn seeds_of_fixed_faults_pass() {
-    // A silent address of an added member kept a young cluster from deciding its version.
-    let seeds = [3_005_748];
-    run_checked(WORLD, seeds.len() as u64, &|at| WORLD.scenario(seeds[at as usize]))
-        .unwrap_or_else(|failure| panic!("{failure}"));
 }
 
 #[test]

@@ -3,6 +3,22 @@
 use std::io;
 use std::process::Command;
 
+use sim::worlds::WorldKind;
+
+/// The two processes run the seeds in opposite orders, so state that outlives a run shows too.
+#[test]
+fn digests_equal_those_of_another_process() {
+    let mut command = Command::new(env!("CARGO_BIN_EXE_sim"));
+    let output = command.args(["digests", "--seeds", "3"]).output().expect("sim runs");
+    let mut printed = str::from_utf8(&output.stdout).expect("text").lines();
+    for world in WorldKind::ALL.iter().rev() {
+        for seed in (0..3).rev() {
+            let digest = world.run(&world.scenario(seed), false).digest;
+            assert_eq!(printed.next_back(), Some(&*format!("{world} {seed} {digest:016x}")));
+        }
+    }
+}
+
 #[test]
 fn closed_pipe_ends_the_command_silently() {
     for arguments in ["run --seeds 1", "replay 1"] {

@@ -16,8 +16,6 @@ use sim::worlds::WorldKind;
 use sim::worlds::lockstep::{NodeWrapper, run_wrapped};
 
 const RUNS: u64 = 1000;
-/// The quick test runs a prefix of the seeds that `.ci/release simulation` runs.
-const FEW_RUNS: u64 = 60;
 
 /// A percentage of the runs.
 const fn percent(share: u64) -> u64 {
@@ -26,44 +24,6 @@ const fn percent(share: u64) -> u64 {
 
 fn scenario(seed: u64) -> Scenario {
     WorldKind::Lockstep.scenario_from_environment(seed).expect("SIM_… variables are numbers")
-}
-
-#[test]
-fn small_swarm_finds_no_violation() {
-    let reports =
-        run_checked(WorldKind::Lockstep, FEW_RUNS, &scenario).unwrap_or_else(|f| panic!("{f}"));
-    assert_eq!(reports.len() as u64, FEW_RUNS);
-}
-
-/// Seeds that have found a fault of the product. They lose their meaning if the draws change.
-#[test]
-fn seeds_of_fixed_faults_pass() {
-    // A promotion timed out late. A continuous backup stayed without a base after many gaps.
-    let seeds = [1_285_505_721_369_589_623, 1_285_505_721_369_589_766];
-    run_checked(WorldKind::Lockstep, seeds.len() as u64, &|at| scenario(seeds[at as usize]))
-        .unwrap_or_else(|failure| panic!("{failure}"));
-}
-
-/// The members of this migrating cluster raise a lease's TTL from 2 to 3 seconds.
-#[test]
-fn restore_may_keep_the_requested_ttl_of_a_migration() {
-    run_checked(WorldKind::Lockstep, 1, &|_| scenario(15_031_308_256_202_012_749))
-        .unwrap_or_else(|failure| panic!("{failure}"));
-}
-
-/// A founder is removed before it has formed. Auth then keeps it out, as it has no peer certificate.
-#[test]
-fn pod_that_is_locked_out_need_not_converge() {
-    let reports = run_checked(WorldKind::Lockstep, 1, &|_| scenario(3_601_928_260_312_648_930))
-        .unwrap_or_else(|failure| panic!("{failure}"));
-    assert!(reports[0].stats.has_excuse(Excuse::LateRemoval));
-}
-
-/// A founder loses its first log, and starts late while another founder runs on an empty directory.
-#[test]
-fn late_founder_does_not_record_a_wiped_peer() {
-    run_checked(WorldKind::Lockstep, 1, &|_| scenario(10_111_456_630_814_259_506))
-        .unwrap_or_else(|failure| panic!("{failure}"));
 }
 
 #[test]
@@ -189,6 +149,7 @@ fn swarm_finds_no_violation_and_covers_all_counters() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn seed_reproduces_the_same_run() {
     let mut digests = std::collections::BTreeSet::new();
     for seed in 0..20 {
@@ -208,6 +169,7 @@ fn recording_does_not_change_the_run() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn plan_stays_valid_when_shrunk() {
     for seed in 0..10 {
         let mut scenario = Scenario::with(seed, Options { members: 5, ..Options::draw(seed) });

@@ -1,10 +1,12 @@
-//! The tests of the simulator, in one binary so that it is linked once.
+//! The tests of the simulator that need optimization, in one binary so that it is linked once.
+//!
+//! `cargo test --profile gate -p sim --test main` runs those of the gate. The ignored ones are release
+//! checks: large models, and swarms with coverage floors.
 
 mod adapter;
 mod bootstrap;
 mod command_line;
 mod contention;
-mod digests;
 mod lockstep;
 mod migration;
 mod model;

@@ -11,8 +11,6 @@ use sim::worlds::WorldKind;
 const WORLD: WorldKind = WorldKind::Migration;
 
 const RUNS: u64 = 225;
-/// The quick test runs a prefix of the seeds that `.ci/release simulation` runs.
-const FEW_RUNS: u64 = 8;
 
 /// The counters that this world shares with the others.
 const COMMON_COUNTERS: [&str; 22] = [
@@ -44,22 +42,11 @@ fn scenario(seed: u64) -> Scenario {
     WORLD.scenario_from_environment(seed).expect("SIM_… variables are numbers")
 }
 
-fn run_swarm(runs: u64) -> Vec<Report> {
-    let reports = run_checked(WORLD, runs, &scenario).unwrap_or_else(|failure| panic!("{failure}"));
-    assert_eq!(reports.len() as u64, runs);
-    reports
-}
-
-#[test]
-fn small_swarm_finds_no_violation() {
-    let reports = run_swarm(FEW_RUNS);
-    assert_eq!(reports[0], WORLD.run(&reports[0].scenario, false), "a seed repeats its run");
-}
-
 #[test]
 #[ignore = "slow"]
 fn swarm_finds_no_violation_and_reaches_each_phase_with_each_release() {
-    let reports = run_swarm(RUNS);
+    let reports = run_checked(WORLD, RUNS, &scenario).unwrap_or_else(|failure| panic!("{failure}"));
+    assert_eq!(reports.len() as u64, RUNS);
     let mut too_rare = Vec::new();
     for minor in [5, 6, 7] {
         let runs = || reports.iter().filter(|report| report.scenario.options.etcd_minor == minor);

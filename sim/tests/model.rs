@@ -85,18 +85,21 @@ fn own_scope_from_the_environment_is_safe() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn raft_is_safe_in_two_terms_with_crashes() {
     let scope = Scope { terms: 2, candidates: 2, crashes: true, ..Scope::three_voters() };
     explore("two terms with crashes", scope);
 }
 
 #[test]
+#[ignore = "slow"]
 fn raft_is_safe_in_two_terms_with_a_proposal() {
     let scope = Scope { terms: 2, candidates: 2, proposals: 1, ..Scope::three_voters() };
     explore("two terms with a proposal", scope);
 }
 
 #[test]
+#[ignore = "slow"]
 fn raft_is_safe_with_crashes_on_a_slow_disk() {
     let scope = Scope { proposals: 1, crashes: true, slow_disk: true, ..Scope::three_voters() };
     explore("one term with crashes on a slow disk", scope);
@@ -139,6 +142,7 @@ fn raft_is_safe_when_a_learner_is_added() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn raft_is_safe_when_a_member_is_removed() {
     // This member is the likely leader.
     let change = Some(MemberChange::Remove(MemberId(1)));

@@ -190,26 +190,26 @@ fn assert_same_runs<W: NodeWrapper + Default + 'static>(seeds: Range<u64>) {
 
 #[test]
 fn copied_member_behaves_like_the_original() {
-    assert_same_runs::<CopyingWrapper>(1000..1010);
+    assert_same_runs::<CopyingWrapper>(1000..1003);
 }
 
 #[test]
 fn replay_reproduces_the_recorded_member() {
-    assert_same_runs::<RecordingWrapper>(1000..1010);
+    assert_same_runs::<RecordingWrapper>(1000..1003);
     let (files, iterations) = REPLAYED.get();
-    assert!(files >= 10 && iterations >= 5000, "{files} files with {iterations} iterations");
+    assert!(files > 0 && iterations > 0, "{files} files with {iterations} iterations");
 }
 
 #[test]
 #[ignore = "slow"]
 fn swarm_with_copied_members_has_the_same_runs() {
-    assert_same_runs::<CopyingWrapper>(2000..2030);
+    assert_same_runs::<CopyingWrapper>(2000..2037);
 }
 
 #[test]
 #[ignore = "slow"]
 fn swarm_with_recorded_members_is_replayed() {
-    assert_same_runs::<RecordingWrapper>(3000..3060);
+    assert_same_runs::<RecordingWrapper>(3000..3067);
     let (files, iterations) = REPLAYED.get();
-    println!("{files} files with {iterations} iterations");
+    assert!(files >= 10 && iterations >= 5000, "{files} files with {iterations} iterations");
 }

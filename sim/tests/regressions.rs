@@ -1,5 +1,5 @@
-//! The core as it ships passes every script in `sim/regressions/`. `sim/planted/tests` also runs
-//! them with their bugs.
+//! The core as it ships passes every script in `sim/regressions/`. The tour runs each with one
+//! seed, and `sim/planted/tests` also runs them with their bugs.
 
 use std::path::Path;
 
@@ -7,6 +7,7 @@ use sim::report::excuses::Excuse;
 use sim::worlds::script::{REGRESSION_SEEDS, Script, script_files};
 
 #[test]
+#[ignore = "slow"]
 fn regression_scripts_are_clean() {
     let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("regressions");
     let paths = script_files(&folder).expect("the folder of regressions");

@@ -13,7 +13,6 @@ use sim::scenario::Scenario;
 use sim::worlds::WorldKind;
 
 const RUNS: u64 = 145;
-const FEW_RUNS: u64 = 10;
 
 /// Counters that these runs need not reach: inherently rare events, and those of `lockstep` only.
 const RARE_COUNTERS: &[&str] = &[
@@ -96,11 +95,6 @@ fn run_all(runs: u64) -> Vec<Report> {
         }
     });
     reports.into_inner().expect("not poisoned")
-}
-
-#[test]
-fn small_swarm_passes_and_is_deterministic() {
-    assert_eq!(run_all(FEW_RUNS).len() as u64, FEW_RUNS);
 }
 
 #[test]

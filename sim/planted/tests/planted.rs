@@ -1,42 +1,67 @@
-//! Ordinary random runs find every planted bug from unrelated base seeds, within a budget, and each
-//! oracle fires for some bug. Without planted bugs, the seeds that found them cause no violation.
+//! Ordinary random runs find every planted bug within a budget, and each oracle fires for some bug.
+//! A seed counts only if it causes no violation without the bug.
 //!
-//! `hints.txt` says which seed found each bug last time. That seed runs first, so a search usually
-//! takes one run. Stale hints only cost time. `QUORATE_REWRITE=1` replaces each as soon as its bug is
-//! found, so an interrupted search loses nothing. `SIM_BASES=1` searches from one base instead of three.
+//! The searches take turns with growing budgets, so a bug that is hard to find delays no other. The seed
+//! that found a bug last time runs first. A build never repeats a run, so an interrupted test resumes.
+//!
+//! `SIM_BUGS=ForgetVote,counter` selects bugs and oracles, and `SIM_RUNS` sets the budget of each.
 
-use std::collections::{BTreeMap, BTreeSet};
+mod cache;
+
+use std::collections::BTreeSet;
 use std::path::Path;
-use std::{env, fs};
+use std::time::UNIX_EPOCH;
+use std::{env, fs, thread};
 
-use sim_planted::runner::planted::{BASE_SEEDS, Bug, SEED_BUDGET, Search, world_of};
-use sim_planted::runner::run_checked;
-use sim_planted::worlds::WorldKind;
+use cache::Cache;
+use sim_planted::report::Report;
+use sim_planted::runner::planted::{
+    BASE_SEEDS, Bug, SEED_BUDGET, parse_bug, suitable_seeds, with_bug, world_of,
+};
+use sim_planted::runner::run_many;
+use sim_planted::worlds::script::{Script, script_files};
+use sim_planted::worlds::{WorldKind, lockstep};
 
 #[global_allocator]
 static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 
-/// Each line has a bug or an oracle, and a seed for each base.
-const HINTS_PATH: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/hints.txt");
+/// A parallel search wastes the runs that are in progress when one succeeds. So each thread needs at
+/// least this many seeds.
+const SEEDS_PER_THREAD: usize = 8;
 
-/// How many of the base seeds are tried here, to save time.
-const BASE_COUNT: usize = 3;
-
-/// Oracles that seldom find a bug first, each with a bug that it finds. They get a search of their
-/// own.
+/// Oracles, each with a bug that it finds. If other oracles have found all its bugs first, it gets a
+/// search of its own.
 const PREEMPTED: &[(&str, Bug)] = &[
+    ("acknowledged_writes", Bug::ProposeTwice),
     ("counter", Bug::ApplyTwice),
+    ("disturbance", Bug::RequireAllVoters),
+    ("durability", Bug::AckBeforeSync),
     ("election_safety", Bug::LeadInLaterTerm),
+    ("elections", Bug::ProclaimAfterResigning),
+    ("etcd_equality", Bug::ApplyOwnRules),
+    ("etcd_survives", Bug::LogSessionsAmongEtcd),
     ("event_history", Bug::LoseCreatedIndex),
+    ("incarnations", Bug::MeetBeforeSync),
+    ("index_history", Bug::ApplyTwice),
     ("keyspace_model", Bug::LimitBeforeSort),
     ("leader_completeness", Bug::CompareTermsOnly),
+    ("lease_expiry", Bug::NeverEndLeases),
+    ("leases", Bug::IgnoreRenewal),
+    ("linearizability", Bug::ReadWithoutQuorum),
+    ("locks", Bug::AbandonSharedLock),
+    ("log_matching", Bug::LeadInLaterTerm),
     ("lost_directories", Bug::IgnoreLostDirectory),
     ("monotonic_reads", Bug::ReadTooEarly),
     ("no_panic", Bug::CommitOutOfRange),
     ("old_copies", Bug::CountBehind),
     ("plain_reads", Bug::DeleteKeepsKey),
+    ("progress", Bug::RetryWithoutPause),
     ("quorum_check", Bug::LeadWithoutQuorum),
+    ("renewals", Bug::RefuseRenewalInElection),
     ("revisions", Bug::DeleteWithoutRevision),
+    ("snapshots", Bug::SnapshotOfOwnTerm),
+    ("store_model", Bug::ListHiddenKeys),
+    ("transfers", Bug::OfferDamagedFileAgain),
 ];
 
 /// Unit tests prove that these fire. `repetition` needs more seeds than fit here, and `fairness` and
@@ -61,65 +86,159 @@ const BUILT_IN_ORACLES: [&str; 8] = [
 
 #[test]
 fn swarm_finds_every_planted_bug_and_nothing_else() {
-    let count = env::var("SIM_BASES").map_or(BASE_COUNT, |text| text.parse().expect("a number"));
-    let bugs = Bug::SEARCHED.iter().filter(|bug| **bug != FOUND_WITH_OPTIONS);
-    let by_bug = bugs.map(|bug| (*bug, None, &BASE_SEEDS[..count]));
-    let by_oracle = PREEMPTED.iter().map(|(oracle, bug)| (*bug, Some(*oracle), &BASE_SEEDS[..1]));
-    let mut all_hints = read_hints();
-    let mut missed = Vec::new();
-    let mut fired = BTreeSet::from(PROVEN_ELSEWHERE);
-    let mut finding_seeds: BTreeMap<&str, BTreeSet<u64>> = BTreeMap::new();
-    for (bug, oracle, bases) in by_bug.chain(by_oracle) {
-        let name = oracle.map_or_else(|| format!("{bug:?}"), str::to_owned);
-        let hints = all_hints.entry(name.clone()).or_default();
-        let detections = Search { bases, budget: SEED_BUDGET, hints, oracle }.run(bug);
-        println!("{name}: {detections:?}");
-        hints.resize(hints.len().max(bases.len()), 0);
-        for (hint, detection) in hints.iter_mut().zip(detections) {
-            let Some(detection) = detection else {
-                missed.push(name.clone());
-                continue;
+    let mut searches = Searches::resume();
+    if let Ok(names) = env::var("SIM_BUGS") {
+        let parse = |name| Target::named(name).unwrap_or_else(|| panic!("no search for {name:?}"));
+        searches.run(names.split(',').map(parse).collect());
+    } else {
+        let bugs = Bug::SEARCHED.iter().filter(|bug| **bug != FOUND_WITH_OPTIONS);
+        searches.run(bugs.map(|&bug| Target { bug, oracle: None }).collect());
+        searches.run(searches.silent.iter().filter_map(|oracle| Target::named(oracle)).collect());
+        let silent = searches.silent.iter().map(|oracle| format!("{oracle} finds no planted bug"));
+        searches.failures.extend(silent);
+    }
+    assert!(searches.failures.is_empty(), "{:#?}", searches.failures);
+}
+
+/// A bug, and the oracle that must find it if not any may.
+#[derive(Clone, Copy)]
+struct Target {
+    bug: Bug,
+    oracle: Option<&'static str>,
+}
+
+impl Target {
+    fn named(name: &str) -> Option<Self> {
+        match PREEMPTED.iter().find(|(oracle, _)| *oracle == name) {
+            Some(&(oracle, bug)) => Some(Self { bug, oracle: Some(oracle) }),
+            None => parse_bug(name).ok().map(|bug| Self { bug, oracle: None }),
+        }
+    }
+
+    fn name(self) -> String {
+        self.oracle.map_or_else(|| format!("{:?}", self.bug), str::to_owned)
+    }
+
+    fn run(self, seed: u64) -> Report {
+        let world = world_of(self.bug);
+        let mut scenario = world.scenario(seed);
+        let (WorldKind::Lockstep, Some(oracle)) = (world, self.oracle) else {
+            return world.run(&scenario, false);
+        };
+        // Their violations would end a step before the other oracles have seen it.
+        scenario.options.rule_checks = u64::from(oracle == "disturbance");
+        scenario.options.skips_views = 1;
+        lockstep::run_with_oracle(&scenario, oracle)
+    }
+
+    /// Whether a run in which this oracle has fired ends the search.
+    fn accepts(self, oracle: &str) -> bool {
+        oracle != PASSED && self.oracle.is_none_or(|wanted| wanted == oracle)
+    }
+}
+
+/// The verdict of a run in which no oracle has fired.
+const PASSED: &str = "-";
+
+fn verdict(report: &Report) -> &'static str {
+    report.violation.as_ref().map_or(PASSED, |(_, violation)| violation.oracle)
+}
+
+struct Searches {
+    /// For each target, the seeds that have found it in earlier builds, the latest first.
+    hints: Cache,
+    /// The verdict of each run of this build.
+    verdicts: Cache,
+    /// The oracles that have found nothing yet.
+    silent: BTreeSet<String>,
+    failures: BTreeSet<String>,
+}
+
+impl Searches {
+    fn resume() -> Self {
+        let built = env::current_exe().and_then(|path| path.metadata()?.modified());
+        let built = built.expect("the test has a binary").duration_since(UNIX_EPOCH);
+        let build = built.unwrap_or_default().as_nanos();
+        let mut silent = oracle_names();
+        assert!(silent.len() >= 20, "{silent:?} are the oracles");
+        silent.retain(|oracle| !PROVEN_ELSEWHERE.contains(&oracle.as_str()));
+        // `regressions.rs` proves that the oracles of the scripts fire.
+        let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("../regressions");
+        for path in script_files(&folder).expect("the folder of regressions") {
+            for (_, oracle) in &Script::load(&path).expect("a valid script").finds {
+                silent.remove(oracle);
+            }
+        }
+        Self {
+            hints: Cache::open("planted-hints.txt"),
+            verdicts: Cache::open(&format!("planted-verdicts-{build}.txt")),
+            silent,
+            failures: BTreeSet::new(),
+        }
+    }
+
+    fn run(&mut self, mut targets: Vec<Target>) {
+        let budget = env::var("SIM_RUNS").map_or(SEED_BUDGET, |it| it.parse().expect("a number"));
+        let mut runs = 0;
+        while runs < budget && !targets.is_empty() {
+            runs = budget.min(2 * runs + 1);
+            targets.retain(|target| !self.finds(*target, runs));
+            let names = Vec::from_iter(targets.iter().map(|it| it.name())).join(",");
+            println!("{} searches are left after {runs} runs each: {names}", targets.len());
+        }
+        let missed = targets.iter().map(|it| format!("{} is not found in {runs} runs", it.name()));
+        self.failures.extend(missed);
+    }
+
+    /// Whether one of the first `runs` seeds of a target finds its bug.
+    fn finds(&mut self, target: Target, runs: usize) -> bool {
+        let (name, world) = (target.name(), world_of(target.bug));
+        let hints = self.hints.seeds(&name);
+        let others = suitable_seeds(target.bug, BASE_SEEDS[0]).filter(|it| !hints.contains(it));
+        let seeds = Vec::from_iter(hints.iter().copied().chain(others).take(runs));
+        for (at, &seed) in seeds.iter().enumerate() {
+            let oracle = self.verdict_of_first(target, &seeds[at..]);
+            if target.accepts(&oracle) && self.passes_without_bug(world, seed) {
+                println!("{name}: found by {oracle} in run {}: --world {world} {seed}", at + 1);
+                let older = hints.iter().filter(|it| **it != seed).take(2);
+                self.hints
+                    .set(&name, older.fold(seed.to_string(), |all, it| format!("{all} {it}")));
+                self.silent.remove(&oracle);
+                return true;
+            }
+        }
+        false
+    }
+
+    /// The verdict of the first seed. If that is unknown, the seeds run until one finds the bug.
+    fn verdict_of_first(&mut self, target: Target, seeds: &[u64]) -> String {
+        let key = |seed| format!("{}/{seed}", target.name());
+        let cores = thread::available_parallelism().map_or(1, usize::from);
+        let jobs = cores.min(seeds.len() / SEEDS_PER_THREAD);
+        loop {
+            if let Some(verdict) = self.verdicts.get(&key(seeds[0])) {
+                return verdict.to_owned();
+            }
+            let run = |at: u64| target.run(seeds[at as usize]);
+            let mut record = |report: Report| {
+                self.verdicts.set(&key(report.scenario.seed), verdict(&report).to_owned());
+                !target.accepts(verdict(&report))
             };
-            *hint = detection.seed;
-            fired.insert(detection.oracle);
-            finding_seeds.entry(world_of(bug).name()).or_default().insert(detection.seed);
-        }
-        if env::var_os("QUORATE_REWRITE").is_some() {
-            write_hints(&all_hints);
+            with_bug(Some(target.bug), || run_many(0, seeds.len() as u64, jobs, &run, &mut record));
         }
     }
-    assert!(missed.is_empty(), "not found within {SEED_BUDGET} runs: {missed:?}");
 
-    let oracles = oracle_names();
-    assert!(oracles.len() >= 20, "{oracles:?} are the oracles");
-    let silent: Vec<&String> = oracles.iter().filter(|o| !fired.contains(o.as_str())).collect();
-    assert!(silent.is_empty(), "no planted bug is found by {silent:?}");
-
-    for (name, seeds) in finding_seeds {
-        let world = WorldKind::parse(name).expect("the name of a world");
-        let seeds = Vec::from_iter(seeds);
-        let scenario = |at: u64| world.scenario(seeds[at as usize]);
-        let reports = run_checked(world, seeds.len() as u64, &scenario)
-            .unwrap_or_else(|failure| panic!("the core fails without planted bugs: {failure}"));
-        println!("without planted bugs, {} seeds cause no violation in {name}", reports.len());
+    fn passes_without_bug(&mut self, world: WorldKind, seed: u64) -> bool {
+        let key = format!("{world}/{seed}");
+        if self.verdicts.get(&key).is_none() {
+            self.verdicts.set(&key, verdict(&world.run(&world.scenario(seed), false)).to_owned());
+        }
+        let passes = self.verdicts.get(&key) == Some(PASSED);
+        if !passes {
+            self.failures.insert(format!("--world {world} {seed} fails without a planted bug"));
+        }
+        passes
     }
-}
-
-fn read_hints() -> BTreeMap<String, Vec<u64>> {
-    let text = fs::read_to_string(HINTS_PATH).expect("the hints are there");
-    let parse = |seeds: &str| seeds.split(' ').map(|seed| seed.parse().expect("a seed")).collect();
-    text.lines()
-        .filter_map(|line| line.split_once(' '))
-        .map(|(name, seeds)| (name.to_owned(), parse(seeds)))
-        .collect()
-}
-
-fn write_hints(hints: &BTreeMap<String, Vec<u64>>) {
-    let line = |(name, seeds): (&String, &Vec<u64>)| {
-        seeds.iter().fold(name.clone(), |line, seed| format!("{line} {seed}")) + "\n"
-    };
-    fs::write(HINTS_PATH, String::from_iter(hints.iter().map(line)))
-        .expect("the hints are written");
 }
 
 /// The names of all oracles: the `const NAME` of each file that has one.

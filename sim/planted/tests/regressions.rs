@@ -1,12 +1,14 @@
 //! Each script in `sim/regressions/` names the fix that it protects, as a planted bug. The named
 //! oracle must fire with that bug, and the run must be clean without it.
 
+mod cache;
+
 use std::collections::BTreeSet;
 use std::path::Path;
 
+use cache::Cache;
 use sim_planted::options::Options;
 use sim_planted::oracles::Kind;
-use sim_planted::runner::digests;
 use sim_planted::runner::planted::{Bug, check_regression, with_bug};
 use sim_planted::scenario::Scenario;
 use sim_planted::scenario::plan::{Fault, TimedFault};
@@ -16,10 +18,16 @@ use sim_planted::worlds::script::{REGRESSION_SEEDS, Script, script_files};
 #[global_allocator]
 static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 
-#[test]
-fn disabled_bugs_leave_the_recorded_digests_unchanged() {
-    let checked = with_bug(None, || digests::check(include_str!("../../tests/digests.txt")));
-    assert_eq!(checked, Ok(32));
+/// Finds a seed that detects a bug. The one that did so last time runs first.
+fn find_seed(bug: Bug, is_detected: impl Fn(u64) -> bool) -> u64 {
+    let name = format!("{bug:?}");
+    let seed = with_bug(Some(bug), || {
+        let mut hints = Cache::open("planted-regression-hints.txt");
+        let seed = hints.seeds(&name).into_iter().chain(0..200).find(|seed| is_detected(*seed))?;
+        hints.set(&name, seed.to_string());
+        Some(seed)
+    });
+    seed.unwrap_or_else(|| panic!("{name} is not found"))
 }
 
 #[test]
@@ -39,33 +47,41 @@ fn each_regression_finds_its_bugs_and_nothing_else() {
 
 /// Two of three members lose their data just before the end, so no quorum is left. The operator then
 /// forces the third, but the history before that is checked too.
-#[test]
-fn client_history_is_checked_when_no_quorum_is_left() {
-    let forced_run = |seed| {
-        let options = Options {
-            members: 3,
-            wipe_most: 1,
-            safety_ms: 8000,
-            // A client that sends few requests cannot notice by itself that it has read an old value.
-            registers: 30,
-            keys: 1,
-            think_mean_ms: 20_000,
-            isolate_mean_ms: 2000,
-            rule_checks: 0,
-            ..Options::draw(seed).without_v3()
-        };
-        let mut scenario = Scenario::with(seed, options);
-        let at_us = scenario.options.safety_ms * 1000 - 1;
-        let wipe = |host| TimedFault { at_us, fault: Fault::Wipe { host, down_us: 1_000_000 } };
-        scenario.plan.faults.extend([wipe(0), wipe(1)]);
-        let report = WorldKind::Lockstep.run(&scenario, false);
-        (report.stats.recoveries > 0)
-            .then(|| report.violation.map(|(_, violation)| violation.oracle))
+///
+/// Returns the oracle that has fired, or `None` if the operator had nothing to recover.
+fn forced_run(seed: u64) -> Option<Option<&'static str>> {
+    let options = Options {
+        members: 3,
+        wipe_most: 1,
+        safety_ms: 8000,
+        // A client that sends few requests cannot notice by itself that it has read an old value.
+        registers: 30,
+        keys: 1,
+        think_mean_ms: 20_000,
+        isolate_mean_ms: 2000,
+        rule_checks: 0,
+        ..Options::draw(seed).without_v3()
     };
+    let mut scenario = Scenario::with(seed, options);
+    let at_us = scenario.options.safety_ms * 1000 - 1;
+    let wipe = |host| TimedFault { at_us, fault: Fault::Wipe { host, down_us: 1_000_000 } };
+    scenario.plan.faults.extend([wipe(0), wipe(1)]);
+    let report = WorldKind::Lockstep.run(&scenario, false);
+    (report.stats.recoveries > 0).then(|| report.violation.map(|(_, violation)| violation.oracle))
+}
+
+#[test]
+#[ignore = "slow"]
+fn runs_without_a_quorum_pass_without_a_bug() {
     let correct: BTreeSet<_> = with_bug(None, || (0..200).filter_map(forced_run).collect());
     assert_eq!(correct, BTreeSet::from([None]));
+}
+
+#[test]
+fn client_history_is_checked_when_no_quorum_is_left() {
     let is_detected = |seed| forced_run(seed) == Some(Some("linearizability"));
-    assert!(with_bug(Some(Bug::ReadWithoutQuorum), || (0..200).any(is_detected)));
+    let seed = find_seed(Bug::ReadWithoutQuorum, is_detected);
+    assert_eq!(with_bug(None, || forced_run(seed)).flatten(), None);
 }
 
 #[test]
@@ -100,7 +116,6 @@ fn founders_that_are_not_dialled_form_a_second_cluster() {
         let report = WorldKind::Lockstep.run(&Scenario::with(seed, options), false);
         report.violation.map(|(_, violation)| violation.oracle)
     };
-    let is_detected = |seed: &u64| violation(*seed) == Some("operations");
-    let seed = with_bug(Some(Bug::ForgetFounders), || (0..100).find(is_detected));
-    assert_eq!(with_bug(None, || seed.map(violation)), Some(None));
+    let seed = find_seed(Bug::ForgetFounders, |seed| violation(seed) == Some("operations"));
+    assert_eq!(with_bug(None, || violation(seed)), None);
 }

@@ -1,33 +1,24 @@
-//! `digests`: checks that runs still have the digests that were recorded earlier.
+//! `sim digests`: shows whether two builds behave alike, for example before and after a refactoring.
 
-use std::path::PathBuf;
-
-use sim::runner::digests;
+use sim::worlds::WorldKind;
 
 use super::output::print_line;
-use super::{CommandResult, read, write};
 
-/// Check the digests in a file, or write them.
+/// Print the world, the seed and the digest of some runs, to compare them with those of another build.
 #[derive(clap::Args)]
-#[group(required = true, multiple = false)]
 pub(crate) struct Digests {
-    /// Repeat the runs in this file and compare their digests.
-    #[arg(long, value_name = "FILE")]
-    check: Option<PathBuf>,
-    /// Write the digests of this build to this file.
-    #[arg(long, value_name = "FILE")]
-    write: Option<PathBuf>,
+    /// Number of seeds in each world.
+    #[arg(long, default_value_t = 8)]
+    seeds: u64,
 }
 
 impl Digests {
-    pub(crate) fn run(self) -> CommandResult {
-        if let Some(path) = &self.check {
-            let runs = digests::check(&read(path)?)?;
-            print_line(format_args!("{runs} runs match the digests in {}", path.display()));
+    pub(crate) fn run(self) {
+        for world in WorldKind::ALL {
+            for seed in 0..self.seeds {
+                let digest = world.run(&world.scenario(seed), false).digest;
+                print_line(format_args!("{world} {seed} {digest:016x}"));
+            }
         }
-        if let Some(path) = &self.write {
-            write(path, &digests::generate())?;
-        }
-        Ok(None)
     }
 }

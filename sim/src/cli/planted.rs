@@ -27,7 +27,7 @@ pub(crate) struct Search {
 impl Search {
     pub(crate) fn run(self) -> CommandResult {
         let bases = &BASE_SEEDS[..self.bases.min(BASE_SEEDS.len())];
-        let search = planted::Search { bases, budget: self.budget, hints: &[], oracle: None };
+        let search = planted::Search { bases, budget: self.budget };
         let mut missed = Vec::new();
         for &bug in if self.bugs.is_empty() { Bug::SEARCHED } else { &self.bugs } {
             print_line(format_args!("{bug:?}: {}", bug.what()));

@@ -193,13 +193,20 @@ const fn is_milestone(event: &Traced) -> bool {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::options::Options;
     use crate::report::record::OpStatus;
     use crate::runner::FailedRun;
+    use crate::scenario::Scenario;
+
+    fn short_run(world: WorldKind) -> Report {
+        let options = Options { safety_ms: 1000, liveness_ms: 1, auto_join: 0, ..world.options(1) };
+        world.run(&Scenario::with(1, options), false)
+    }
 
     #[test]
     fn failed_run_shows_the_events_of_its_subject() {
         let world = WorldKind::Lockstep;
-        let mut report = world.run(&world.scenario(1), false);
+        let mut report = short_run(world);
         let ask =
             |request: &str| Traced::Request { host: 0, request: request.into(), watch: false };
         let done = || Traced::Response { status: OpStatus::Done, response: "renewed".into() };
@@ -233,7 +240,7 @@ mod tests {
             |term| format!("Entry {{ data: {:?}, id: LogId {{ term: {term} }} }}", [7; 999]);
         let detail = format!("has {} instead of {}", value(2), value(3));
         for world in WorldKind::ALL {
-            let mut report = world.run(&world.scenario(1), false);
+            let mut report = short_run(*world);
             let violation = Violation::safety("election_safety", 0, detail.clone());
             report.violation = Some((u64::MAX, violation));
             let text = FailedRun(*world, report).to_string();

@@ -15,7 +15,6 @@ pub use aims::world_of;
 pub use quorate_core::planted::Bug;
 use quorate_core::planted::{choose, is};
 
-use crate::worlds::lockstep;
 use crate::worlds::script::Script;
 
 /// The base seeds of the searches: the first digits of π.
@@ -109,10 +108,6 @@ pub struct Search<'a> {
     pub bases: &'a [u64],
     /// The maximum number of runs from each base.
     pub budget: usize,
-    /// Seeds that have found the bug before. They run first, if they are within the budget.
-    pub hints: &'a [u64],
-    /// Count only the runs of `lockstep` in which this oracle fires. The others are then ignored.
-    pub oracle: Option<&'static str>,
 }
 
 impl Search<'_> {
@@ -132,25 +127,14 @@ impl Search<'_> {
 
     fn run_from(&self, bug: Bug, base: u64) -> Option<Detection> {
         let world = world_of(bug);
-        let suits = |seed: &u64| aims::suits(bug, &world.options(*seed));
-        let mut seeds: Vec<u64> = (base..).filter(suits).take(self.budget).collect();
-        seeds.sort_by_key(|seed| !self.hints.contains(seed));
-        seeds.into_iter().zip(1..).find_map(|(seed, runs)| {
-            let mut scenario = world.scenario(seed);
-            let report = if let Some(oracle) = self.oracle {
-                // Their violations would end a step before the other oracles have seen it.
-                scenario.options.rule_checks = 0;
-                scenario.options.skips_views = 1;
-                lockstep::run_with_oracle(&scenario, oracle)
-            } else {
-                world.run(&scenario, false)
-            };
-            let oracle = report.violation?.1.oracle;
-            self.oracle.is_none_or(|wanted| wanted == oracle).then_some(Detection {
-                seed,
-                oracle,
-                runs,
-            })
+        suitable_seeds(bug, base).take(self.budget).zip(1..).find_map(|(seed, runs)| {
+            let (_, violation) = world.run(&world.scenario(seed), false).violation?;
+            Some(Detection { seed, oracle: violation.oracle, runs })
         })
     }
+}
+
+/// The seeds from `base` on whose runs have the features that a bug needs.
+pub fn suitable_seeds(bug: Bug, base: u64) -> impl Iterator<Item = u64> {
+    (base..).filter(move |seed| aims::suits(bug, &world_of(bug).options(*seed)))
 }

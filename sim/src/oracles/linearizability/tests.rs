@@ -234,7 +234,8 @@ fn unknown_write_has_one_consistent_index() {
 proptest! {
     #![proptest_config(ProptestConfig {
         failure_persistence: None,
-        cases: 4000,
+        // The default profile would take a minute for all cases.
+        cases: if cfg!(debug_assertions) { 250 } else { 4000 },
         ..ProptestConfig::default()
     })]
 

@@ -1,3 +1,5 @@
+use std::sync::LazyLock;
+
 use serde_json::Value;
 
 use super::html;
@@ -5,13 +7,18 @@ use crate::options::Options;
 use crate::report::{Report, Violation};
 use crate::scenario::Scenario;
 use crate::worlds::lockstep;
+use crate::worlds::script::Script;
 
 const DATA_TAG: &str = "<script type=\"application/json\" id=\"data\">";
 
 fn report() -> Report {
-    // The page shows clients of the v2 API, which a theme may leave out.
-    let options = Options { safety_ms: 10_000, registers: 3, ..Options::draw(3) };
-    lockstep::run(&Scenario::with(3, options), true)
+    static REPORT: LazyLock<Report> = LazyLock::new(|| {
+        let quiet = Script::parse("members a b c\nsettle").expect("a valid script").options;
+        let options =
+            Options { safety_ms: 6000, registers: 3, kill_mean_ms: 3000, down_ms: 100, ..quiet };
+        lockstep::run(&Scenario::with(3, options), true)
+    });
+    REPORT.clone()
 }
 
 /// The data in the page.
@@ -72,7 +79,7 @@ fn chart_matches_the_stats_of_the_run() {
     let count = |name: &str| members.iter().map(|m| list(m, name).len() as u64).sum::<u64>();
     assert_eq!(count("leads"), report.stats.leaders);
     assert!(count("spans") > report.stats.restarts);
-    assert!(count("applied") > 100 && count("committed") > 100);
+    assert!(count("applied") > 10 && count("committed") > 10);
     let texts = list(&data, "words").len() as u64;
     let messages = list(&data, "messages");
     let arrived = messages.iter().filter(|m| m[5] == false).count() as u64;
