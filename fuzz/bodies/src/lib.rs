@@ -6,14 +6,17 @@
 pub mod backup;
 pub mod checkpoint;
 mod checksums;
+#[cfg(feature = "members")]
 pub mod cluster;
 pub mod database;
 pub mod discovery;
 pub mod etcd_log;
 pub mod flags;
+#[cfg(feature = "members")]
 pub mod hpack;
 pub mod http;
 pub mod http1;
+#[cfg(feature = "members")]
 pub mod http2;
 pub mod image;
 pub mod log;
@@ -32,6 +35,7 @@ use quorate_core::base::error::Refusal;
 pub type Target = (&'static str, fn(&[u8]));
 
 /// All targets. Each has a corpus of the same name.
+#[cfg(feature = "members")]
 pub const TARGETS: [Target; 20] = [
     ("flags", flags::run),
     ("urls", urls::run),
