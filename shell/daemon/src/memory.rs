@@ -9,6 +9,11 @@ use procfs::{Current as _, Meminfo};
 
 const CGROUP_MOUNT: &str = "/sys/fs/cgroup";
 
+/// mimalloc maps its heap in blocks of this size, if larger ones are refused.
+const HEAP_BLOCK_BYTES: u64 = 128 << 20;
+/// The stacks of the threads, and the other mappings beside the heap.
+const OTHER_MAPPED_BYTES: u64 = 32 << 20;
+
 /// Returns the limit in bytes, or `None` if the system reports none.
 pub(crate) fn limit() -> Option<u64> {
     let machine = Meminfo::current().ok().map(|memory| memory.mem_total);
@@ -18,10 +23,18 @@ pub(crate) fn limit() -> Option<u64> {
     let rlimits =
         limits.into_iter().flat_map(|limits| [limits.max_address_space, limits.max_data_size]);
     let rlimits = rlimits.filter_map(|limit| match limit.soft_limit {
-        LimitValue::Value(bytes) => Some(bytes),
+        LimitValue::Value(bytes) => Some(usable_under_rlimit(bytes)),
         LimitValue::Unlimited => None,
     });
     machine.into_iter().chain(groups).chain(rlimits).min()
+}
+
+/// An rlimit counts mapped memory, used or not, so only whole blocks of the heap can be relied on.
+/// The budgets of a member add up to three quarters of the result, and must fit into those blocks.
+fn usable_under_rlimit(bytes: u64) -> u64 {
+    let blocks = bytes.saturating_sub(OTHER_MAPPED_BYTES) / HEAP_BLOCK_BYTES;
+    let heap_bytes = if blocks == 0 { bytes / 2 } else { blocks * HEAP_BLOCK_BYTES };
+    bytes.min(heap_bytes.saturating_add(heap_bytes / 3))
 }
 
 /// Whether mapped files count against a limit, as they do under `ulimit -v`.
@@ -79,6 +92,12 @@ mod tests {
         write("memory/c/memory.limit_in_bytes", "2000\n");
         assert_eq!(limit_of("3:cpu:/c\n7:hugetlb,memory:/c\n0::/a\n"), Some(2000));
         assert_eq!(limit_of(""), None);
+    }
+
+    #[test]
+    fn only_a_small_rlimit_is_reduced() {
+        let usable = [128, 256, 320, 512, 4096].map(|it| usable_under_rlimit(it << 20) >> 20);
+        assert_eq!(usable, [85, 170, 320, 512, 4096]);
     }
 
     #[test]

@@ -54,6 +54,7 @@ use tokio::runtime::{Builder, Handle, Runtime, RuntimeFlavor};
 use tokio::time::Sleep;
 use tracing::{Instrument as _, Span};
 
+use crate::threads::PoolSizes;
 use crate::{logging, mmap, panics, repair, syscall};
 use disk::DiskThread;
 use listener::{BoundListener, ListenerSet};
@@ -75,6 +76,7 @@ const MAX_SCAN_THREADS: usize = 16;
 /// thread that serves requests.
 static SCAN_POOL: LazyLock<Runtime> = LazyLock::new(|| {
     let mut builder = Builder::new_current_thread();
+    builder.max_blocking_threads(PoolSizes::detect().blocking);
     // On Linux, this affects only the calling thread.
     builder.thread_name("scan").on_thread_start(|| {
         syscall::check("setpriority", rustix::process::nice(5));
