@@ -7,6 +7,7 @@
 //! - [`start_files`] records the location of the log, and keeps a reserve of disk space.
 //! - [`directory_check`] notices if the data directory disappears.
 //! - [`repair`] finds damaged files, and replaces them.
+//! - [`write_kind`] tells which requests need room.
 
 pub(super) mod directory_check;
 pub(super) mod disk_latency;
@@ -15,3 +16,4 @@ pub(super) mod durable_log;
 pub(super) mod repair;
 pub(super) mod snapshots;
 pub(super) mod start_files;
+pub(super) mod write_kind;

@@ -19,6 +19,7 @@ use serde::{Deserialize, Serialize};
 
 use super::disk_latency::DiskLatency;
 use super::durability::Durability;
+use super::write_kind::{WriteKind, is_growing_entry};
 use crate::base::disk::{DiskErrorKind, DiskOps, OpResult, Ticket};
 use crate::base::id::{LogId, MemberId};
 use crate::base::note::Note;
@@ -28,10 +29,7 @@ use crate::base::time::{Duration, Instant};
 use crate::interface::RequestFailure;
 use crate::internal::Effects;
 use crate::node::replica::context::Context;
-use crate::raft::{Body, Entry, EntryKind, WriteBatch};
-use crate::state::entry::request::EntryRequest;
-use crate::state::machine::may_grow;
-use crate::state::v2::store::Verb;
+use crate::raft::{Body, Entry, WriteBatch};
 use crate::storage::wal::{self, SnapshotMark, Wal, WalEvent};
 use full_peers::FullPeers;
 
@@ -356,7 +354,7 @@ impl DurableLog {
     ) -> Result<bool, RequestFailure> {
         let is_full = self.must_shrink(cx) && !planted!(ForwardWhileFull);
         let is_cluster_full = self.full_peers.are_needed(cx, is_full);
-        if !((is_full || is_cluster_full) && grows_store(data)) {
+        if !((is_full || is_cluster_full) && WriteKind::of_request(data) == WriteKind::Growing) {
             return self.may_propose(cx, data.len(), fx);
         }
         // Each member resigns once, or leadership would circle among full disks.
@@ -410,24 +408,6 @@ impl DurableLog {
     /// Records that the verdict has acted on that.
     pub(crate) const fn record_handover(&mut self) {
         self.wants_handover = false;
-    }
-}
-
-/// Whether an entry has a request that [grows the store](grows_store).
-pub(crate) fn is_growing_entry(entry: &Entry) -> bool {
-    entry.kind == EntryKind::Normal && grows_store(&entry.data)
-}
-
-/// Whether a request writes a client's key, or grants a lease.
-pub(crate) fn grows_store(data: &Bytes) -> bool {
-    match EntryRequest::decode(data) {
-        Ok(EntryRequest::V2(command)) => {
-            matches!(command.verb, Verb::Put | Verb::Post)
-                && command.path.starts_with("/1")
-                && command.refresh != Some(true)
-        }
-        Ok(EntryRequest::V3(request)) => request.proposal.as_ref().is_some_and(may_grow),
-        Err(_) => false,
     }
 }
 

@@ -12,13 +12,13 @@ use serde::{Deserialize, Serialize};
 use super::Snapshots;
 use crate::base::thresholds::Threshold;
 use crate::node::replica::context::Context;
-use crate::node::replica::disk::durable_log::is_growing_entry;
+use crate::node::replica::disk::write_kind::is_growing_entry;
 use crate::raft::{Body, Raft};
 
 /// Writes wait once the backlog takes the memory divided by this.
 const MEMORY_DIVISOR: u64 = 8;
 
-/// What waits for the next checkpoint. Entries that do not grow the store are exempt.
+/// What waits for the next checkpoint. Only an entry that grows the store begins a wait.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Backpressure {
     None,

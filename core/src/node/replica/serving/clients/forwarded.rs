@@ -5,14 +5,13 @@
 
 use alloc::collections::VecDeque;
 use alloc::vec::Vec;
-use core::mem;
 
 use serde::{Deserialize, Serialize};
 
 use crate::base::time::Instant;
 use crate::node::replica::context::Context;
-use crate::node::replica::disk::durable_log::is_growing_entry;
 use crate::node::replica::disk::snapshots::Backpressure;
+use crate::node::replica::disk::write_kind::{WriteKind, is_growing_entry};
 use crate::raft::{Body, Message};
 use crate::state::entry::redactor::Redactor;
 
@@ -26,6 +25,7 @@ pub(crate) struct HeldProposals {
 struct HeldProposal {
     message: Message,
     bytes: usize,
+    grows_store: bool,
     /// By then, the follower has failed the request.
     deadline: Instant,
 }
@@ -40,9 +40,10 @@ impl HeldProposals {
     ) -> Option<Message> {
         let Body::Propose { entries } = &message.body else { return Some(message) };
         // A later write must not overtake the held ones, which only the next wake releases.
-        let awaits_checkpoint = (backpressure >= Backpressure::Writes || !self.held.is_empty())
+        let is_holding = !self.held.is_empty();
+        let awaits_checkpoint = (backpressure >= Backpressure::Writes || is_holding)
             && cx.raft.leads()
-            && entries.iter().any(is_growing_entry);
+            && entries.iter().any(|entry| WriteKind::of_entry(entry).must_wait(is_holding));
         if !(awaits_checkpoint || cx.raft.is_transferring()) || message.term > cx.raft.term() {
             return Some(message);
         }
@@ -53,6 +54,7 @@ impl HeldProposals {
         let bytes = entries.iter().map(|entry| entry.data.len()).sum();
         self.bytes += bytes;
         self.held.push_back(HeldProposal {
+            grows_store: entries.iter().any(is_growing_entry),
             message,
             bytes,
             deadline: cx.now + cx.request_timeout(),
@@ -60,7 +62,7 @@ impl HeldProposals {
         None
     }
 
-    /// Returns the proposals to append once the wait has ended. Drops them if another member leads.
+    /// Returns the proposals whose wait has ended, in order. Drops them if another member leads.
     pub(crate) fn release(&mut self, cx: &Context, backpressure: Backpressure) -> Vec<Message> {
         // A checkpoint can take any time, and a late write could overwrite its client's next one.
         while let Some(expired) = self.held.pop_front_if(|held| held.deadline <= cx.now) {
@@ -68,10 +70,16 @@ impl HeldProposals {
         }
         if !cx.raft.leads() {
             *self = Self::default();
-        } else if backpressure == Backpressure::None && !cx.raft.is_transferring() {
-            return mem::take(self).held.into_iter().map(|held| held.message).collect();
         }
-        Vec::new()
+        let is_due = |held: &mut HeldProposal| {
+            !cx.raft.is_transferring() && (backpressure == Backpressure::None || !held.grows_store)
+        };
+        let mut released = Vec::new();
+        while let Some(held) = self.held.pop_front_if(is_due) {
+            self.bytes -= held.bytes;
+            released.push(held.message);
+        }
+        released
     }
 
     pub(crate) fn redact(&mut self, redactor: &Redactor) {

@@ -20,8 +20,9 @@ use crate::interface::{MembershipConfirmation, RequestFailure, Response};
 use crate::internal::Effects;
 use crate::node::replica::context::Context;
 use crate::node::replica::context::attempt::Attempt;
-use crate::node::replica::disk::durable_log::{DurableLog, grows_store};
+use crate::node::replica::disk::durable_log::DurableLog;
 use crate::node::replica::disk::snapshots::Backpressure;
+use crate::node::replica::disk::write_kind::WriteKind;
 use crate::raft::{EntryKind, ProposeResult};
 use crate::state::cluster::record::MEMBERS_DIR;
 use crate::state::entry::redactor::Redactor;
@@ -74,8 +75,8 @@ struct PendingRequest {
     is_barrier: bool,
     /// Whether the client has given up, and only the driver waits for the response.
     is_abandoned: bool,
-    /// Whether the request grows the store. It is decoded for that only under backpressure, and once.
-    grows: Option<bool>,
+    /// The request is decoded for this only under backpressure, and once.
+    kind: Option<WriteKind>,
     /// Bytes of existing values that the request writes again without carrying them.
     reused_bytes: u64,
 }
@@ -99,7 +100,7 @@ impl PendingRequests {
             proposed: None,
             is_barrier: false,
             is_abandoned: false,
-            grows: None,
+            kind: None,
             reused_bytes,
         };
         self.insert(id, request, draft, cx.now + cx.request_timeout());
@@ -116,7 +117,7 @@ impl PendingRequests {
             proposed: None,
             is_barrier: true,
             is_abandoned: false,
-            grows: None,
+            kind: None,
             reused_bytes: 0,
         };
         let deadline = cx.now + BARRIER_TIMEOUT + cx.config.peer_slack();
@@ -161,6 +162,7 @@ impl PendingRequests {
         // A full disk refuses the same writes at once, and says why.
         let delays_growth = backpressure >= Backpressure::Writes && !log.must_shrink(cx);
         let mut delayed = 0;
+        let mut is_write_waiting = false;
         while let Some(&(id, ref draft)) = self.unproposed.get(delayed) {
             if let Some(request) = self.by_id.get(&id).filter(|request| request.is_abandoned) {
                 cx.fail(request.client, RequestFailure::TimedOut);
@@ -169,8 +171,11 @@ impl PendingRequests {
             }
             let awaits_checkpoint = delays_growth
                 && self.by_id.get_mut(&id).is_some_and(|request| {
-                    *request.grows.get_or_insert_with(|| grows_store(&draft.data))
+                    let kind =
+                        request.kind.get_or_insert_with(|| WriteKind::of_request(&draft.data));
+                    kind.must_wait(is_write_waiting)
                 });
+            is_write_waiting |= awaits_checkpoint;
             if awaits_checkpoint || draft.revokes && cx.revocations_wait_until().is_some() {
                 delayed += 1;
                 continue;

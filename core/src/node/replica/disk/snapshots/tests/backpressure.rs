@@ -34,9 +34,17 @@ fn put(len: usize) -> Proposal {
     })
 }
 
+fn delete() -> Proposal {
+    Proposal::DeleteRange(DeleteRangeRequest { key: "k".into(), ..DeleteRangeRequest::default() })
+}
+
 fn put_entry(term: u64, index: u64) -> Entry {
+    entry_with(put(VALUE_BYTES), term, index)
+}
+
+fn entry_with(proposal: Proposal, term: u64, index: u64) -> Entry {
     let header = Some(RequestHeader { id: 1, ..RequestHeader::default() });
-    let request = RaftRequest { id: 0, proposal: Some(put(VALUE_BYTES)), header };
+    let request = RaftRequest { id: 0, proposal: Some(proposal), header };
     Entry { term, index, kind: EntryKind::Normal, data: request.encode_to_vec().into() }
 }
 
@@ -54,16 +62,52 @@ fn applied_puts(member: &Member) -> i64 {
 }
 
 #[test]
-fn only_writes_that_grow_the_store_wait_for_the_checkpoint() {
+fn puts_wait_for_the_checkpoint_but_reads_do_not() {
     let mut member = leader();
     for number in 0..PUTS {
         assert_eq!(is_served_at_once(&mut member, write(put(VALUE_BYTES))), number < ADMITTED_PUTS);
     }
-    let delete = DeleteRangeRequest { key: "absent".into(), ..DeleteRangeRequest::default() };
-    assert!(is_served_at_once(&mut member, write(Proposal::DeleteRange(delete))));
     assert!(is_served_at_once(&mut member, NodeRequest::Latest));
     member.resume_checkpoints();
     assert_eq!(applied_puts(&member), PUTS);
+}
+
+#[test]
+fn deletion_waits_only_behind_a_waiting_put() {
+    let local = |member: &mut Member, proposal| {
+        member.submit(Request::V3(write(proposal).into()));
+    };
+    let forwarded = |member: &mut Member, proposal| {
+        member.deliver(0, Body::Propose { entries: vec![entry_with(proposal, 0, 0)] });
+    };
+    for send in [local, forwarded] {
+        let mut member = leader();
+        (0..ADMITTED_PUTS).for_each(|_| send(&mut member, put(VALUE_BYTES)));
+        let revision = member.view.keys.revision();
+        send(&mut member, delete());
+        assert_eq!(member.view.keys.revision(), revision + 1);
+
+        // A deletion takes a revision only if it finds the key.
+        send(&mut member, put(VALUE_BYTES));
+        send(&mut member, delete());
+        assert_eq!(member.view.keys.revision(), revision + 1);
+        member.resume_checkpoints();
+        assert_eq!(member.view.keys.revision(), revision + 3);
+    }
+}
+
+#[test]
+fn forwarded_deletion_proceeds_once_the_earlier_puts_have_timed_out() {
+    let mut member = leader();
+    for _ in 0..PUTS {
+        member.deliver(0, Body::Propose { entries: vec![put_entry(0, 0)] });
+    }
+    let revision = member.view.keys.revision();
+    member.pass(SECOND * 4);
+    member.deliver(0, Body::Propose { entries: vec![entry_with(delete(), 0, 0)] });
+    assert_eq!(member.view.keys.revision(), revision);
+    member.pass(SECOND * 4);
+    assert_eq!(member.view.keys.revision(), revision + 1);
 }
 
 #[test]
