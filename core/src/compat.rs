@@ -704,6 +704,7 @@ pub mod interface {
 }
 pub mod internal {
     pub use crate::api::discovery_service::public_url::service_config_for;
+    pub use crate::api::budget::windows::WindowPermit;
     pub use crate::api::health::verdict::serving_status;
     pub use crate::api::not_serving::{is_unapplied_reply, not_serving_cause};
     pub use crate::api::v3::unapplied::{is_unapplied_call, mark_unapplied};

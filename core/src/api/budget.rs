@@ -14,6 +14,7 @@
 //! Responses never wait for memory. Each holds one chunk, and chunks shrink as responses hold more.
 
 mod waiters;
+pub(crate) mod windows;
 
 use alloc::format;
 use alloc::sync::Arc;
@@ -68,6 +69,8 @@ struct Pools {
     responses: AtomicUsize,
     pinned: AtomicUsize,
     waiters: Waiters,
+    /// The number of connections that keep a large flow-control window.
+    kept_windows: AtomicUsize,
     /// The part of `all` that is the overhead of connections.
     connections: AtomicUsize,
     /// The bytes that connections may borrow from the store.
@@ -175,6 +178,7 @@ impl Budget {
             responses: AtomicUsize::new(0),
             pinned: AtomicUsize::new(0),
             waiters: Waiters::default(),
+            kept_windows: AtomicUsize::new(0),
             connections: AtomicUsize::new(0),
             loan: AtomicUsize::new(0),
             last_connection: AtomicU64::new(0),

@@ -20,13 +20,6 @@ use crate::api::fair_queue::ClientKey;
 /// have to wait for a stalled client, although most of the memory is free.
 const BLOCKING_DIVISOR: usize = 8;
 
-/// The flow-control windows of all waiting requests take this fraction of the budget.
-const WINDOWS_DIVISOR: usize = 8;
-const MIN_WINDOW_BYTES: usize = 1 << 10;
-
-/// Windows may exceed their usual size while all large requests hold at most this fraction of the budget.
-const LARGE_WINDOWS_DIVISOR: usize = 16;
-
 /// Accounts with the same kind, `is_anonymous` and `is_login` compete for the same memory.
 type Class = (UsageKind, bool, bool);
 type LaneKey = (ClientKey, Class);
@@ -34,7 +27,7 @@ type LaneKey = (ClientKey, Class);
 #[derive(Debug, Default)]
 pub(super) struct Waiters {
     queue: RwLock<Queue>,
-    len: AtomicUsize,
+    pub(super) len: AtomicUsize,
     /// Whether reservations wait, and no memory was released since they were last checked.
     is_checked: AtomicBool,
 }
@@ -74,38 +67,6 @@ impl Account {
         }
         let place = Place::new(self, bytes);
         poll_fn(|cx| place.poll(cx.waker())).await
-    }
-
-    /// Returns the flow-control window for the streams of this connection, which now have `current`.
-    ///
-    /// A request that waits for memory holds one window. So the windows shrink below the `usual` size
-    /// while many wait. They shrink far at once, because each change takes a round trip.
-    #[doc(hidden)]
-    pub fn stream_window(&self, current: usize, usual: usize) -> usize {
-        if self.connection.waiting.load(Relaxed) == 0 {
-            return usual;
-        }
-        let pools = self.pools();
-        let affordable = pools.all.limit / WINDOWS_DIVISOR / pools.waiters.len.load(Relaxed).max(1);
-        let window =
-            if affordable < current { affordable / 8 } else { current.max(affordable / 2) };
-        usual.min(1 << window.max(MIN_WINDOW_BYTES).ilog2())
-    }
-
-    /// Returns a window that fits the large requests of this connection which have their memory.
-    /// Returns `None` if it has no such request, or if memory may become scarce.
-    ///
-    /// The connection's other streams get the same window, and taking it back needs a round trip.
-    /// So it is withdrawn long before requests have to wait, and few connections have it at once.
-    #[doc(hidden)]
-    pub fn large_request_window(&self) -> Option<usize> {
-        let pools = self.pools();
-        let reserved = self.connection.held[UsageKind::Bodies as usize].load(Relaxed);
-        let is_granted = reserved > 0
-            && pools.waiters.len.load(Relaxed) == 0
-            && pools.bodies.used.load(Relaxed) <= pools.all.limit / LARGE_WINDOWS_DIVISOR
-            && self.connection.budget.used() <= pools.all.limit / 2;
-        is_granted.then(|| reserved.next_power_of_two())
     }
 
     fn lane_key(&self) -> LaneKey {

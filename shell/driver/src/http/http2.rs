@@ -28,7 +28,7 @@ use std::task::{Context, Poll, ready};
 use futures_util::FutureExt as _;
 use h2::server::{Builder, Connection};
 use quorate_core::api::budget::{Account, Reservation};
-use quorate_core::internal::Handshake;
+use quorate_core::internal::{Handshake, WindowPermit};
 use tracing::debug;
 
 use super::{BodyError, ConnectionState, PortLimits, Server, Service};
@@ -127,6 +127,7 @@ pub(super) async fn serve_http2<P: Platform, S: Service>(
             client: Arc::new((Arc::clone(&server), caller, state)),
             meter,
             window: usual_window(&admission.limits),
+            window_permit: None,
             liveness: Liveness::new(admission.limits, platform.mono()),
             timer: DeadlineTimer::new(),
             partial_head: account.charge(0),
@@ -191,6 +192,7 @@ struct Http2Connection<P: Platform, S> {
     meter: Meter,
     /// The flow-control window of each stream.
     window: usize,
+    window_permit: Option<WindowPermit>,
     liveness: Liveness,
     timer: DeadlineTimer<P>,
     account: Account,
@@ -257,10 +259,15 @@ impl<P: Platform, S: Service> Http2Connection<P, S> {
 
     fn adjust_window(&mut self, cx: &Context<'_>) {
         let usual = usual_window(&self.client.0.admission.limits);
+        let permit = self.window_permit.take();
+        if self.window > usual {
+            self.window_permit = WindowPermit::renew(permit, &self.account);
+        }
         let window = match self.account.large_request_window() {
             Some(large) if self.open_streams() <= MAX_LARGE_WINDOWS => {
                 large.max(self.window).clamp(usual, MAX_STREAM_WINDOW)
             }
+            _ if self.window_permit.is_some() => self.window,
             _ => self.account.stream_window(self.window.min(usual), usual),
         };
         // h2 refuses a change until the client has acknowledged the last, which wakes this task.

@@ -186,8 +186,8 @@ async fn windows_for_large_puts(idle_streams: usize) -> [usize; 2] {
 }
 
 #[tokio::test(start_paused = true)]
-async fn large_request_gets_a_window_of_its_size_until_it_completes() {
-    assert_eq!(windows_for_large_puts(15).await, [2, 2]);
+async fn large_request_gets_a_window_of_its_size_which_the_connection_keeps() {
+    assert_eq!(windows_for_large_puts(15).await, [2, 1]);
 }
 
 #[tokio::test(start_paused = true)]
