@@ -130,6 +130,11 @@ fn data_of_0_8_0_opens() {
     assert_opens("0.8.0");
 }
 
+#[test]
+fn data_of_0_9_0_opens() {
+    assert_opens("0.9.0");
+}
+
 fn assert_opens(release: &str) {
     let mut restarted = Cluster::new(1);
     let files = restarted.dir().to_owned();
