@@ -233,3 +233,16 @@ fn explain_lists_default_settings_only_on_request() {
     assert!(explain(&["-all-settings"]).contains("(default)"));
     assert!(explain(&["-json"]).contains(r#""origin": "default""#));
 }
+
+#[test]
+fn explain_uses_the_flags_that_a_waiting_founder_remembers() {
+    let mut cluster = Cluster::new(2);
+    cluster.start(0);
+    cluster.await_log(0, "waiting to form the cluster: ");
+    cluster.kill(0);
+    let before = dir_contents(&cluster.data_dir(0));
+    let report = run_explain(&cluster.command(0)).expect("explain prints a report");
+    assert_eq!(report["decision"], "wait", "{report:#}");
+    assert_eq!(report["peers"][0]["url"], cluster.peer_url(1), "{report:#}");
+    assert_eq!(dir_contents(&cluster.data_dir(0)), before);
+}
