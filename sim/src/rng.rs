@@ -69,6 +69,10 @@ pub enum RngStream {
     Bootstrap = 12,
     /// The shape of its deployment. An option is the seed.
     Shape = 13,
+    /// The options for its surroundings: other users, operators and clients.
+    SurroundingOptions = 1021,
+    /// The choices of those.
+    Surroundings = 1022,
     /// The options of corruption checks.
     Corruption = 16,
     /// The options for users, quotas, automatic compaction, elections, and members that differ.

@@ -3,6 +3,7 @@
 use sim::options::Options;
 use sim::report::Report;
 use sim::report::branches::{BOOTSTRAP_ONLY, Branch};
+use sim::report::stats::{GUIDE_PREFIX, Stats};
 use sim::runner::shrink::shrink;
 use sim::runner::{FailedRun, run_checked};
 use sim::scenario::Scenario;
@@ -19,6 +20,11 @@ fn deployments_reach_their_outcomes_and_cover_discovery() {
     for branch in Branch::ALL.iter().filter(|branch| branch.exemption() == Some(BOOTSTRAP_ONLY)) {
         let runs = reports.iter().filter(|report| report.stats.branches.get(*branch) > 0).count();
         assert!(runs as u64 >= RUNS / 100, "only {runs} runs take {branch:?}");
+    }
+    let mut runs_with = Stats::default();
+    reports.iter().for_each(|report| runs_with.add(&report.stats.seen()));
+    for (name, runs) in runs_with.values().filter(|(name, _)| name.starts_with(GUIDE_PREFIX)) {
+        assert!(runs >= RUNS / 100, "only {runs} runs count {name}");
     }
 }
 

@@ -9,7 +9,9 @@ use sim::report::Report;
 use sim::report::branches::Branch;
 use sim::report::excuses::Excuse;
 use sim::report::paths::{MIN_PERCENT, RARE_PATHS, WORLD_PATHS};
-use sim::report::stats::{MIGRATION_COUNTERS, Stats, WORLD_COUNTERS, are_stats_requested};
+use sim::report::stats::{
+    GUIDE_PREFIX, MIGRATION_COUNTERS, Stats, WORLD_COUNTERS, are_stats_requested,
+};
 use sim::runner::{FailedRun, run_checked};
 use sim::scenario::Scenario;
 use sim::worlds::WorldKind;
@@ -58,7 +60,10 @@ fn swarm_finds_no_violation_and_covers_all_counters() {
     too_frequent.retain(|excuse, runs| *runs > percent(excuse.ceiling()));
     let mut too_rare = Vec::new();
     for (at, (name, _)) in Stats::default().values().enumerate() {
-        if MIGRATION_COUNTERS.contains(&name) || WORLD_COUNTERS.contains(&name) {
+        if MIGRATION_COUNTERS.contains(&name)
+            || WORLD_COUNTERS.contains(&name)
+            || name.starts_with(GUIDE_PREFIX)
+        {
             continue;
         }
         let seen = runs_with(&|s| s.values().nth(at).is_some_and(|v| v.1 > 0));

@@ -7,7 +7,7 @@ use std::thread;
 
 use sim::report::Report;
 use sim::report::paths::{MIN_PERCENT, WORLD_PATHS};
-use sim::report::stats::{MIGRATION_COUNTERS, Stats, are_stats_requested};
+use sim::report::stats::{GUIDE_PREFIX, MIGRATION_COUNTERS, Stats, are_stats_requested};
 use sim::runner::FailedRun;
 use sim::scenario::Scenario;
 use sim::worlds::WorldKind;
@@ -119,7 +119,7 @@ fn swarm_passes_is_deterministic_and_covers_counters() {
             println!("{name} in {seen} runs");
         }
         let is_rare = RARE_COUNTERS.contains(&name) || MIGRATION_COUNTERS.contains(&name);
-        let min = if is_rare { 0 } else { percent(2) };
+        let min = if is_rare || name.starts_with(GUIDE_PREFIX) { 0 } else { percent(2) };
         too_rare.extend((seen < min).then_some((name, seen)));
     }
     assert!(too_rare.is_empty(), "these happened in too few runs: {too_rare:?}");

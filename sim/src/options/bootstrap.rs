@@ -7,6 +7,22 @@ use crate::rng::{RngStream, SimRng};
 impl Options {
     /// Draws the options of a bootstrap run. A quarter of the runs have no faults.
     pub fn draw_bootstrap(seed: u64) -> Self {
+        let mut options = Self::draw_deployment(seed);
+        let rng = &mut SimRng::new(seed, RngStream::SurroundingOptions);
+
+        // The discovery service.
+
+        // The operators.
+
+        // The clients of proxies.
+
+        // The start scripts.
+
+        options.normalized()
+    }
+
+    /// Draws the options of a bootstrap run whose operator is alone, and does one thing at a time.
+    fn draw_deployment(seed: u64) -> Self {
         let rng = &mut SimRng::new(seed, RngStream::Bootstrap);
         let source = rng.below(8);
         let mut options = Self {

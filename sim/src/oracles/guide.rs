@@ -69,6 +69,8 @@ pub(crate) struct Guide {
     /// Known once the founders are.
     cluster_id: Option<u64>,
     added_ids: BTreeSet<u64>,
+    /// The v2 writes of all clients.
+    pub(crate) writes: Writes,
 }
 
 impl Guide {
@@ -80,6 +82,7 @@ impl Guide {
             observed: vec![Observed::default(); hosts],
             cluster_id: None,
             added_ids: BTreeSet::new(),
+            writes: Writes::default(),
         }
     }
 

@@ -490,6 +490,9 @@ counters! {
     alarms_raised,
 }
 
+/// The prefix of the counters that only bootstrap runs increase.
+pub const GUIDE_PREFIX: &str = "guide_";
+
 /// The counters that only the `migration` world increases.
 pub const MIGRATION_COUNTERS: &[&str] = &[
     "quorate_joined",

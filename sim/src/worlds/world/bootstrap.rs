@@ -19,7 +19,7 @@ use super::sleep::Sleep;
 use super::{MS, World, WorldState};
 use crate::environment::discovery::Discovery;
 use crate::environment::disk::FileSystem;
-use crate::oracles::guide::{Guide, NAME, Outcome, TokenState, Writes};
+use crate::oracles::guide::{Guide, NAME, Outcome, TokenState};
 use crate::report::Violation;
 use crate::report::record::Traced;
 use crate::rng::{RngStream, SimRng};
@@ -35,12 +35,12 @@ const LAST_FOUNDER_DELAY: u64 = 700 * MS;
 
 type Verdict<T = ()> = Result<T, Violation>;
 
+#[derive(Clone)]
 struct Operator {
     world: World,
     platform: SimPlatform,
     deployment: Arc<Deployment>,
     rng: SimRng,
-    writes: Writes,
     /// Whether the members are still the founders.
     has_founders: bool,
 }
@@ -54,14 +54,7 @@ impl World {
         self.begin_discovery(&platform, &deployment);
         let rng = SimRng::new(self.lock().scenario.seed, RngStream::Routines);
         let (world, spawner) = (self.clone(), platform.spawner.clone());
-        let mut operator = Operator {
-            world,
-            platform,
-            deployment,
-            rng,
-            writes: Writes::default(),
-            has_founders: true,
-        };
+        let mut operator = Operator { world, platform, deployment, rng, has_founders: true };
         drop(spawner.spawn(async move {
             let verdict = operator.run().await;
             let state = &mut *operator.world.lock();
@@ -179,6 +172,11 @@ impl Operator {
             self.await_outcomes().await?;
         }
         Ok(())
+    }
+
+    /// Returns another person or client, who acts at the same time and makes its own choices.
+    fn fork(&mut self) -> Self {
+        Self { rng: SimRng::new(self.rng.next_u64(), RngStream::Surroundings), ..self.clone() }
     }
 
     fn has_faults(&self) -> bool {

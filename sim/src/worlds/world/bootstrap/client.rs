@@ -22,7 +22,7 @@ use crate::scenario::deployment::Spare;
 
 const TIMEOUT: Duration = Duration::from_secs(10);
 /// Among faults, a write must not hold up the run.
-const BRIEF_TIMEOUT: Duration = Duration::from_millis(300);
+pub(super) const BRIEF_TIMEOUT: Duration = Duration::from_millis(300);
 const REQUEST_INTERVAL: u64 = 100 * MS;
 
 /// The status and the body of a response; `None` if there is none.
@@ -41,8 +41,9 @@ impl Operator {
         }
         // This is a proxy, if there is one.
         let host = *servers.last().expect("a cluster has a member");
+        let writes = self.guide(|guide| guide.writes.clone());
         let listing = self.request(host, "GET /v2/keys/log?quorum=true", "", &[200]).await?;
-        self.writes.check(&listing).map_err(at(host))?;
+        writes.check(&listing).map_err(at(host))?;
         let deadline = self.deadline();
         loop {
             match with_timeout(&self.platform, TIMEOUT, self.v3_cluster_id(host)).await.flatten() {
@@ -84,13 +85,13 @@ impl Operator {
     }
 
     async fn try_write(&mut self, host: usize, timeout: Duration) -> Response {
-        let number = self.writes.next_number();
+        let number = self.guide(|guide| guide.writes.next_number());
         let form = format!("value={number}");
         let (query, body) = self.rng.pick(&[("", &*form), (&*form, "")]);
         let line = format!("POST /v2/keys/log?{query}");
         let response = self.send(host, &line, body, timeout).await;
         if let Some((201, _)) = response {
-            self.writes.acknowledged.insert(number);
+            self.guide(|guide| guide.writes.acknowledged.insert(number));
             self.world.lock().stats.acknowledged += 1;
         }
         response
@@ -126,7 +127,14 @@ impl Operator {
         Ok(())
     }
 
-    async fn send(&self, host: usize, line: &str, body: &str, timeout: Duration) -> Response {
+    /// Sends `METHOD PATH` once.
+    pub(super) async fn send(
+        &self,
+        host: usize,
+        line: &str,
+        body: &str,
+        timeout: Duration,
+    ) -> Response {
         let (method, path) = line.split_once(' ').expect("a method and a path");
         let to = self.endpoint(host);
         let format = if body.starts_with('{') { "json" } else { "x-www-form-urlencoded" };
