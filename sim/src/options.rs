@@ -73,6 +73,8 @@ options! {
     safety_ms,
     /// How long a healthy quorum may take to elect, commit and catch up.
     liveness_ms,
+    /// The events after which a run of `world` counts as a livelock; 0 for the limit of long runs.
+    max_events,
     /// The members' heartbeat interval.
     heartbeat_ms,
     /// The members' election timeout.

@@ -51,3 +51,10 @@ fn failing_run_names_its_command_and_shrinks_to_one_member() {
     let shrunk = shrink(&scenario, &run, 200, &mut |_| {}).expect("it fails").scenario;
     assert_eq!((shrunk.options.members, shrunk.options.first_routine), (1, 0));
 }
+
+#[test]
+fn run_with_too_many_events_gets_a_verdict() {
+    let scenario = Scenario::with(0, Options { max_events: 100, ..WORLD.options(0) });
+    let (_, violation) = WORLD.run(&scenario, false).violation.expect("it fails");
+    assert_eq!(violation.oracle, "progress");
+}

@@ -49,6 +49,8 @@ impl Options {
             disk_sync_us: [100, 1000, 8000][rng.index(3)],
             // Less than the timeout of a watch at a discovery service, which would hide a missed event.
             liveness_ms: 15_000,
+            // A hundred times as many as an average run has, but only a few seconds of CPU time.
+            max_events: 300_000,
             ..Self::default()
         };
         if rng.below(4) > 0 {

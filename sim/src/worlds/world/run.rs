@@ -26,7 +26,7 @@ use crate::worlds::hosts::{ChangeResult, Injector};
 /// The timeout of a membership change request.
 const CHANGE_TIMEOUT: u64 = 10_000 * MS;
 
-/// Far more events than any run needs. More indicate a livelock: tasks that keep waking each other.
+/// Far more events than a long run needs. More indicate a livelock: tasks that keep waking each other.
 const MAX_EVENTS: u64 = 20_000_000;
 
 /// Runs a scenario, and records it if `record`. Each run has its own thread, because the order of
@@ -202,7 +202,11 @@ impl World {
 
 impl WorldState {
     fn is_done(&mut self) -> bool {
-        if self.stats.events > MAX_EVENTS {
+        let limit = match self.options().max_events {
+            0 => MAX_EVENTS,
+            limit => limit,
+        };
+        if self.stats.events > limit {
             let detail = "too many events: the run does not end".to_owned();
             self.fail(Violation::liveness("progress", detail));
         }

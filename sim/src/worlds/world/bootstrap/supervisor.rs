@@ -187,6 +187,8 @@ impl WorldState {
     fn on_supervised_input(&mut self, process: Process, input: &Input) {
         let host = process.host;
         self.record_input(host, input);
+        // A call that fails before it reaches the network schedules no event, and may be retried for ever.
+        self.stats.events += u64::from(matches!(input, Input::Http { .. }));
         self.host_states[host].boot.on_input(input, &mut self.stats.branches);
         fire_triggers(self, host, || HostEvent::of_input(input));
         if let (Input::Disk(done), Some(running)) = (input, self.running(process)) {
