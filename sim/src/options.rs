@@ -454,8 +454,11 @@ options! {
     discovery_v3,
     /// Calls after which an auth token of a v3 service expires; 0 if it needs no login.
     discovery_login_calls,
-    /// Whether the service is a Quorate cluster, instead of a model.
+    /// Whether the service is a Quorate cluster, instead of a model: 1 if members call it directly, 2 if
+    /// it has other users, and a front end that injects faults.
     real_service,
+    /// The most calls that get a transient error of the discovery protocol, even after the other faults.
+    discovery_errors,
     /// Whether one process too many uses the token: 1 if it falls back to a proxy, 2 if it exits.
     extra,
     /// Whether there is a proxy: 1 for `-proxy on`, 2 for `-proxy readonly`.

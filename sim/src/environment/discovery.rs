@@ -4,6 +4,7 @@
 //! The service works correctly unless a [`DiscoveryFault`] is set. It has no clock: a long poll
 //! completes when a later call registers a member.
 
+pub mod errors;
 mod reply;
 mod v3;
 
@@ -108,7 +109,7 @@ impl Discovery {
         if let Some(call) = GrpcCall::from_call(call) {
             return self.serve_v3(&call);
         }
-        if self.fault == Some(DiscoveryFault::Unavailable) {
+        if self.is_down() {
             return Handled::Ready(reply::unavailable(), 0);
         }
         let (path, query) = split_url(&call.url);
@@ -133,7 +134,13 @@ impl Discovery {
         self.reply_with(response)
     }
 
-    fn reply_with(&self, response: CallResponse) -> Handled {
+    /// Whether all calls fail without an effect.
+    pub const fn is_down(&self) -> bool {
+        matches!(self.fault, Some(DiscoveryFault::Unavailable | DiscoveryFault::Restarts))
+    }
+
+    /// Delays or loses a response, as the current fault says.
+    pub fn reply_with(&self, response: CallResponse) -> Handled {
         match self.fault {
             Some(DiscoveryFault::LosesAnswers) => Handled::Lost,
             Some(DiscoveryFault::Slow(ms)) => Handled::Ready(response, ms),
@@ -226,7 +233,7 @@ impl Discovery {
 }
 
 /// The path and the query of a URL.
-fn split_url(url: &str) -> (&str, &str) {
+pub(crate) fn split_url(url: &str) -> (&str, &str) {
     let rest = url.split_once("://").map_or(url, |(_, rest)| rest);
     let path = rest.find('/').map_or("/", |at| &rest[at..]);
     path.split_once('?').unwrap_or((path, ""))

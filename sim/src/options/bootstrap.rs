@@ -11,6 +11,11 @@ impl Options {
         let rng = &mut SimRng::new(seed, RngStream::SurroundingOptions);
 
         // The discovery service.
+        if rng.coin() && options.real_service == 0 {
+            options.real_service = 2;
+        }
+        // The backoff after a third error could outlast a step of a run without faults.
+        options.discovery_errors = rng.below(3);
 
         // The operators.
 
@@ -83,7 +88,10 @@ impl Options {
         } else {
             (self.discovery_v3, self.real_service, self.extra) = (0, 0, 0);
         }
-        if self.discovery_v3 == 0 || self.real_service > 0 {
+        if self.discovery == 0 || self.real_service == 1 {
+            self.discovery_errors = 0;
+        }
+        if self.discovery_v3 == 0 || self.real_service == 1 {
             self.discovery_login_calls = 0;
         }
         if self.last_founder > 1

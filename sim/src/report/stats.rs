@@ -107,6 +107,16 @@ counters! {
     slow,
     /// Calls of members to other servers that failed.
     http_failed,
+    /// Calls that a front end passed to a real discovery service.
+    guide_forwarded,
+    /// Transient errors of the discovery protocol.
+    guide_errors,
+    /// Permanent errors of that protocol.
+    guide_denials,
+    /// Writes of other users of a discovery service, beside the founders' registrations.
+    guide_other_writes,
+    /// Compactions by those users.
+    guide_compactions,
     /// Partitions into halves.
     partitions,
     /// Directions of links cut.

@@ -15,7 +15,7 @@ use crate::rng::{RngStream, SimRng};
 
 const TOKEN: &str = "6c007a14875d53d9bf0ef5a6fc0257c817f0fb83";
 
-/// The names and ports at which the model of a discovery service responds.
+/// The names and ports at which the front end of a discovery service responds.
 pub(crate) const SERVICE_PORTS: [(&str, u16); 3] =
     [("myetcd.local", 2379), ("discovery.etcd.io", 443), ("proxy.example.com", 3128)];
 
@@ -103,9 +103,9 @@ impl Deployment {
         if options.discovery == 0 {
             return if options.srv > 0 { Source::Srv } else { Source::List };
         }
-        let is_model = options.real_service == 0;
+        let has_front_end = options.real_service != 1;
         let real = &self.machines[self.host(Spare::Service)].client_url;
-        let own = if is_model { "http://myetcd.local:2379" } else { real };
+        let own = if has_front_end { "http://myetcd.local:2379" } else { real };
         if options.discovery_v3 > 0 {
             return Source::V3 {
                 endpoints: format!("{}{own}", shape.pick(&["", "gone.local:2379,"])),
@@ -117,7 +117,7 @@ impl Deployment {
             ("http://discovery.internal", "", true),
         ];
         let (origin, directory, is_behind_proxy) =
-            if is_model { shape.pick(&services) } else { services[0] };
+            if has_front_end { shape.pick(&services) } else { services[0] };
         Source::V2 {
             origin: origin.to_owned(),
             path: format!("{directory}/{TOKEN}"),

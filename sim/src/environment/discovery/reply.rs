@@ -12,7 +12,7 @@ fn json_response(status: u16, index: u64, body: &Value) -> CallResponse {
     CallResponse { status, headers, body: Bytes::from(format!("{body}\n")) }
 }
 
-fn text_response(status: u16, text: &'static str) -> CallResponse {
+pub(super) fn text_response(status: u16, text: &'static str) -> CallResponse {
     CallResponse { status, headers: Vec::new(), body: Bytes::from_static(text.as_bytes()) }
 }
 
@@ -24,7 +24,13 @@ pub(super) fn method_not_allowed() -> CallResponse {
     text_response(405, "Method Not Allowed\n")
 }
 
-fn error(status: u16, code: u16, message: &str, cause: &str, index: u64) -> CallResponse {
+pub(super) fn error(
+    status: u16,
+    code: u16,
+    message: &str,
+    cause: &str,
+    index: u64,
+) -> CallResponse {
     let body = json!({ "errorCode": code, "message": message, "cause": cause, "index": index });
     json_response(status, index, &body)
 }

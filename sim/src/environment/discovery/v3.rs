@@ -18,11 +18,11 @@ const INVALID_ARGUMENT: u32 = 3;
 const UNAVAILABLE: u32 = 14;
 const UNAUTHENTICATED: u32 = 16;
 
-fn ok(message: &impl Message) -> CallResponse {
+pub(super) fn ok(message: &impl Message) -> CallResponse {
     encode_result(Ok(message.encode_to_vec().into()))
 }
 
-fn error(code: u32, text: &str) -> CallResponse {
+pub(super) fn error(code: u32, text: &str) -> CallResponse {
     encode_result(Err(GrpcFailure::new(code, format!("etcdserver: {text}"))))
 }
 

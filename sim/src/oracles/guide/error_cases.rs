@@ -1,7 +1,10 @@
 //! The error cases of the guide and of the manual: wrong flags beside a running cluster, and their
 //! messages.
 
+use quorate_core::base::http::CallResponse;
+
 use super::{Guide, OTHER_URLS, Outcome, ids};
+use crate::environment::discovery::errors;
 use crate::scenario::deployment::{Flags, Machine, Source, Spare};
 
 /// The guide's table of the flags of etcd 0.4, and their successors.
@@ -17,6 +20,8 @@ pub(crate) struct ErrorCase {
     pub(crate) flags: Flags,
     /// What the discovery service holds, if that is the cause.
     pub(crate) token: Option<TokenState>,
+    /// The response of that service to all calls, if that is the cause.
+    pub(crate) denial: Option<CallResponse>,
     pub(crate) outcome: Outcome,
 }
 
@@ -28,7 +33,12 @@ pub(crate) struct TokenState {
 }
 
 fn case(flags: Flags, status: u8, message: impl Into<String>) -> ErrorCase {
-    ErrorCase { flags, token: None, outcome: Outcome::Refused(status, message.into()) }
+    ErrorCase {
+        flags,
+        token: None,
+        denial: None,
+        outcome: Outcome::Refused(status, message.into()),
+    }
 }
 
 impl Guide {
@@ -37,7 +47,7 @@ impl Guide {
         let host = self.deployment.host(Spare::Stranger);
         match self.deployment.source {
             Source::Srv => self.srv_cases(host),
-            Source::V2 { .. } | Source::V3 { .. } if self.deployment.options.real_service == 0 => {
+            Source::V2 { .. } | Source::V3 { .. } if self.deployment.options.real_service != 1 => {
                 self.discovery_cases(host)
             }
             _ => self.list_cases(host),
@@ -114,6 +124,11 @@ impl Guide {
         cases.extend(
             ["0", "-1", "three"].map(|size| case(Some(size), None, "discovery: size key is bad")),
         );
+        let denials = errors::permanent(flags.has("discovery-token"), flags.has("discovery-user"));
+        cases.extend(denials.into_iter().map(|(response, message)| ErrorCase {
+            denial: Some(response),
+            ..case(Some("3"), None, message)
+        }));
         cases
     }
 

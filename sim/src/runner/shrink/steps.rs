@@ -19,6 +19,7 @@ const SIMPLER_VALUES: &[(&str, &[u64])] = &[
     ("dead_addresses", &[0]),
     ("extra", &[0]),
     ("real_service", &[0]),
+    ("discovery_errors", &[0]),
     ("discovery_login_calls", &[0]),
     ("discovery_v3", &[0]),
     ("discovery", &[0]),

@@ -5,13 +5,11 @@
 
 mod client;
 mod routines;
+mod service;
 mod supervisor;
 
 use std::sync::Arc;
 
-use base64::Engine as _;
-use base64::prelude::BASE64_STANDARD;
-use serde_json::json;
 pub(super) use supervisor::Supervisor;
 
 use super::platform::SimPlatform;
@@ -23,7 +21,7 @@ use crate::oracles::guide::{Guide, NAME, Outcome, TokenState};
 use crate::report::Violation;
 use crate::report::record::Traced;
 use crate::rng::{RngStream, SimRng};
-use crate::scenario::deployment::{Deployment, Flags, Source, Spare};
+use crate::scenario::deployment::{Deployment, Flags, Spare};
 use crate::scenario::plan::Crash;
 use crate::worlds::hosts::liveness::{self, Liveness as _};
 use crate::worlds::hosts::{Hosts as _, Injector as _};
@@ -100,25 +98,6 @@ impl Operator {
         Ok(())
     }
 
-    /// Starts a cluster of one member, and creates the discovery token in it.
-    async fn start_service(&self) -> Verdict {
-        let deployment = &self.deployment;
-        let host = deployment.host(Spare::Service);
-        self.start(host, deployment.machines[host].flags.clone(), Outcome::Service);
-        self.await_outcomes().await?;
-        let (key, size) =
-            (deployment.token_path() + "/_config/size", deployment.options.members.to_string());
-        if let Source::V3 { .. } = deployment.source {
-            let [key, value] = [key, size].map(|text| BASE64_STANDARD.encode(text));
-            let put = json!({ "key": key, "value": value }).to_string();
-            self.request(host, "POST /v3/kv/put", &put, &[200]).await?;
-        } else {
-            self.request(host, &format!("PUT {key}"), &format!("value={size}"), &[201, 200])
-                .await?;
-        }
-        Ok(())
-    }
-
     /// Starts the founders, the surplus member and the proxy.
     async fn start_all(&mut self) -> Verdict {
         let deployment = Arc::clone(&self.deployment);
@@ -166,7 +145,9 @@ impl Operator {
                     service.insert(&format!("{id:x}"), value);
                 }
                 self.world.lock().discovery.model = service;
+                self.world.lock().discovery.backend = None;
             }
+            self.world.lock().discovery.denial = case.denial;
             self.wipe(host);
             self.start(host, case.flags, case.outcome);
             self.await_outcomes().await?;

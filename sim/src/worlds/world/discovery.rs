@@ -1,5 +1,7 @@
-//! Serves the model of a discovery service over HTTP or gRPC, on the clients' host, which has no faults.
-//! Failures are injected in the model, or into single calls.
+//! The front end of a discovery service. It serves HTTP or gRPC on the clients' host, passes each call
+//! to a real service or to the model, and injects faults on the way.
+
+pub(super) mod backend;
 
 use std::collections::BTreeMap;
 use std::convert::Infallible;
@@ -16,24 +18,34 @@ use hyper::{HeaderMap, Request, Response, Version};
 use quorate_core::base::http::{Call, CallResponse, Method};
 use quorate_core::base::tls::TlsRole;
 use quorate_shell::http::Io;
-use quorate_shell::{Listener as _, PendingConnection as _, Platform as _};
+use quorate_shell::{Endpoint, Listener as _, PendingConnection as _, Platform as _};
 use tokio::sync::oneshot;
 
 use super::platform::SimPlatform;
 use super::sleep::Sleep;
 use super::tcp::SimListener;
 use super::{MS, World, WorldState};
-use crate::environment::discovery::{Discovery, DiscoveryFault, Handled};
-use crate::rng::Traffic;
+use crate::environment::discovery::{Discovery, DiscoveryFault, Handled, errors};
+use crate::rng::{RngStream, SimRng, Traffic};
 use crate::scenario::deployment::{Deployment, SERVICE_PORTS};
 
 type Body = WithTrailers<Full<Bytes>, Ready<Option<Result<HeaderMap, Infallible>>>>;
 
-/// The model, and its pending long polls by their numbers.
+/// One call in this many gets a transient error, until the run has had its share.
+const ERROR_ODDS: u64 = 16;
+
+/// The state of the front end.
 #[derive(Debug, Default)]
 pub(super) struct DiscoveryService {
     pub(super) model: Discovery,
+    /// The model's pending long polls, by their numbers.
     polls: BTreeMap<u64, oneshot::Sender<CallResponse>>,
+    /// The real service, which replaces the model's keys.
+    pub(super) backend: Option<Endpoint>,
+    /// The response to all calls, in an error case.
+    pub(super) denial: Option<CallResponse>,
+    /// Draws the transient errors.
+    rng: Option<SimRng>,
 }
 
 /// An error that ends a call without a response.
@@ -64,6 +76,8 @@ impl World {
         let size = options.members.to_string();
         self.lock().discovery.model =
             Discovery::for_run(options, &deployment.token_path(), Some(&size));
+        let seed = self.lock().scenario.seed;
+        self.lock().discovery.rng = Some(SimRng::new(seed, RngStream::Surroundings));
         for (name, port) in SERVICE_PORTS {
             self.lock().ports.insert((name.to_owned(), port), host);
             self.lock().certificates.add_names(host, &[name.to_owned()], &[]);
@@ -83,8 +97,8 @@ impl<F: Future<Output = ()> + Send + 'static> hyper::rt::Executor<F> for SimPlat
 async fn serve(platform: SimPlatform, mut listener: SimListener, is_grpc: bool) {
     while let Ok(accepted) = listener.accept().await {
         let Ok((stream, _)) = accepted.establish().await else { continue };
-        let (world, executor, io) = (platform.world.clone(), platform.clone(), Io::new(stream));
-        let service = service_fn(move |request| handle(world.clone(), request));
+        let (caller, executor, io) = (platform.clone(), platform.clone(), Io::new(stream));
+        let service = service_fn(move |request| handle(caller.clone(), request));
         platform.spawn(async move {
             // The caller notices a failed connection.
             let _ = if is_grpc {
@@ -99,10 +113,27 @@ async fn serve(platform: SimPlatform, mut listener: SimListener, is_grpc: bool) 
     }
 }
 
-async fn handle(world: World, request: Request<Incoming>) -> Result<Response<Body>, Dropped> {
+async fn handle(
+    platform: SimPlatform,
+    request: Request<Incoming>,
+) -> Result<Response<Body>, Dropped> {
     let is_grpc = request.version() == Version::HTTP_2;
     let call = read_call(request, is_grpc).await.ok_or(Dropped)?;
-    let handled = world.lock().serve_discovery(&call)?;
+    let world = &platform.world;
+    world.lock().maybe_drop_call()?;
+    if let Some(error) = world.lock().refuse_call(&call) {
+        return Ok(to_response(error, is_grpc));
+    }
+    let backend = world.lock().discovery.backend.clone();
+    let handled = match backend.filter(|_| !world.lock().discovery.model.is_down()) {
+        Some(to) => {
+            let reply = backend::forward(&platform, &to, &call).await.ok_or(Dropped)?;
+            let mut state = world.lock();
+            state.stats.guide_forwarded += 1;
+            state.discovery.model.reply_with(reply)
+        }
+        None => world.lock().serve_from_model(&call),
+    };
     let reply = match handled {
         Handled::Ready(reply, late_ms) => {
             Sleep::new(world.clone(), late_ms * MS).await;
@@ -116,7 +147,8 @@ async fn handle(world: World, request: Request<Incoming>) -> Result<Response<Bod
         }
     };
     world.lock().maybe_drop_call()?;
-    Ok(to_response(reply, is_grpc))
+    let error = world.lock().draw_error(|| errors::after_effect(&call));
+    Ok(to_response(error.unwrap_or(reply), is_grpc))
 }
 
 async fn read_call(request: Request<Incoming>, is_grpc: bool) -> Option<Call> {
@@ -168,15 +200,32 @@ fn to_response(
 }
 
 impl WorldState {
-    /// Passes a call to the model, unless it is lost on its way.
-    fn serve_discovery(&mut self, call: &Call) -> Result<Handled, Dropped> {
-        self.maybe_drop_call()?;
+    /// The error that keeps a call from the service, if there is one.
+    fn refuse_call(&mut self, call: &Call) -> Option<CallResponse> {
+        let denial = self.discovery.denial.clone();
+        self.stats.guide_denials += u64::from(denial.is_some());
+        denial.or_else(|| self.draw_error(|| errors::before_effect(call)))
+    }
+
+    fn draw_error(&mut self, choices: impl FnOnce() -> Vec<CallResponse>) -> Option<CallResponse> {
+        let rng = self.discovery.rng.as_mut()?;
+        if self.stats.guide_errors >= self.scenario.options.discovery_errors
+            || rng.below(ERROR_ODDS) > 0
+        {
+            return None;
+        }
+        self.stats.guide_errors += 1;
+        let mut choices = choices();
+        Some(choices.swap_remove(rng.index(choices.len())))
+    }
+
+    fn serve_from_model(&mut self, call: &Call) -> Handled {
         let handled = self.discovery.model.serve(call);
         self.discovery.complete_polls();
         if let Some(supervisor) = &mut self.supervisor {
             supervisor.guide.on_registrations(&self.discovery.model.names());
         }
-        Ok(handled)
+        handled
     }
 
     /// Each failure costs a backoff, so only few runs would register among their faults at the full rate.
