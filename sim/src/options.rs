@@ -470,6 +470,10 @@ options! {
     first_routine,
     /// What it does next; 0 for nothing.
     second_routine,
+    /// What two operators then do at once, while a member is out: 1 remove two members, 2 replace that
+    /// member, 3 add one and remove another, 4 add and restart, 5 remove and restart, 6 remove and move
+    /// the leader; 0 for nothing.
+    overlap,
     /// Whether it also tries the error cases.
     error_cases,
 }

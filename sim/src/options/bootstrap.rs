@@ -18,6 +18,14 @@ impl Options {
         options.discovery_errors = rng.below(3);
 
         // The operators.
+        if rng.below(4) == 0 && options.safety_ms > 0 && options.members >= 3 {
+            options.overlap = rng.between(1, 6);
+            (options.first_routine, options.second_routine) = (0, 0);
+            // With one of four members out, each of two removals is safe, but not both.
+            if options.overlap == 1 && rng.below(3) > 0 {
+                options.members = 4;
+            }
+        }
 
         // The clients of proxies.
 
@@ -83,6 +91,10 @@ impl Options {
     pub(super) const fn normalize_bootstrap(&mut self) {
         // A surplus member, a proxy, a misconfigured process, a discovery service and two newcomers.
         self.spares = 6;
+        // Only the operator of a run with faults retries.
+        if self.safety_ms == 0 {
+            self.overlap = 0;
+        }
         if self.discovery > 0 {
             (self.srv, self.auto_join) = (0, 0);
         } else {

@@ -213,6 +213,10 @@ counters! {
     entries_dropped,
     /// Membership changes requested.
     changes,
+    /// Pairs of routines that overlapped while a member was out.
+    guide_overlaps,
+    /// Removals among them that were not acknowledged until that member was back.
+    guide_held_removals,
     /// Members that were added and have joined.
     joined,
     /// Starts refused because the member was not added, or no member confirmed the addition.

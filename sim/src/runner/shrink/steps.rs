@@ -11,6 +11,7 @@ const MIN_LENGTH_US: u64 = 100_000;
 /// of the plan are omitted.
 const SIMPLER_VALUES: &[(&str, &[u64])] = &[
     ("error_cases", &[0]),
+    ("overlap", &[0]),
     ("second_routine", &[0]),
     ("first_routine", &[0]),
     ("last_founder", &[0]),

@@ -4,6 +4,7 @@
 //! try the error cases. The [`Guide`] is the only oracle.
 
 mod client;
+mod overlap;
 mod routines;
 mod service;
 mod supervisor;
@@ -92,6 +93,7 @@ impl Operator {
         for routine in [options.first_routine, options.second_routine] {
             self.do_routine(routine).await?;
         }
+        self.overlap_routines().await?;
         if options.error_cases > 0 {
             self.try_error_cases().await?;
         }

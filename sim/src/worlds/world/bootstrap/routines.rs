@@ -172,11 +172,11 @@ impl Operator {
         Ok(())
     }
 
-    fn id(&self, host: usize) -> u64 {
+    pub(super) fn id(&self, host: usize) -> u64 {
         self.guide(|guide| guide.members().find(|member| member.0 == host)).expect("a member").1
     }
 
-    fn newcomer(&self) -> usize {
+    pub(super) fn newcomer(&self) -> usize {
         let first = self.deployment.host(Spare::Newcomer);
         first + usize::from(self.members().contains(&first))
     }
