@@ -463,6 +463,8 @@ options! {
     extra,
     /// Whether there is a proxy: 1 for `-proxy on`, 2 for `-proxy readonly`.
     proxy,
+    /// Whether a client keeps a proxy busy during the routines.
+    proxy_traffic,
     /// How the last founder starts: 1 late, 2 first with another token, 3 after a majority has formed.
     last_founder,
     /// What the operator does after the faults: 1 restarts all processes, 2 adds a member, 3 removes

@@ -28,6 +28,8 @@ impl Options {
         }
 
         // The clients of proxies.
+        let has_proxy = options.proxy > 0 || options.extra == 1;
+        options.proxy_traffic = u64::from(rng.coin() && has_proxy);
 
         // The start scripts.
 

@@ -79,6 +79,12 @@ counters! {
     commits,
     /// Writes that clients saw acknowledged.
     acknowledged,
+    /// Requests that a proxy served during routines.
+    guide_proxied,
+    /// Requests of that client that failed.
+    guide_unproxied,
+    /// Failures of a member that a proxy met.
+    guide_failovers,
     /// Quorum reads served.
     quorum_reads,
     /// Non-quorum v2 reads and serializable v3 reads served.

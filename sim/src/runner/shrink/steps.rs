@@ -16,6 +16,7 @@ const SIMPLER_VALUES: &[(&str, &[u64])] = &[
     ("first_routine", &[0]),
     ("last_founder", &[0]),
     ("proxy", &[0]),
+    ("proxy_traffic", &[0]),
     ("shape_seed", &[0]),
     ("dead_addresses", &[0]),
     ("extra", &[0]),

@@ -8,6 +8,7 @@ mod overlap;
 mod routines;
 mod service;
 mod supervisor;
+mod traffic;
 
 use std::sync::Arc;
 
@@ -90,6 +91,7 @@ impl Operator {
             );
         }
         self.check_cluster().await?;
+        let traffic = self.begin_traffic();
         for routine in [options.first_routine, options.second_routine] {
             self.do_routine(routine).await?;
         }
@@ -97,7 +99,7 @@ impl Operator {
         if options.error_cases > 0 {
             self.try_error_cases().await?;
         }
-        Ok(())
+        traffic.await
     }
 
     /// Starts the founders, the surplus member and the proxy.

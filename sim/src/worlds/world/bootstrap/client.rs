@@ -84,7 +84,7 @@ impl Operator {
         }
     }
 
-    async fn try_write(&mut self, host: usize, timeout: Duration) -> Response {
+    pub(super) async fn try_write(&mut self, host: usize, timeout: Duration) -> Response {
         let number = self.guide(|guide| guide.writes.next_number());
         let form = format!("value={number}");
         let (query, body) = self.rng.pick(&[("", &*form), (&*form, "")]);
@@ -165,13 +165,13 @@ impl Operator {
         Some(RangeResponse::decode(response).ok()?.header?.cluster_id)
     }
 
-    fn endpoint(&self, host: usize) -> Endpoint {
+    pub(super) fn endpoint(&self, host: usize) -> Endpoint {
         let machine = &self.deployment.machines[host];
         Endpoint { port: machine.client_port, ..client_endpoint(machine.dns_names[0].clone()) }
     }
 }
 
-fn at(host: usize) -> impl Fn(String) -> Violation {
+pub(super) fn at(host: usize) -> impl Fn(String) -> Violation {
     move |detail| Violation::safety(NAME, host, detail)
 }
 
