@@ -2,6 +2,7 @@
 //! `SIM_SEED=…` repeats one random load.
 
 use sim::rng::parse_seed;
+use sim::worlds::world::contention::exhaustion::{self, LimitEvent};
 use sim::worlds::world::contention::{Load, Reader, Shape, Users, run};
 
 const SHAPES: u64 = Shape::ALL.len() as u64;
@@ -38,6 +39,27 @@ fn random_load_of_each_shape_is_isolated() {
 #[ignore = "slow"]
 fn many_random_loads_are_isolated() {
     check_seeds(SHAPES..8 * SHAPES);
+}
+
+fn check_exhaustion(seeds: std::ops::Range<u64>) {
+    let run = |seed| exhaustion::run(seed).unwrap_or_else(|error| panic!("seed {seed}: {error}"));
+    let runs = Vec::from_iter(seeds.map(run));
+    for event in LimitEvent::ALL {
+        let count = runs.iter().filter(|events| events.contains(event)).count();
+        println!("{event:?} in {count} of {} runs", runs.len());
+        assert!(count * 4 >= runs.len(), "too few runs reach {event:?}");
+    }
+}
+
+#[test]
+fn slow_clients_exhaust_limits_beside_writes_and_compactions() {
+    check_exhaustion(0..4);
+}
+
+#[test]
+#[ignore = "slow"]
+fn many_slow_clients_exhaust_limits() {
+    check_exhaustion(4..24);
 }
 
 #[test]

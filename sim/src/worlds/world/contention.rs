@@ -5,6 +5,7 @@
 
 mod careless;
 mod client;
+pub mod exhaustion;
 mod load;
 mod modest;
 mod unsaved;
@@ -54,6 +55,15 @@ const SETTLE_TIME: u64 = 2000 * MS;
 /// # Errors
 /// The first violation.
 pub fn run(seed: u64, load: Load) -> Result<(), String> {
+    simulate(seed, load, async move |platform, _| contend(&platform, load).await)
+}
+
+/// Runs `clients` against a member that is configured for `load`.
+fn simulate<T: Send + 'static>(
+    seed: u64,
+    load: Load,
+    clients: impl AsyncFnOnce(SimPlatform, Budget) -> Verdict<T> + Send + 'static,
+) -> Verdict<T> {
     let options = Options {
         members: 1,
         heartbeat_ms: 100,
@@ -66,20 +76,26 @@ pub fn run(seed: u64, load: Load) -> Result<(), String> {
     };
     // The plan of faults is never scheduled.
     let scenario = Scenario { options, ..Scenario::draw(seed) };
-    let simulation = async move {
+    let simulation = move || async move {
         let world = World::new(scenario, Recorder::new(false));
         let (budget, clock, unsaved) = start_member(&world, load);
+        let serve = async {
+            let platform = world.client_platform().expect("the clients have a host");
+            Sleep::new(world.clone(), 3000 * MS).await;
+            let result = clients(platform, budget.clone()).await?;
+            check_release(&world, &budget, &clock).await.map(|()| result)
+        };
         let verdict = tokio::select! {
             biased;
             () = world.run_events() => Err("the run does not end".to_owned()),
             verdict = check_continuously(&world, &budget, &clock, &unsaved) => verdict,
-            verdict = contend(&world, load, &budget, &clock) => verdict,
+            verdict = serve => verdict,
         };
         world.shut_down().await;
         verdict
     };
     let runtime = move || Runtime::with_seed_and_config(seed, madsim::Config::default());
-    let thread = thread::spawn(move || runtime().block_on(simulation));
+    let thread = thread::spawn(move || runtime().block_on(simulation()));
     thread.join().unwrap_or_else(|panic| resume_unwind(panic))
 }
 
@@ -132,12 +148,12 @@ fn start_member(world: &World, load: Load) -> (Budget, WorkClock, UnsavedPeak) {
 }
 
 /// Resolves only with a violation.
-async fn check_continuously(
+async fn check_continuously<T>(
     world: &World,
     budget: &Budget,
     clock: &WorkClock,
     unsaved: &UnsavedPeak,
-) -> Verdict {
+) -> Verdict<T> {
     loop {
         let (used, keys) = (budget.used(), clock.longest_poll());
         require(used <= BUDGET_BYTES, || format!("clients hold {used} bytes"))?;
@@ -148,19 +164,21 @@ async fn check_continuously(
     }
 }
 
-async fn contend(world: &World, load: Load, budget: &Budget, clock: &WorkClock) -> Verdict {
-    let platform = world.client_platform().expect("the clients have a host");
-    Sleep::new(world.clone(), 3000 * MS).await;
-    let admin = Client::connect(&platform, None).await?;
+async fn contend(platform: &SimPlatform, load: Load) -> Verdict {
+    let admin = Client::connect(platform, None).await?;
     for request in load.setup() {
         admin.call(&request).await?;
     }
     let [careless_user, modest_user] = load.users.names();
     let (token, modest_token) =
         (admin.log_in(careless_user).await?, admin.log_in(modest_user).await?);
-    let modest = Client::connect(&platform, modest_token).await?;
-    tokio::try_join!(biased; modest::run(&modest, load), careless::run(&platform, token, load))?;
+    let modest = Client::connect(platform, modest_token).await?;
+    tokio::try_join!(biased; modest::run(&modest, load), careless::run(platform, token, load))?;
+    Ok(())
+}
 
+/// Disconnects all clients. The member must then free their memory, and stop working for them.
+async fn check_release(world: &World, budget: &Budget, clock: &WorkClock) -> Verdict {
     world.lock().tcp.reset_accepted(CLIENT_PORT);
     Sleep::new(world.clone(), SETTLE_TIME).await;
     let (work, used) = (clock.work(), budget.used());
