@@ -467,6 +467,9 @@ options! {
     proxy_traffic,
     /// How the last founder starts: 1 late, 2 first with another token, 3 after a majority has formed.
     last_founder,
+    /// What the start script of a founder does once its directory exists: 1 omits the bootstrap flags,
+    /// 2 passes the state `existing`; 0 changes nothing.
+    start_script,
     /// What the operator does after the faults: 1 restarts all processes, 2 adds a member, 3 removes
     /// one, 4 replaces a wiped one, 5 moves the leader, 6 forces a new cluster, 7 replaces all members.
     first_routine,

@@ -32,6 +32,9 @@ impl Options {
         options.proxy_traffic = u64::from(rng.coin() && has_proxy);
 
         // The start scripts.
+        if rng.below(8) == 0 || options.last_founder == 1 {
+            options.start_script = rng.pick(&[0, 1, 1, 2]);
+        }
 
         options.normalized()
     }
@@ -112,6 +115,14 @@ impl Options {
             && (self.members < 3 || self.discovery + self.srv + self.auto_join > 0)
         {
             self.last_founder = 0;
+        }
+        // A corrected token must be given, and so must a password, which no directory stores.
+        if self.last_founder == 2 || self.discovery_login_calls > 0 {
+            self.start_script = 0;
+        }
+        // Scripts pass `existing` beside a plain list.
+        if self.start_script > 1 && self.discovery + self.srv + self.auto_join > 0 {
+            self.start_script = 1;
         }
     }
 }

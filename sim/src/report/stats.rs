@@ -141,6 +141,8 @@ counters! {
     stopped,
     /// Restarts.
     restarts,
+    /// Restarts of a waiting founder whose start script took the bootstrap for finished.
+    guide_resumed,
     /// Starts on a directory with the layout of release 0.2.0.
     legacy_starts,
     /// Starts with `-wal-dir`.

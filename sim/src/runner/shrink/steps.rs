@@ -14,6 +14,7 @@ const SIMPLER_VALUES: &[(&str, &[u64])] = &[
     ("overlap", &[0]),
     ("second_routine", &[0]),
     ("first_routine", &[0]),
+    ("start_script", &[0]),
     ("last_founder", &[0]),
     ("proxy", &[0]),
     ("proxy_traffic", &[0]),

@@ -26,7 +26,7 @@ use crate::rng::{RngStream, SimRng};
 use crate::scenario::deployment::{Deployment, Flags, Spare};
 use crate::scenario::plan::Crash;
 use crate::worlds::hosts::liveness::{self, Liveness as _};
-use crate::worlds::hosts::{Hosts as _, Injector as _};
+use crate::worlds::hosts::{Hosts as _, Injector as _, PendingCrash};
 
 const POLL_INTERVAL: u64 = 20 * MS;
 
@@ -90,6 +90,8 @@ impl Operator {
                 self.guide(|guide| guide.surplus_outcome()),
             );
         }
+        self.await_outcomes().await?;
+        self.world.lock().supervisor().start_script = 0;
         self.check_cluster().await?;
         let traffic = self.begin_traffic();
         for routine in [options.first_routine, options.second_routine] {
@@ -127,6 +129,9 @@ impl Operator {
         if options.last_founder > 0 {
             self.write_until(self.now() + LAST_FOUNDER_DELAY).await;
             self.world.lock().kill_process(last, Crash::Kill);
+        }
+        if options.start_script > 0 && options.last_founder == 1 && self.members().is_empty() {
+            self.world.lock().crash(0, PendingCrash { by: Crash::Kill, down_us: 0 });
         }
         // The model reports the founders as they register.
         if !uses_model {

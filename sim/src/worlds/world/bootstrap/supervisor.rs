@@ -8,6 +8,7 @@ use quorate_core::base::time::{Instant, Now};
 use quorate_core::config::arguments::{self, Arguments};
 use quorate_core::config::{Settings, flags};
 use quorate_core::internal::{AfterExit, Exit, Input, Output, StopCause, Succession, Timer};
+use quorate_core::storage::disk_state::{IDENTITY, WAL};
 use quorate_core::{Config, Node};
 use quorate_shell::internal::{Machine, NodeDriver};
 
@@ -29,6 +30,8 @@ const RESTART_DELAY_US: u64 = 200_000;
 pub(in super::super) struct Supervisor {
     pub(in super::super) guide: Guide,
     units: Vec<Unit>,
+    /// The option of that name, until the routines choose the flags.
+    pub(super) start_script: u64,
 }
 
 #[derive(Default)]
@@ -52,6 +55,7 @@ impl World {
         let (state, host) = (&mut *self.lock(), process.host);
         let is_due = state.hosts[host].boot == process.boot && !state.is_running(host);
         let Some(flags) = state.supervisor().flags(host).filter(|_| is_due) else { return };
+        let flags = state.run_start_script(host, flags);
         state.tcp.power_up(host);
         state.record(Actor::Node(host), || Traced::Start(process.boot));
         state.host_states.on_new_process(host);
@@ -92,7 +96,11 @@ impl WorldState {
             self.certificates.add_names(host, &machine.dns_names, &machine.addresses);
         }
         let units = deployment.machines.iter().map(|_| Unit::default()).collect();
-        self.supervisor = Some(Supervisor { guide: Guide::new(Arc::clone(deployment)), units });
+        self.supervisor = Some(Supervisor {
+            guide: Guide::new(Arc::clone(deployment)),
+            units,
+            start_script: deployment.options.start_script,
+        });
     }
 
     pub(in super::super) const fn supervisor(&mut self) -> &mut Supervisor {
@@ -127,6 +135,26 @@ impl WorldState {
             && self.supervisor().guide.is_reached(host)
     }
 
+    /// Start scripts for etcd take a data directory for a finished bootstrap. This one waits for a
+    /// durable identity, because no process can remember flags that it has crashed before saving.
+    fn run_start_script(&mut self, host: usize, flags: Flags) -> Flags {
+        let script = self.supervisor().start_script;
+        let is_founder = (host as u64) < self.options().members;
+        if script == 0
+            || !is_founder
+            || self.hosts[host].files.durable_copy().peek(IDENTITY).is_none()
+        {
+            return flags;
+        }
+        self.stats.guide_resumed += u64::from(self.hosts[host].files.list(WAL).is_empty());
+        let flags = match script {
+            1 => flags.without("initial-cluster").without("discovery").without("auto-join"),
+            _ => flags.with("initial-cluster-state", "existing"),
+        };
+        self.record(Actor::Node(host), || Traced::Step(flags.to_string()));
+        flags
+    }
+
     /// Reads the command line and the environment, as the daemon does.
     fn configure(&mut self, host: usize, flags: &Flags) -> Result<Config, Refusal> {
         if let Some(successor) = self.supervisor().units[host].successor.take() {
@@ -151,7 +179,7 @@ impl WorldState {
             (process.host, running.exit_reasons, running.downtime_after_stop_us);
         self.kill_process(host, reasons.crash_kind(self.options()));
         let entropy = self.rngs.hosts.seed();
-        let Supervisor { guide, units } = self.supervisor();
+        let Supervisor { guide, units, .. } = self.supervisor();
         let succession = units[host].succession.as_mut().expect("the process has started");
         let down_us = match (succession.after_exit(exit, downtime.is_some(), entropy), downtime) {
             (AfterExit::Successor(config), _) => {
