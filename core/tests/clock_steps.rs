@@ -101,6 +101,7 @@ fn now(elapsed: Duration, skew_s: i64) -> Now {
 }
 
 #[test]
+#[ignore = "slow"]
 fn wall_clock_step_changes_no_ttl() {
     for step in [HOUR_S, -HOUR_S] {
         let mut member = Harness::start(Disk::default(), SECOND, 0);

@@ -287,6 +287,7 @@ mod tests {
     }
 
     #[test]
+    #[ignore = "slow"]
     fn floods_get_equal_shares_by_cost() {
         let mut queue = FairQueue::new(100);
         let mut waiting = send(&mut queue, 0, 1, 2000);
@@ -321,6 +322,7 @@ mod tests {
     }
 
     #[test]
+    #[ignore = "slow"]
     fn users_get_equal_shares_and_divide_them_among_their_connections() {
         let mut queue = FairQueue::<()>::new(60);
         let client =

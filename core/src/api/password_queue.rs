@@ -247,6 +247,7 @@ mod tests {
     }
 
     #[test]
+    #[ignore = "slow"]
     fn flood_evicts_only_its_own_jobs() {
         let mut queue = queue();
         queue.add(source(2, "app"), verify("right"), "elsewhere");

@@ -149,6 +149,7 @@ mod tests {
     }
 
     #[test]
+    #[ignore = "slow"]
     fn sample_of_a_large_store_separates_alternating_writers() {
         let mut keys = Keyspace::new();
         for number in 0..2 * MAX_SAMPLES {

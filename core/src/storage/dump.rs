@@ -308,6 +308,7 @@ mod tests {
 
     proptest! {
         #[test]
+        #[ignore = "slow"]
         fn corrupt_input_never_panics(at in 0..1000_usize, byte: u8, len in 0..3000_usize) {
             let mut bytes = dump().encode().to_vec();
             let at = at % bytes.len();

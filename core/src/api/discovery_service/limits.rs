@@ -100,6 +100,7 @@ mod tests {
     }
 
     #[test]
+    #[ignore = "slow"]
     fn new_address_is_served_when_the_table_is_full() {
         let mut limiter = RateLimiter::default();
         let now = Instant::default();

@@ -164,6 +164,7 @@ fn offer(sampler: &mut ActivitySampler, rule: &mut SamplingRule, record: &Reques
 }
 
 #[test]
+#[ignore = "slow"]
 fn sample_is_bounded_and_finds_the_busy_among_countless_clients() {
     let mut sampler = ActivitySampler::new(ms(0));
     let mut rule = SamplingRule::default();

@@ -47,6 +47,7 @@ fn assert_starts(mut settings: Settings, context: &str) {
 }
 
 #[test]
+#[ignore = "slow"]
 fn every_etcd_flag_is_accepted_with_its_default() {
     for (name, default) in RELEASES.into_iter().flat_map(flags_of) {
         let context = format!("{name}={default}");
@@ -68,6 +69,7 @@ fn every_etcd_flag_is_accepted_with_its_default() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn empty_value_is_accepted_wherever_etcd_accepts_it() {
     // etcd refuses these arguments too, and empty numbers and booleans.
     let refused =

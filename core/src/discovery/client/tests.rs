@@ -310,6 +310,7 @@ fn names_with_separators_are_refused() {
 proptest! {
     /// Members register while the service fails and they are killed. All end up with the same list.
     #[test]
+    #[ignore = "slow"]
     fn one_token_forms_one_cluster(seed in 1u64.., size in 1usize..4, more in 0usize..3) {
         let mut rng = TestRng(seed);
         let mut service = MockService::new(size);

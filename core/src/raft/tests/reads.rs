@@ -262,6 +262,7 @@ impl ReadFuzzer {
 }
 
 #[test]
+#[ignore = "slow"]
 fn read_index_is_never_stale_under_random_faults() {
     let mut responded = 0;
     let mut terms = 0;

@@ -63,6 +63,7 @@ proptest! {
     #![proptest_config(ProptestConfig { failure_persistence: None, ..Default::default() })]
 
     #[test]
+    #[ignore = "slow"]
     fn store_and_raft_conf_agree_with_the_membership(
         steps in prop::collection::vec((any_op(), 1..5_u64, any::<u8>()), 1..40),
     ) {

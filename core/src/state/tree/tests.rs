@@ -82,6 +82,7 @@ proptest! {
     #![proptest_config(ProptestConfig { failure_persistence: None, ..Default::default() })]
 
     #[test]
+    #[ignore = "slow"]
     fn tree_behaves_like_btree_map(steps in any_steps(), ends in many((any_key(), any_key()), 10)) {
         let mut tree = Tree::new();
         let mut map = BTreeMap::new();

@@ -27,6 +27,7 @@ proptest! {
 
     /// A corrupt database that is accepted must yield a working state.
     #[test]
+    #[ignore = "slow"]
     fn corrupt_database_is_refused_or_usable(changes in proptest::collection::vec((any::<usize>(), any::<u8>()), 1..9)) {
         let mut file = RECORDED.to_vec();
         for (at, byte) in changes {

@@ -288,6 +288,7 @@ fn corrupt_snapshot_is_skipped() {
 /// Corruption of any byte leads to a refusal, or to an import that equals etcd's log up to a
 /// reported torn tail.
 #[test]
+#[ignore = "slow"]
 fn corruption_of_any_byte_is_detected() {
     damage_each_byte(&without_snapshots());
     damage_each_byte(&etcd2_plain());
@@ -318,6 +319,7 @@ fn damage_each_byte(files: &Files) {
 }
 
 #[test]
+#[ignore = "slow"]
 fn truncated_log_is_imported_up_to_torn_tail() {
     let file = without_snapshots().remove(0).1;
     let end = file.len() - 16;

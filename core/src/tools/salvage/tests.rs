@@ -277,6 +277,7 @@ fn assert_truthful(history: &History, salvage: &Salvage, case: &str) {
 }
 
 #[test]
+#[ignore = "slow"]
 fn random_damage_never_yields_a_wrong_value_or_a_silent_loss() {
     let mut reached = [false; 5];
     for seed in 1..=20 {

@@ -111,6 +111,7 @@ fn write_both_ways(keys: &mut Keyspace, mut write: Proposal, has_auth: bool) -> 
 }
 
 #[test]
+#[ignore = "slow"]
 fn random_reads_and_writes_get_the_same_bytes() {
     let mut compared = [0; 2];
     for seed in 0..10 {

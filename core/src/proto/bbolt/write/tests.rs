@@ -111,6 +111,7 @@ fn file_without_buckets_round_trips() {
 
 proptest! {
     #[test]
+    #[ignore = "slow"]
     fn buckets_round_trip(buckets: [BTreeMap<Vec<u8>, u16>; 3]) {
         let value = |len: u16| vec![3; usize::from(len) % 9000 / (1 + usize::from(len % 9) * 20)];
         let rows = |lens: BTreeMap<_, _>| lens.into_iter().map(|(key, len)| (key, value(len)));

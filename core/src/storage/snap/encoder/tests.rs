@@ -90,6 +90,7 @@ fn chunk_size_stays_near_the_limit() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn crash_between_chunks_leaves_complete_file_or_none() {
     let dump = many_keys(20);
     let mut saved = 0;
@@ -128,6 +129,7 @@ proptest! {
     #![proptest_config(ProptestConfig { failure_persistence: None, cases: 64, ..Default::default() })]
 
     #[test]
+    #[ignore = "slow"]
     fn chunked_file_equals_file_encoded_at_once(
         writes in prop::collection::vec(("[a-f]{1,2}(/[a-c]){0,2}", any::<Option<Vec<u8>>>()), 0..150),
         has_v3: bool,

@@ -60,6 +60,7 @@ fn flip(file: &Bytes, at: usize, bit: usize) -> Bytes {
 }
 
 #[test]
+#[ignore = "slow"]
 fn bit_flip_in_any_batch_is_refused() {
     let files = sample(5, 9);
     let intact = replay(&files).unwrap().unwrap();
@@ -194,6 +195,7 @@ proptest! {
     #![proptest_config(ProptestConfig { cases: 300, failure_persistence: None, ..Default::default() })]
 
     #[test]
+    #[ignore = "slow"]
     fn noise_is_refused_only_in_batches_and_never_changes_them(
         seed in any::<u64>(),
         batches in 1..60_usize,

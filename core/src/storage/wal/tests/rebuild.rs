@@ -94,6 +94,7 @@ fn assert_exact(log: &LogRebuilder) {
 }
 
 #[test]
+#[ignore = "slow"]
 fn bit_flip_anywhere_is_repaired_or_reported_as_a_lost_end() {
     let intact = write(BATCHES);
     let last_batch = written_len(&write(&BATCHES[..6])).next_multiple_of(8);

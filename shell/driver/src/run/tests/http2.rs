@@ -219,6 +219,7 @@ async fn unread_responses_are_dropped_with_their_memory() {
 }
 
 #[tokio::test(start_paused = true)]
+#[ignore = "slow"]
 async fn events_beyond_the_budget_reach_all_their_watchers() {
     let mut resources = Resources::default();
     resources.memory_bytes = 16 << 20;

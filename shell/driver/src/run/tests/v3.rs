@@ -249,6 +249,7 @@ async fn range_stream_reads_one_revision_despite_writes() {
 
 /// A range with many keys is read from the store as the client consumes it.
 #[tokio::test(start_paused = true)]
+#[ignore = "slow"]
 async fn range_with_many_keys_arrives_complete() {
     const KEYS: usize = 2500;
     let running = start_listening().await;

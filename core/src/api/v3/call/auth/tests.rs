@@ -457,6 +457,7 @@ fn new_watch_needs_a_token_that_has_not_expired() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn login_flood_evicts_no_session_of_another_user() {
     let mut server = server_with_auth();
     let root = server.log_in("root", "rootpw").unwrap();

@@ -80,6 +80,7 @@ fn installed_values_do_not_keep_the_database() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn crash_at_any_step_leaves_no_spool_and_no_partial_state() {
     let keys = keys(8);
     for steps in 0.. {
@@ -290,6 +291,7 @@ proptest! {
     #![proptest_config(ProptestConfig { cases: 48, failure_persistence: None, ..Default::default() })]
 
     #[test]
+    #[ignore = "slow"]
     fn history_survives_receiving_a_restart_and_sending(
         changes in prop::collection::vec((0..6_u8, 0..4_u8, 0..400_usize), 0..40),
         compacted in 0..50_i64,

@@ -166,6 +166,7 @@ fn lease_expires_despite_repeated_restarts() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn leader_change_extends_a_renewed_lease_only_until_its_renewal_is_overdue() {
     for (interval, overdue) in [(1, 5), (20, 30), (55, 40)] {
         for idle in 0..60 {

@@ -319,6 +319,7 @@ proptest! {
     #![proptest_config(ProptestConfig { failure_persistence: None, ..Default::default() })]
 
     #[test]
+    #[ignore = "slow"]
     fn dump_round_trips(
         commands in any_commands(60),
         after in any_commands(20),

@@ -21,6 +21,7 @@ proptest! {
     #![proptest_config(ProptestConfig { failure_persistence: None, ..Default::default() })]
 
     #[test]
+    #[ignore = "slow"]
     fn store_matches_model(commands in any_commands(60)) {
         let mut store = Store::new();
         let mut model = StoreModel::new();

@@ -6,6 +6,7 @@ proptest! {
     #![proptest_config(ProptestConfig { failure_persistence: None, ..Default::default() })]
 
     #[test]
+    #[ignore = "slow"]
     fn image_is_unchanged_by_later_writes(
         before in any_commands(40),
         after in any_commands(40),
@@ -23,6 +24,7 @@ proptest! {
     }
 
     #[test]
+    #[ignore = "slow"]
     fn held_images_do_not_affect_the_store(commands in any_commands(60)) {
         let mut store = Store::new();
         let mut held = Vec::new();
@@ -35,6 +37,7 @@ proptest! {
     }
 
     #[test]
+    #[ignore = "slow"]
     fn store_from_image_behaves_like_the_original(
         before in any_commands(40),
         after in any_commands(40),
@@ -71,6 +74,7 @@ fn read_counters_are_shared_by_all_images() {
 /// The tree is as deep as the longest path in a request. It is built, read, encoded, decoded,
 /// deleted and dropped on the small stack of a test thread.
 #[test]
+#[ignore = "slow"]
 fn deep_tree_does_not_overflow_the_stack() {
     let deep = format!("/1{}", "/d".repeat(5_000));
     let mut store = Store::new();

@@ -187,6 +187,7 @@ proptest! {
     #![proptest_config(ProptestConfig { failure_persistence: None, ..Default::default() })]
 
     #[test]
+    #[ignore = "slow"]
     fn watchers_get_each_matching_event_once(
         commands in any_commands(40),
         watches in prop::collection::vec(

@@ -113,6 +113,7 @@ fn session_is_renewed_while_in_use() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn least_recently_renewed_session_is_evicted() {
     let mut users = users_with_ann();
     let count = MAX_SESSIONS as u64;

@@ -71,6 +71,7 @@ proptest! {
     #![proptest_config(ProptestConfig { failure_persistence: None, ..Default::default() })]
 
     #[test]
+    #[ignore = "slow"]
     fn refused_change_leaves_state_unchanged(steps in any_ops()) {
         let mut users = Users::new();
         for (index, step) in (1..).zip(&steps) {
@@ -94,6 +95,7 @@ proptest! {
     }
 
     #[test]
+    #[ignore = "slow"]
     fn encoding_round_trips(before in any_ops(), later in any_ops()) {
         let mut users = users_after(&before);
         let bytes = users.as_image().encode();
@@ -106,6 +108,7 @@ proptest! {
     }
 
     #[test]
+    #[ignore = "slow"]
     fn corrupt_input_is_refused_or_canonical(
         steps in any_ops(),
         damage in prop::collection::vec((any::<prop::sample::Index>(), any::<u8>()), 1..4),

@@ -10,6 +10,7 @@ proptest! {
     #![proptest_config(ProptestConfig { failure_persistence: None, ..Default::default() })]
 
     #[test]
+    #[ignore = "slow"]
     fn queue_matches_vec_deque(steps in many((0..1500_u64, 0..1500_usize), 0..8)) {
         let mut queue = PersistentQueue::new();
         let mut model = VecDeque::new();

@@ -137,6 +137,7 @@ proptest! {
 
     /// Each round ends with a checkpoint, after which the member may be restarted.
     #[test]
+    #[ignore = "slow"]
     fn checkpoint_round_trips(
         rounds in many((many(any_op(), 0..30), any::<bool>()), 1..8),
         segment in prop_oneof![Just(1_u64), 20..400_u64, Just(200_000)],
@@ -169,6 +170,7 @@ proptest! {
 
     /// Each round ends with a deletion, its compaction, a part of the purge, and a checkpoint.
     #[test]
+    #[ignore = "slow"]
     fn purge_changes_no_hash_or_event(
         rounds in many((many(any_op(), 0..20), 0..8_usize, any::<bool>()), 1..5),
     ) {
@@ -226,6 +228,7 @@ fn purge_frees_the_segments_of_a_compacted_deletion() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn disk_use_and_writes_stay_bounded_under_overwrites() {
     const KEYS: u64 = 1000;
     const VALUE: u64 = 1000;

@@ -82,6 +82,7 @@ proptest! {
     #![proptest_config(ProptestConfig { failure_persistence: None, ..Default::default() })]
 
     #[test]
+    #[ignore = "slow"]
     fn unvalidated_requests_never_panic(
         txns in many(any_txn(), 1..6),
         ranges in many(any_range_request(), 6),

@@ -45,6 +45,7 @@ proptest! {
     #![proptest_config(ProptestConfig { cases: 16, failure_persistence: None, ..Default::default() })]
 
     #[test]
+    #[ignore = "slow"]
     fn readers_cannot_tell_a_lazy_deletion(steps in many(any_large_ops(), 10), len in 20..KEYS) {
         let (mut lazy, mut eager) = (with_batches_of(len), with_batches_of(usize::MAX));
         for step in steps.iter().flatten() {

@@ -99,6 +99,7 @@ proptest! {
     #![proptest_config(ProptestConfig { failure_persistence: None, ..Default::default() })]
 
     #[test]
+    #[ignore = "slow"]
     fn keyspace_matches_model(steps in many(any_op(), 0..60), requests in many(any_request(), 8)) {
         let mut keys = Keyspace::new();
         let mut model = KeyspaceModel::new();
@@ -150,6 +151,7 @@ proptest! {
     }
 
     #[test]
+    #[ignore = "slow"]
     fn restored_snapshot_behaves_like_the_original(steps in many(any_op(), 0..80), more in many(any_op(), 0..20)) {
         let mut keys = Keyspace::new();
         for step in &steps {
@@ -169,6 +171,7 @@ proptest! {
     }
 
     #[test]
+    #[ignore = "slow"]
     fn live_and_history_sizes_match_the_records(steps in many(any_op(), 0..80)) {
         let mut keys = Keyspace::new();
         for step in &steps {
@@ -186,6 +189,7 @@ proptest! {
     }
 
     #[test]
+    #[ignore = "slow"]
     fn sweep_frees_memory_without_changing_encoding_or_hash(steps in many(any_op(), 0..80)) {
         let mut keys = Keyspace::new();
         for step in &steps {

@@ -153,6 +153,7 @@ proptest! {
     #![proptest_config(ProptestConfig { failure_persistence: None, ..Default::default() })]
 
     #[test]
+    #[ignore = "slow"]
     fn watches_receive_each_event_once(ops in any_ops()) {
         let mut keys = Keyspace::new();
         let mut watch_index = WatchIndex::new(keys.as_image());

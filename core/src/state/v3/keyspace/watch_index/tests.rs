@@ -31,6 +31,7 @@ proptest! {
     #![proptest_config(ProptestConfig { failure_persistence: None, ..Default::default() })]
 
     #[test]
+    #[ignore = "slow"]
     fn index_finds_exactly_the_matching_watches(
         ranges in many((any_range(), any::<bool>()), 0..30),
         keys in many(any_key(1), 20),

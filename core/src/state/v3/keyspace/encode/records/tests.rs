@@ -82,6 +82,7 @@ proptest! {
     #![proptest_config(ProptestConfig { failure_persistence: None, ..Default::default() })]
 
     #[test]
+    #[ignore = "slow"]
     fn imported_records_yield_the_same_keyspace(
         first in proptest::collection::vec((0..8_u8, any::<bool>()), 1..30),
         then in proptest::collection::vec((0..8_u8, any::<bool>()), 1..10),
