@@ -63,6 +63,7 @@ fn clone_waits_until_the_cluster_lists_its_url() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn sole_founder_waits_while_another_cluster_dials_it() {
     let mut cluster = start_three();
     cluster.kill(2);

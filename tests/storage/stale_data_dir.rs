@@ -3,7 +3,6 @@
 
 use std::fs;
 use std::io::Write as _;
-use std::net::TcpStream;
 use std::path::{Path, PathBuf};
 
 use crate::support::cluster::copy_dir;
@@ -89,7 +88,7 @@ fn member_recovers_from_a_stale_copy_of_the_same_boot() {
 /// The member reconnects as soon as it is ready, and the pipeline has room for only 64 messages.
 #[test]
 fn writes_that_wait_for_a_recovering_member_all_succeed() {
-    let mut cluster = Cluster::new(3).with_long_timeouts().launch();
+    let mut cluster = Cluster::started(3);
     let member = (cluster.leader() + 1) % 3;
     let saved = save_copy(&cluster, member);
     cluster.kill(member);
@@ -99,9 +98,10 @@ fn writes_that_wait_for_a_recovering_member_all_succeed() {
     cluster.kill(member);
     restore_copy(&cluster, member, &saved);
     cluster.start(member);
-    // One thread sends all requests. A thread for each would starve the member while it starts.
+    // The start itself must not use up the timeout of the requests.
+    cluster.await_log(member, DATA_LOST);
+    // One thread sends all requests. A thread for each would starve the member.
     let url = cluster.url(member, "");
-    wait_for("the member listens", || TcpStream::connect(url.trim_start_matches("http://")).ok());
     let writers = [(); 200].map(|()| {
         let mut writer = raw::connect(&url);
         writer.write_all(b"POST /v2/keys/burst?value=x HTTP/1.0\r\n\r\n").unwrap();
