@@ -212,7 +212,7 @@ impl Explainer {
         match output {
             Output::Disk(op) => return self.intercept_op(op, out),
             Output::Http { ref request, .. } if is_write(request) => {
-                self.findings.conclude(BootState::Writing)
+                self.findings.conclude(BootState::Writing);
             }
             Output::Decision(event) => {
                 if let DecisionEvent::Start(decision) = event {
