@@ -58,7 +58,7 @@ fn empty_log_is_untouched_if_identity_is_corrupt() {
     assert_eq!(start(&mut first, no_fault), None);
     let log = first.files.keys().find(|path| path.ends_with(".wal")).expect("a log").clone();
     // The other files are written only after the first entries are durable.
-    first.files.retain(|path, _| *path == log || **path == *IDENTITY);
+    first.files.retain(|path, _| [&*log, IDENTITY, "quorate/bootstrap-alone"].contains(&&**path));
     let mut refused = 0;
     for written in 0..600 {
         let mut disk = first.clone();
