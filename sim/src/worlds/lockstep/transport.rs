@@ -5,10 +5,12 @@
 //! snapshots are not duplicated: Raft would apply both copies of a proposal, and the delivery of a
 //! snapshot is confirmed.
 
+use quorate_core::base::http::{Method, RequestHead};
 use quorate_core::base::id::MemberId;
 use quorate_core::base::url::Url;
 use quorate_core::interface::{LinkEvent, Peer};
-use quorate_core::internal::{Input, refusal_event};
+use quorate_core::internal::{Input, refusal_event, refusal_inputs};
+use quorate_core::peer::headers::StreamKind;
 use quorate_core::peer::message::{PeerFrame, decode_message, encode_message};
 use quorate_core::raft::{Body, Message};
 use quorate_core::state::cluster::identity::Introduction;
@@ -362,6 +364,7 @@ impl World {
         let wrong_version = (self.hosts[to].view().zip(etcd_version))
             .is_some_and(|(view, it)| !view.personality.accepts(it, ETCD_MIN_CLUSTER_VERSION));
         if !self.is_reachable(from.host, to) || other_cluster || wrong_member || wrong_version {
+            self.dial_empty_process(from, to, packet.message.to);
             return self.drop_packet(&packet, true);
         }
         let Packet { message, attachment, .. } = packet;
@@ -411,6 +414,33 @@ impl World {
                 Some(it) => self.receive_database(from, process, message, intro, it),
                 None => self.deliver_input(process, Input::Peer { message, said: intro }),
             }
+        }
+    }
+
+    /// Tells a process without data of a member that has its address, whichever ID that member expects
+    /// there. A refused message stands for the streams that its sender keeps dialling.
+    fn dial_empty_process(&mut self, from: Process, to: usize, expected: MemberId) {
+        if self.process_on(from.host) != Some(from)
+            || !self.is_reachable(from.host, to)
+            || self.is_dial_blocked(from.host, to)
+        {
+            return;
+        }
+        let sender = self.hosts[from.host].view().and_then(|view| view.local_member());
+        let receiver = self.hosts[to].view().filter(|view| !view.formed);
+        let (Some(sender), Some(receiver), Some(process)) = (sender, receiver, self.process_on(to))
+        else {
+            return;
+        };
+        let headers = sender.stream_headers(expected).into_iter();
+        let head = RequestHead {
+            method: Method::Get,
+            path: StreamKind::Message.path(sender.member),
+            query: String::new(),
+            headers: headers.map(|(name, value)| (name.to_lowercase(), value)).collect(),
+        };
+        for input in refusal_inputs(receiver, &head) {
+            self.deliver_input(process, input);
         }
     }
 

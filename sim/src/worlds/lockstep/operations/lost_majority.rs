@@ -4,7 +4,6 @@ use quorate_core::interface::View;
 use quorate_core::state::v2::store::Verb;
 
 use super::{Failure, Operator, expect};
-use crate::environment::members::initial_id;
 use crate::scenario::plan::Crash;
 use crate::worlds::hosts::{Hosts as _, orchestrator, splits};
 use crate::worlds::lockstep::World;
@@ -44,7 +43,7 @@ impl Operator<'_> {
         // With the default token, founders trust only a survivor that has listed them while they waited.
         if self.world.host_states.is_listed(survivor) || self.world.options.default_token > 0 {
             self.empty_volumes(&victims);
-            self.await_remedy(&victims, survivor)?;
+            self.await_remedy(&victims)?;
             self.force(survivor);
         } else {
             // The founders return only after the survivor has removed them.
@@ -85,21 +84,12 @@ impl Operator<'_> {
         }
     }
 
-    fn await_remedy(&mut self, victims: &[usize], survivor: usize) -> Result<(), Failure> {
-        // If neither is a founder, a pod does not ask the survivor, and waits for the founders instead.
-        let is_listed = |host| self.world.host_states.is_listed(host);
-        // This engine turns a message into a dial only if it has the receiver's ID. A founder that was
-        // replaced before has its first ID again, so it gets none.
-        let view = self.view(survivor)?;
-        let is_dialled =
-            |pod| view.cluster.members.contains_key(&initial_id(&self.world.options, pod));
-        let mut informed = victims.to_vec();
-        informed.retain(|pod| is_listed(survivor) || is_listed(*pod) && is_dialled(*pod));
+    fn await_remedy(&mut self, victims: &[usize]) -> Result<(), Failure> {
         let is_member =
             |world: &World, pod: usize| world.hosts[pod].view().is_some_and(|it| it.formed);
         self.wait_until("the empty pods to name the remedy", |world| {
             victims.iter().any(|pod| is_member(world, *pod))
-                || informed.iter().all(|pod| world.host_states[*pod].waits_for_force())
+                || victims.iter().all(|pod| world.host_states[*pod].waits_for_force())
         })?;
         let member = victims.iter().find(|pod| is_member(self.world, **pod));
         expect("the empty pod that runs", &member, &None)
