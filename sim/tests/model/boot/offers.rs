@@ -1,8 +1,11 @@
 //! Every combination of facts about one offer, for a process that asks for a place.
 
 use quorate_core::internal::boot_decision::{
-    Application, Decision, Entry, Facts, Founding, Offer, OfferSource, OwnUrl, Search, decide,
+    Application, Decision, Entry, Facts, Founding, Offer, OfferSource, OwnUrl, Search, WaitCause,
+    decide,
 };
+
+use super::coverage::{Coverage, Kind, Reached};
 
 fn bits<const N: usize>() -> impl Iterator<Item = [bool; N]> + Clone {
     (0..1 << N).map(|set: u32| std::array::from_fn(|bit| set >> bit & 1 == 1))
@@ -93,12 +96,22 @@ fn auto_join_needs_evidence_for_each_step() {
     assert!(formed > 0 && applied > 0);
 }
 
+pub(super) fn reached() -> Reached {
+    use WaitCause::{Admission, FirstResponses, OwnUrlInUse, OwnUrlSilent};
+    Reached::of(
+        &[Kind::Removed, Kind::Damaged],
+        &[FirstResponses, Admission, OwnUrlInUse, OwnUrlSilent],
+    )
+}
+
 #[test]
 fn files_are_set_aside_only_with_the_consent_of_a_quorum() {
+    let coverage = Coverage::default();
     let mut set_aside = 0;
     for (search, is_out_of_time) in searches().flat_map(|it| [(it.clone(), false), (it, true)]) {
         let offer = search.offers[0];
-        if decide(&Facts::Removed { search: search.clone(), is_out_of_time }) == Decision::SetAside
+        if coverage.decide(&Facts::Removed { search: search.clone(), is_out_of_time })
+            == Decision::SetAside
         {
             set_aside += 1;
             assert!(
@@ -106,10 +119,11 @@ fn files_are_set_aside_only_with_the_consent_of_a_quorum() {
                 "{search:?}"
             );
         }
-        match decide(&Facts::Damaged { search, is_out_of_time }) {
+        match coverage.decide(&Facts::Damaged { search, is_out_of_time }) {
             Decision::SetAside => assert!(offer.is_consent, "{offer:?}"),
             decision => assert_eq!(decision == Decision::StayOut, is_out_of_time, "{offer:?}"),
         }
     }
     assert!(set_aside > 0);
+    coverage.assert_is(&reached());
 }
