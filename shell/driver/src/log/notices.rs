@@ -7,6 +7,14 @@ use super::{describe_noticed_wait, format_prefixes};
 
 const MEMORY_REMEDY: &str = "delete keys and compact, or give all members more memory";
 
+/// A token admits members, so its value stays out of the log.
+fn describe_flag(flag: &str, value: &str) -> String {
+    match flag {
+        "discovery" | "discovery-token" | "initial-cluster-token" => format!("its -{flag}"),
+        _ => format!("-{flag}={value}"),
+    }
+}
+
 pub(crate) fn log_notice(notice: &Notice) {
     match notice {
         Notice::FoundersMissing { .. } | Notice::FormingBlocked { .. } => {
@@ -27,8 +35,9 @@ pub(crate) fn log_notice(notice: &Notice) {
         Notice::BootstrapResumed { flags } => info!(
             event = "bootstrap_resumed",
             "the data directory has no cluster yet, so this start resumes an earlier one, with {}. To \
-             replace those flags, pass the member list or the discovery flags",
-            Vec::from_iter(flags.iter().map(|(flag, value)| format!("-{flag}={value}"))).join(" ")
+             replace those flags, pass the member list or the discovery flags. For a cluster of only \
+             this member, empty the directory",
+            Vec::from_iter(flags.iter().map(|(flag, value)| describe_flag(flag, value))).join(" ")
         ),
         Notice::AuthLeftOff => warn!(
             event = "flag_ignored",
