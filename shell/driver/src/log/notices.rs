@@ -37,7 +37,7 @@ pub(crate) fn log_notice(notice: &Notice) {
             "the data directory has no cluster yet, so this start resumes an earlier one, with {}. To \
              replace those flags, pass the member list or the discovery flags. For a cluster of only \
              this member, empty the directory",
-            Vec::from_iter(flags.iter().map(|(flag, value)| describe_flag(flag, value))).join(" ")
+            Vec::from_iter(flags.iter().map(|(flag, value)| describe_flag(flag, value))).join(", ")
         ),
         Notice::AuthLeftOff => warn!(
             event = "flag_ignored",
