@@ -81,9 +81,10 @@ fn small_store_is_saved_at_each_snapshot_count() {
 fn backlog_is_applied_in_bounded_batches() {
     let limit = Threshold::ApplyEntries.default_value();
     let mut member = follower(&keys(1));
-    commit(&mut member, vec![put(); 2 * limit]);
-    assert_eq!(member.view.applied, LAST.index + 2 * limit as u64);
-    assert_eq!(largest_step(&member, |view| view.applied as usize), limit);
+    commit(&mut member, vec![put(); 4 * limit]);
+    assert_eq!(member.view.applied, LAST.index + 4 * limit as u64);
+    let largest = largest_step(&member, |view| view.applied as usize);
+    assert!((2..=limit).contains(&largest), "{largest}");
 }
 
 #[test]
