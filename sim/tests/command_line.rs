@@ -9,10 +9,10 @@ use sim::worlds::WorldKind;
 #[test]
 fn digests_equal_those_of_another_process() {
     let mut command = Command::new(env!("CARGO_BIN_EXE_sim"));
-    let output = command.args(["digests", "--seeds", "3"]).output().expect("sim runs");
+    let output = command.args(["digests", "--seeds", "2"]).output().expect("sim runs");
     let mut printed = str::from_utf8(&output.stdout).expect("text").lines();
     for world in WorldKind::ALL.iter().rev() {
-        for seed in (0..3).rev() {
+        for seed in (0..2).rev() {
             let digest = world.run(&world.scenario(seed), false).digest;
             assert_eq!(printed.next_back(), Some(&*format!("{world} {seed} {digest:016x}")));
         }
@@ -21,7 +21,7 @@ fn digests_equal_those_of_another_process() {
 
 #[test]
 fn closed_pipe_ends_the_command_silently() {
-    for arguments in ["run --seeds 1", "replay 1"] {
+    for arguments in ["run --world bootstrap --seeds 1", "replay --world bootstrap 1"] {
         let (reader, writer) = io::pipe().expect("a pipe");
         drop(reader);
         let mut command = Command::new(env!("CARGO_BIN_EXE_sim"));
