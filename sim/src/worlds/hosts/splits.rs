@@ -18,6 +18,9 @@ use crate::report::Violation;
 use crate::report::excuses::Excuse;
 use crate::scenario::plan::Fault;
 
+/// The file in which a founder that does not form records that it has seen a cluster.
+const SAVED_FLAGS: &str = "quorate/bootstrap";
+
 /// The 300 ms for which a founder listens, less a margin for the drift of its clock.
 const MIN_LISTEN_NS: u64 = 280_000_000;
 
@@ -166,8 +169,8 @@ fn check_founder(world: &mut impl Hosts, host: usize, output: &Output) -> Result
             host_states[host].split.listening_since = Some(oracles.time());
             host_states[host].split.was_contacted = false;
         }
-        // The first file after the IDs shows the decision to form.
-        Output::Disk(Op::Create { .. }) => {
+        // Apart from the saved flags, the first file after the IDs shows the decision to form.
+        Output::Disk(Op::Create { path, .. }) if !path.starts_with(SAVED_FLAGS) => {
             let Some(since) = host_states[host].split.listening_since.take() else { return Ok(()) };
             if !host_states.are_founders_wiped() || host_states.allows_second_cluster {
                 return Ok(());
