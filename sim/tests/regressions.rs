@@ -7,7 +7,6 @@ use sim::report::excuses::Excuse;
 use sim::worlds::script::{REGRESSION_SEEDS, Script, script_files};
 
 #[test]
-#[ignore = "slow"]
 fn regression_scripts_are_clean() {
     let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("regressions");
     let paths = script_files(&folder).expect("the folder of regressions");
