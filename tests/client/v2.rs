@@ -69,6 +69,11 @@ impl CtlOutcome {
         let lines = self.stderr.lines().filter(|line| {
             !line.is_empty() && !complaints.iter().any(|complaint| line.starts_with(complaint))
         });
+        // etcdctl does not quote its curl commands for a shell.
+        let lines = lines.map(|line| match line.starts_with("cURL Command: ") {
+            true => line.replace(['"', '\''], ""),
+            false => line.to_owned(),
+        });
         let stderr = rename(&lines.collect::<Vec<_>>().join("\n"));
         self.stderr = stderr.replace("unexpected status code 401", "Insufficient credentials");
         self
