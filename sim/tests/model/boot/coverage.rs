@@ -1,5 +1,10 @@
 //! Records the kinds of facts and the causes of a wait that a model reaches.
 
+#![allow(
+    clippy::disallowed_types,
+    reason = "the sets are only compared, and `WaitCause` has no order"
+)]
+
 use std::collections::HashSet;
 use std::fmt;
 use std::sync::{Arc, Mutex};

@@ -581,7 +581,7 @@ impl Model for Bootstrap {
             Action::Decide(at) => self.carry_out(&mut next, at, self.decision(state, at)?),
             Action::Dial(at) => match (&mut next.hosts[at], state.hosts[CALLER]) {
                 (Host::Empty { is_dialled, .. }, Host::Running(_) | Host::Forcing(..)) => {
-                    *is_dialled = true
+                    *is_dialled = true;
                 }
                 _ => return None,
             },
