@@ -9,11 +9,12 @@ use std::path::Path;
 use cache::Cache;
 use sim_planted::options::Options;
 use sim_planted::oracles::Kind;
+use sim_planted::report::Report;
 use sim_planted::runner::planted::{Bug, check_regression, with_bug};
 use sim_planted::scenario::Scenario;
 use sim_planted::scenario::plan::{Fault, TimedFault};
-use sim_planted::worlds::WorldKind;
 use sim_planted::worlds::script::{REGRESSION_SEEDS, Script, script_files};
+use sim_planted::worlds::{WorldKind, lockstep};
 
 #[global_allocator]
 static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
@@ -47,41 +48,63 @@ fn each_regression_finds_its_bugs_and_nothing_else() {
 
 /// Two of three members lose their data just before the end, so no quorum is left. The operator then
 /// forces the third, but the history before that is checked too.
-///
-/// Returns the oracle that has fired, or `None` if the operator had nothing to recover.
-fn forced_run(seed: u64) -> Option<Option<&'static str>> {
+fn losing_quorum(seed: u64, options: &Options) -> Scenario {
     let options = Options {
         members: 3,
         wipe_most: 1,
         safety_ms: 8000,
-        // A client that sends few requests cannot notice by itself that it has read an old value.
-        registers: 30,
         keys: 1,
-        think_mean_ms: 20_000,
         isolate_mean_ms: 2000,
         rule_checks: 0,
-        ..Options::draw(seed).without_v3()
+        ..*options
     };
     let mut scenario = Scenario::with(seed, options);
     let at_us = scenario.options.safety_ms * 1000 - 1;
     let wipe = |host| TimedFault { at_us, fault: Fault::Wipe { host, down_us: 1_000_000 } };
     scenario.plan.faults.extend([wipe(0), wipe(1)]);
-    let report = WorldKind::Lockstep.run(&scenario, false);
+    scenario
+}
+
+/// The oracle that has fired, or `None` if the operator had nothing to recover.
+fn verdict_after_recovery(report: Report) -> Option<Option<&'static str>> {
     (report.stats.recoveries > 0).then(|| report.violation.map(|(_, violation)| violation.oracle))
 }
 
 #[test]
 #[ignore = "slow"]
 fn runs_without_a_quorum_pass_without_a_bug() {
-    let correct: BTreeSet<_> = with_bug(None, || (0..200).filter_map(forced_run).collect());
+    let verdict = |seed| {
+        let options =
+            Options { registers: 30, think_mean_ms: 20_000, ..Options::draw(seed).without_v3() };
+        verdict_after_recovery(lockstep::run(&losing_quorum(seed, &options), false))
+    };
+    let correct: BTreeSet<_> = with_bug(None, || (0..200).filter_map(verdict).collect());
     assert_eq!(correct, BTreeSet::from([None]));
 }
 
 #[test]
 fn client_history_is_checked_when_no_quorum_is_left() {
-    let is_detected = |seed| forced_run(seed) == Some(Some("linearizability"));
-    let seed = find_seed(Bug::ReadWithoutQuorum, is_detected);
-    assert_eq!(with_bug(None, || forced_run(seed)).flatten(), None);
+    // A read is stale only between an election and the step-down of the previous leader. Busy clients
+    // with a short timeout reach both leaders in that time.
+    let quiet = Script::parse("members a b c\nsettle").expect("a valid script").options;
+    let options = Options {
+        registers: 6,
+        client_timeout_ms: 100,
+        cut_length_ms: 3000,
+        pause_mean_ms: 2000,
+        pause_length_ms: 2000,
+        heartbeat_ms: 50,
+        election_ms: 500,
+        ..quiet
+    };
+    let is_detected = |seed| {
+        // `monotonic_reads` would end the run before the quorum is lost.
+        let report = lockstep::run_with_oracle(&losing_quorum(seed, &options), "linearizability");
+        verdict_after_recovery(report) == Some(Some("linearizability"))
+    };
+    let scenario = losing_quorum(find_seed(Bug::ReadWithoutQuorum, is_detected), &options);
+    let report = with_bug(None, || lockstep::run(&scenario, false));
+    assert_eq!(verdict_after_recovery(report), Some(None));
 }
 
 #[test]
