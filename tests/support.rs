@@ -35,6 +35,7 @@ pub(crate) mod partition;
 pub(crate) mod podman;
 pub(crate) mod postgres;
 pub(crate) mod process;
+pub(crate) mod progress;
 pub(crate) mod proxy;
 pub(crate) mod raftpb;
 pub(crate) mod raw;

@@ -12,6 +12,7 @@ use std::thread;
 use crate::support::QUORATE;
 use crate::support::cluster::{CLIENT_TIMEOUTS, Cluster, clean_command};
 use crate::support::process::{Process, Signal};
+use crate::support::progress::without_progress;
 use crate::support::wait::wait_until;
 
 /// `ctl` is `quorate ctl`, and `await_line TEXT FILE` waits until the file has that line.
@@ -39,7 +40,7 @@ pub(super) fn sh(cluster: &Cluster, script: &str) -> String {
     let status = shell.args(["100", "bash", "-ec", &script]).stdin(Stdio::null()).status();
     let output = String::from_utf8_lossy(&fs::read(log).expect("a file is read")).into_owned();
     assert!(status.expect("there is bash").success(), "{script}\n{output}");
-    output
+    without_progress(&output)
 }
 
 /// Starts `quorate ctl -3` in the background.

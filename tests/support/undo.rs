@@ -9,6 +9,7 @@ use serde_json::{Value, json};
 use super::binary;
 use super::cluster::{CLIENT_TIMEOUTS, Cluster, clean_command};
 use super::process::Process;
+use super::progress::without_progress;
 use super::v3_client::{base64, number};
 use super::wait::{WAIT_TIMEOUT, wait_within};
 
@@ -44,7 +45,7 @@ pub(crate) fn assert_prints(cluster: &Cluster, line: &str, status: i32, expected
 }
 
 fn printed(output: &Output) -> String {
-    String::from_utf8_lossy(&[&output.stdout[..], &output.stderr].concat()).into_owned()
+    without_progress(&String::from_utf8_lossy(&[&output.stdout[..], &output.stderr].concat()))
 }
 
 pub(crate) fn follow(cluster: &Cluster, flags: &str) -> Process {
