@@ -13,10 +13,17 @@ pub fn closest<'a>(word: &str, known: impl Iterator<Item = &'a str>) -> Option<&
     let allowed = length / 4;
     let rank = |other: &str| {
         let other = normalize(other);
-        let distance = distance(&word, &other);
+        // The distance is at least this, and equals it for a prefix. So a long word costs little.
+        let length_difference = length.abs_diff(other.chars().count());
         let is_prefix = other.starts_with(&word) || word.starts_with(&other);
-        let is_long_prefix = is_prefix && length.min(other.len()) >= MIN_PREFIX_LEN;
-        (distance <= allowed || is_long_prefix).then_some(distance)
+        if is_prefix && length.min(other.len()) >= MIN_PREFIX_LEN {
+            return Some(length_difference);
+        }
+        if length_difference > allowed {
+            return None;
+        }
+        let distance = distance(&word, &other);
+        (distance <= allowed).then_some(distance)
     };
     known.filter_map(|other| Some((rank(other)?, other))).min().map(|(_, other)| other)
 }
