@@ -20,6 +20,10 @@ pub fn run(input: &[u8]) {
     for (index, donor) in pairs(changes) {
         copy_option(&mut options, index, donor);
     }
+    // Liveness needs an acknowledged write, and a changed option may have removed the only writer.
+    if options.registers + options.inserters + options.counters == 0 {
+        options.registers = 1;
+    }
     options.safety_ms = SAFETY_MS;
     let mut scenario = Scenario::with(seed, options);
     for (index, mutation) in pairs(faults) {
