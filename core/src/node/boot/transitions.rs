@@ -95,7 +95,8 @@ impl Boot {
         self.follow_table(now, &disk, fx)
     }
 
-    /// Completes the flags from an earlier start. The rest of the process takes them as given.
+    /// Completes the flags from an earlier start. The node takes them as given. The peer API keeps
+    /// the original flags, so a resumed `-auto-join` admits no other member.
     pub(super) fn resume_flags(
         &mut self,
         now: Instant,
