@@ -12,7 +12,7 @@ mod bugs;
 #[cfg(any(test, feature = "planted"))]
 pub use bugs::{Bug, choose, is};
 
-/// Whether one of these planted bugs is enabled.
+/// Whether one of these planted bugs is enabled. Only `plant!` may ask.
 #[cfg(feature = "planted")]
 macro_rules! planted {
     ($($bug:ident)|+) => {
@@ -29,7 +29,12 @@ macro_rules! planted {
 }
 
 /// Runs `$fault` if one of these planted bugs is enabled. Deleting the statement leaves the correct code.
+///
+/// The fault `let name = value` shadows a variable, so that the correct code needs no `mut`.
 macro_rules! plant {
+    ($($bug:ident)|+ $(if $condition:expr)?, let $name:ident = $value:expr) => {
+        let $name = if planted!($($bug)|+) $(&& $condition)? { $value } else { $name };
+    };
     ($($bug:ident)|+ $(if $condition:expr)?, $fault:expr) => {
         if planted!($($bug)|+) $(&& $condition)? {
             $fault;

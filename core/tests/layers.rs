@@ -109,11 +109,17 @@ fn only_the_parser_reads_the_bootstrap_headers_of_peers() {
 
 /// A bug inside a condition would hide what the correct rule is.
 #[test]
-fn planted_bugs_of_boot_and_raft_are_statements() {
-    for (module, code) in read_sources("src") {
-        let path = module.join("/");
-        let is_checked = path.starts_with("raft") || path.starts_with("node/boot");
-        assert!(!is_checked || !code.contains("planted!"), "{path} must use plant!");
+fn planted_bugs_are_statements() {
+    for root in ["src", "../shell/driver/src", "../shell/ctl/src", "../shell/daemon/src"] {
+        for (path, text) in read_files(root).iter().filter(|(path, _)| !path.starts_with("planted"))
+        {
+            for line in text.lines().filter_map(|line| line.trim().split("//").next()) {
+                let rest = line.strip_prefix("plant!(").unwrap_or(line);
+                let is_woven =
+                    ["plant!", "planted!", "planted::"].iter().any(|it| rest.contains(it));
+                assert!(!is_woven, "{root}/{path}.rs must use a `plant!` statement: {line}");
+            }
+        }
     }
 }
 
@@ -273,6 +279,11 @@ fn tokenize(code: &str) -> Vec<&str> {
 }
 
 fn read_sources(root: &str) -> Sources {
+    sources(&read_files(root))
+}
+
+/// The path without extension and the text of each source file, except for tests.
+fn read_files(root: &str) -> Vec<(String, String)> {
     let root = Path::new(env!("CARGO_MANIFEST_DIR")).join(root);
     let mut files = Vec::new();
     let mut dirs = vec![root.clone()];
@@ -290,7 +301,7 @@ fn read_sources(root: &str) -> Sources {
             }
         }
     }
-    sources(&files)
+    files
 }
 
 /// Takes files as pairs of a path without extension and a text.

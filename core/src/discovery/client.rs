@@ -317,17 +317,17 @@ impl DiscoveryClient {
             let servers = self.token.servers();
             let service = servers[self.endpoint].to_string();
             self.notes.push(Note::DiscoveryFailed { service, cause, pause });
-            if !planted!(NeverFailOver) {
-                self.endpoint = (self.endpoint + 1) % servers.len();
-            }
+            let next = (self.endpoint + 1) % servers.len();
+            plant!(NeverFailOver, let next = self.endpoint);
+            self.endpoint = next;
         }
         if self.step == NextCall::Create {
             self.mark_key_possibly_created();
-            if planted!(RegisterTwice)
-                && let Some(local) = &mut self.local
-            {
-                local.registration.key = local.registration.key.chars().rev().collect();
-            }
+            plant!(RegisterTwice, {
+                if let Some(local) = &mut self.local {
+                    local.registration.key = local.registration.key.chars().rev().collect();
+                }
+            });
         }
         // Only the failed call is repeated, so progress needs no run of successful calls.
         let step = if is_watch { NextCall::Size } else { self.step };

@@ -26,10 +26,8 @@ pub(super) fn evaluate(
     size: usize,
 ) -> Result<DiscoveryStatus, Refusal> {
     let founders = &listing.entries[..size.min(listing.entries.len())];
-    let mut complete = founders.len() == size;
-    if planted!(FormBeforeLast) && founders.len() + 1 == size {
-        complete = true;
-    }
+    let complete = founders.len() == size;
+    plant!(FormBeforeLast if founders.len() + 1 == size, let complete = true);
     let Some(local) = local else {
         if !complete {
             return Ok(DiscoveryStatus::Wait);

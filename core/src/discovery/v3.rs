@@ -134,9 +134,7 @@ impl V3Session {
         match (kind, user) {
             (ErrorKind::AuthDisabled, _) if self.must_log_in => Ok(self.finish_login(None)),
             (ErrorKind::NoUser | ErrorKind::StaleToken, Some(_)) if !self.must_log_in => {
-                if planted!(KeepExpiredToken) {
-                    return Ok(Outcome::Failed(cause));
-                }
+                plant!(KeepExpiredToken, return Ok(Outcome::Failed(cause)));
                 self.auth_token = None;
                 self.must_log_in = true;
                 // If even a new token is rejected, further logins need a backoff.

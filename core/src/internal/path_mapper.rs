@@ -166,7 +166,8 @@ impl PathMapper {
     /// Whether a read of `path` must hold a shared lock for as long as its bytes are in use. etcd
     /// locks its database exclusively, so it can neither run nor start on data that is taken over.
     pub fn is_etcd_database(path: &str) -> bool {
-        path.ends_with("/snap/db") && !planted!(ConvertWithoutLock)
+        plant!(ConvertWithoutLock, return false);
+        path.ends_with("/snap/db")
     }
 }
 

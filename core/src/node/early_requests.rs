@@ -132,10 +132,8 @@ impl EarlyRequests {
 /// The view of a member that is still booting.
 fn view_before_start(boot: &Boot, fitness: Fitness) -> View {
     let owner = boot.local_ids();
-    let mut is_provisional = !boot.is_forming();
-    if planted!(ServeBeforeLoading) {
-        is_provisional = false;
-    }
+    let is_provisional = !boot.is_forming();
+    plant!(ServeBeforeLoading, let is_provisional = false);
     // The member may serve the records in its files, in pages.
     let mut keys = Keyspace::new();
     keys.set_thresholds(Thresholds::of(boot.config()));

@@ -101,8 +101,8 @@ impl VersionCheck {
             // After an import from etcd 3.5, a member reports cluster version 3.5 until a leader
             // lowers it. A cluster's effective version never exceeds that of a member.
             Ok(VersionResponse { cluster: Some(version), server }) => {
-                let mut effective = version.min(server.without_patch());
-                plant!(KeepImportedVersion, effective = version);
+                let effective = version.min(server.without_patch());
+                plant!(KeepImportedVersion, let effective = version);
                 self.decided.push((url.clone(), effective));
                 self.servers.push((url, server));
             }
@@ -113,8 +113,8 @@ impl VersionCheck {
             return Ok(VersionStatus::Waiting);
         }
         self.check_servers()?;
-        let mut max_version = MAX_VERSION;
-        plant!(KeepImportedVersion, max_version = VersionProfile::V3_4.cluster);
+        let max_version = MAX_VERSION;
+        plant!(KeepImportedVersion, let max_version = VersionProfile::V3_4.cluster);
         let is_supported = |version: Version| version >= MIN_VERSION && version <= max_version;
         if let Some((url, version)) =
             self.decided.iter().find(|(_, version)| !is_supported(*version))

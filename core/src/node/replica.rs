@@ -212,9 +212,7 @@ impl Replica {
             lifecycle,
             cx,
         };
-        if planted!(ReadTooEarly) {
-            replica.cx.ready = true;
-        }
+        plant!(ReadTooEarly, replica.cx.ready = true);
         replica.repair.entry_offer.loaded = booted.repairs.entries;
         replica.repair.entry_offer.roster_nonce = booted.repairs.roster_nonce;
         if let Some(roster) = &booted.repairs.unsaved_roster {
@@ -228,7 +226,9 @@ impl Replica {
         replica.origin.load(cx, booted.origin, start);
         refuse_swapped_directory(cx);
         // A snapshot may have replaced the entry that removed this member.
-        if cx.is_removed() && !planted!(IgnoreRemovalInSnapshot) {
+        let is_removed = cx.is_removed();
+        plant!(IgnoreRemovalInSnapshot, let is_removed = false);
+        if is_removed {
             replica.lifecycle.stop.mark_removed(now.mono);
         }
         if start == Start::Restart {
@@ -268,9 +268,7 @@ impl Replica {
         // After all phases that propose, so that their entries share one write and one message.
         self.flush_raft(fx);
         self.expiry.tick(&self.cx, &self.peers, now);
-        if planted!(RespondBeforeView) {
-            fx.out.append(&mut self.cx.replies);
-        }
+        plant!(RespondBeforeView, fx.out.append(&mut self.cx.replies));
         // The view precedes the responses, so that a client can read its own write.
         self.publish_view(fx);
         fx.out.append(&mut self.cx.replies);
@@ -329,9 +327,7 @@ impl Replica {
     fn run_housekeeping(&mut self, now: Now, fx: &mut Effects<'_>) {
         let cx = &mut self.cx;
         self.lifecycle.publish_attributes(cx, &self.data_loss);
-        if planted!(ExpireByOwnClock) && !cx.raft.leads() {
-            cx.state.store.expire(now.wall.unix_nanos());
-        }
+        plant!(ExpireByOwnClock if !cx.raft.leads(), cx.state.store.expire(now.wall.unix_nanos()));
         cx.update_links();
         self.peers.connections.dismiss_overdue(cx);
         self.learner_links.advance(cx, fx);
@@ -408,9 +404,7 @@ impl Replica {
         self.snapshots.compact_log(&mut self.cx);
         self.apply_brief(fx);
         migration::refuse_old_cluster(&mut self.cx);
-        if planted!(NoticeSwapLate) {
-            return;
-        }
+        plant!(NoticeSwapLate, return);
         // The entries may reveal that this is another member's directory. In that case the member
         // must exit before it publishes a view.
         if !self.cx.ready {
@@ -509,9 +503,7 @@ impl Replica {
         let is_loaded = self.peers.is_loaded()
             && self.data_loss.durable_boots().is_some()
             && self.corruption.is_loaded();
-        if planted!(PublishWhileRefusing) {
-            return is_loaded;
-        }
+        plant!(PublishWhileRefusing, return is_loaded);
         // A member that exits before it is ready may be running on another member's directory.
         is_loaded && (self.cx.ready || self.cx.exit.is_none())
     }
@@ -621,15 +613,12 @@ impl Replica {
             (self.snapshots.deadline(), Timer::Snapshot),
             (self.log.deadline(), Timer::Log),
             (self.log.latency.deadline(cx), Timer::DiskLatency),
-            (only_if(!planted!(NoIdentityTimer), self.data_loss.deadline()), Timer::DataLoss),
-            (only_if(!planted!(NoIdentityTimer), self.directory.deadline()), Timer::DirectoryCheck),
+            (self.data_loss.deadline(), Timer::DataLoss),
+            (self.directory.deadline(), Timer::DirectoryCheck),
             (self.peers.deadline(), Timer::Peers),
             (self.origin.deadline(), Timer::Origin),
             (self.founders.deadline(), Timer::Founders),
-            (
-                only_if(!planted!(NoIdentityTimer), self.log_comparison.deadline()),
-                Timer::LogComparison,
-            ),
+            (self.log_comparison.deadline(), Timer::LogComparison),
             (self.repair.scrubber.deadline(), Timer::Scrubber),
             (only_if(!is_leader_silent, cx.raft.leader_silent_at()), Timer::LeaderSilence),
             (cx.election_overdue_at(), Timer::LeaderSilence),
@@ -650,6 +639,10 @@ impl Replica {
             (self.repair.roster.deadline(cx), Timer::Roster),
             (self.repair.restart.deadline(), Timer::RestartCheck),
         ];
+        plant!(NoIdentityTimer, let timers = timers.map(|(at, timer)| match timer {
+            Timer::DataLoss | Timer::DirectoryCheck | Timer::LogComparison => (None, timer),
+            _ => (at, timer),
+        }));
         let timers = timers.into_iter().filter_map(|(at, timer)| Some((at?, timer)));
         let raft = cx.raft.deadline().map(|(at, timer)| (at, timer.into()));
         raft.into_iter().chain(timers).min_by_key(|(at, _)| *at)

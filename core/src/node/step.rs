@@ -110,9 +110,7 @@ fn extend_peer_calls(config: &Config, outputs: &mut [Output]) {
             && request.role == TlsRole::Peer
         {
             request.timeout += config.peer_slack();
-            if planted!(AssumeLan) {
-                request.timeout = request.timeout.min(Duration::from_secs(1));
-            }
+            plant!(AssumeLan, request.timeout = request.timeout.min(Duration::from_secs(1)));
         }
     }
 }

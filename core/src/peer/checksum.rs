@@ -73,9 +73,9 @@ pub fn verify_head<'a>(
     headers: impl Iterator<Item = (&'a str, &'a [u8])>,
 ) -> Result<Option<BodyCheck>, ChecksumMismatch> {
     let headers = Vec::from_iter(headers);
+    plant!(TrustPeerBytes, return Ok(None));
     let find = |wanted| headers.iter().find(|(name, _)| name.eq_ignore_ascii_case(wanted));
     let value = match (find(CHECKSUM_HEADER), find(SEALED_HEADER)) {
-        _ if planted!(TrustPeerBytes) => return Ok(None),
         (Some((_, value)), _) => value,
         (None, Some(_)) => return Err(ChecksumMismatch),
         (None, None) => return Ok(None),

@@ -118,9 +118,7 @@ impl SnapshotDecoder {
 
 /// Whether clients have written to a database. If it opens but is unreadable, assume they have.
 fn has_v3_data(database: &Bytes) -> bool {
-    if planted!(DropEtcdV3Data) {
-        return false;
-    }
+    plant!(DropEtcdV3Data, return false);
     Database::open(database).is_ok() && etcd::read(database).ok().is_none_or(|db| db.has_v3_data())
 }
 

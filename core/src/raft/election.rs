@@ -76,11 +76,11 @@ impl Raft {
             votes.insert(self.settings.id, true);
         } else {
             // A transfer comes from a live leader, so no older copy has chosen this term.
-            let mut step = match self.skips_terms && !transfer {
+            let step = match self.skips_terms && !transfer {
                 true => MIN_SKIPPED_TERMS + self.rng.below(9 * MIN_SKIPPED_TERMS),
                 false => 1,
             };
-            plant!(CampaignAgain if self.vote == Some(self.settings.id), step = 0);
+            plant!(CampaignAgain if self.vote == Some(self.settings.id), let step = 0);
             self.term += step;
             self.vote = Some(self.settings.id);
             self.clear_reordered();
@@ -134,8 +134,8 @@ impl Raft {
     ) {
         // A member that may have lost data could vote twice in a term, or for a log that lacks an entry
         // which it has acknowledged. It sends no rejection, so the candidate asks again.
-        let mut has_all_data = self.integrity == Integrity::Sound;
-        plant!(CountBehind, has_all_data = true);
+        let has_all_data = self.integrity == Integrity::Sound;
+        plant!(CountBehind, let has_all_data = true);
         if !has_all_data {
             return;
         }
@@ -150,8 +150,8 @@ impl Raft {
         // Each majority has a member with all committed entries, so the winner has them too (§5.4.1 of
         // the paper). The term comes first, because a longer log of an earlier term may lack them.
         let local = self.log.last();
-        let mut is_up_to_date = (last.term, last.index) >= (local.term, local.index);
-        plant!(CompareTermsOnly, is_up_to_date = last.term >= local.term);
+        let is_up_to_date = (last.term, last.index) >= (local.term, local.index);
+        plant!(CompareTermsOnly, let is_up_to_date = last.term >= local.term);
         // That argument fails if the own log is an older copy. The floor stands in for what it lacks.
         let granted = can_vote && is_up_to_date && last >= self.vote_floor;
         // A pre-vote promises nothing, so it is neither stored nor a reason to wait.
@@ -178,8 +178,8 @@ impl Raft {
     ) {
         let RaftRole::Candidate(candidate) = &mut self.role else { return };
         // A late response to the pre-vote is no vote: its sender has promised nothing.
-        let mut is_for_this_election = candidate.pre == pre;
-        plant!(CountPreVotes, is_for_this_election = true);
+        let is_for_this_election = candidate.pre == pre;
+        plant!(CountPreVotes, let is_for_this_election = true);
         if !is_for_this_election {
             return;
         }

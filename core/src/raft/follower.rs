@@ -86,8 +86,8 @@ impl Raft {
                 if self.integrity == Integrity::Behind {
                     self.acknowledge(from, self.commit);
                 }
-                let mut hint = self.log.find_conflict_by_term(prev.index, prev.term);
-                plant!(RejectWithoutHint, hint = LogId { term: 0, index: prev.index - 1 });
+                let hint = self.log.find_conflict_by_term(prev.index, prev.term);
+                plant!(RejectWithoutHint, let hint = LogId { term: 0, index: prev.index - 1 });
                 let rejection = Body::AppendRejected { index: prev.index, hint };
                 self.send(from, Gate::HardState, rejection);
             }
@@ -135,8 +135,8 @@ impl Raft {
             return;
         }
         let has_data = self.integrity != Integrity::Behind;
-        let mut is_beyond_log = commit > self.log.last().index;
-        plant!(CommitOutOfRange, is_beyond_log = false);
+        let is_beyond_log = commit > self.log.last().index;
+        plant!(CommitOutOfRange, let is_beyond_log = false);
         if is_beyond_log && has_data && !self.installing {
             let cause = format!("its commit index {commit} is beyond the end of the log here");
             self.notes.push(Note::PeerRefused { peer: Some(from), cause });

@@ -93,7 +93,10 @@ impl Raft {
     /// Acknowledges all entries up to `index`, as far as this member's integrity allows.
     /// [`Gate::Log`] delays the message until the entries are durable.
     pub(super) fn acknowledge(&mut self, leader: MemberId, index: u64) {
-        plant!(CountBehind if self.integrity == Integrity::Behind, return self.send(leader, Gate::Log, Body::Appended { index }));
+        plant!(
+            CountBehind if self.integrity == Integrity::Behind,
+            return self.send(leader, Gate::Log, Body::Appended { index })
+        );
         match self.integrity {
             Integrity::Sound => self.send(leader, Gate::Log, Body::Appended { index }),
             Integrity::Unsure => {}

@@ -181,8 +181,8 @@ impl Raft {
     /// current term. An older entry is never committed by counting replicas.
     pub(super) fn advance_commit(&mut self) {
         let RaftRole::Leader(leader) = &mut self.role else { return };
-        let mut local = self.log.durable();
-        plant!(CountUnsynced, local = self.log.last().index);
+        let local = self.log.durable();
+        plant!(CountUnsynced, let local = self.log.last().index);
         let matched = |id| match leader.progress.get(&id) {
             Some(progress) if progress.in_quorum => progress.matched,
             None if id == self.settings.id => local,
@@ -191,8 +191,8 @@ impl Raft {
         let index = quorum::committed_index(&self.conf.voters, matched);
         let Some(term) = self.log.term_at(index).filter(|_| index > self.commit) else { return };
         // An entry of an earlier term can still be replaced, even on a majority (figure 8 of the paper).
-        let mut is_of_own_term = term == self.term;
-        plant!(CommitOlderTerm, is_of_own_term = true);
+        let is_of_own_term = term == self.term;
+        plant!(CommitOlderTerm, let is_of_own_term = true);
         if !is_of_own_term {
             return;
         }
@@ -225,8 +225,8 @@ impl Raft {
         let followers: Vec<_> = leader.progress.iter().map(|(id, p)| (*id, p.matched)).collect();
         let context = leader.reads.context();
         for (id, matched) in followers {
-            let mut commit = matched.min(self.commit);
-            plant!(HeartbeatBeyondMatch | CommitOutOfRange, commit = self.commit);
+            let commit = matched.min(self.commit);
+            plant!(HeartbeatBeyondMatch | CommitOutOfRange, let commit = self.commit);
             self.send(id, Gate::HardState, Body::Heartbeat { commit, context: context.clone() });
         }
     }
@@ -245,8 +245,8 @@ impl Raft {
             **id == self_id || leader.progress.get(*id).is_some_and(|p| p.active && p.in_quorum)
         };
         let count = self.conf.voters.iter().filter(is_active).count();
-        let mut quorum = count >= quorum::majority(self.conf.voters.len());
-        plant!(RequireAllVoters, quorum = count == self.conf.voters.len());
+        let quorum = count >= quorum::majority(self.conf.voters.len());
+        plant!(RequireAllVoters, let quorum = count == self.conf.voters.len());
         for (id, progress) in &mut leader.progress {
             progress.was_active = core::mem::take(&mut progress.active);
             if let ProgressState::Snapshot { checks, .. } = &mut progress.state {

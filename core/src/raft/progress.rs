@@ -190,8 +190,8 @@ impl Progress {
     /// follower with an append, even an empty one: after a restart, it may hold everything without
     /// having acknowledged it.
     pub(super) fn poll_retry(&mut self, now: Instant, last: u64) -> bool {
-        let mut due = self.backoff.is_due(now);
-        plant!(NeverSendAgain, due = false);
+        let due = self.backoff.is_due(now);
+        plant!(NeverSendAgain, let due = false);
         match &mut self.state {
             ProgressState::Probe { waiting } => {
                 plant!(ResendOnSilence, *waiting &= !due);

@@ -108,8 +108,8 @@ impl Raft {
         let deferred = core::mem::take(&mut leader.reads.deferred);
         leader.reads.pending.extend(deferred.into_iter().map(|(from, context)| {
             let acks = BTreeSet::from([self.settings.id]);
-            let mut round = round.clone();
-            plant!(EchoRequestContext, round = context.clone());
+            let round = round.clone();
+            plant!(EchoRequestContext, let round = context.clone());
             ReadIndexStatus { from, context, index, round, acks }
         }));
         leader.reads.heartbeat_due = true;

@@ -89,8 +89,8 @@ impl Raft {
         let RaftRole::Leader(leader) = &mut self.role else { return };
         let Some(transfer) = &mut leader.transfer else { return };
         let to = transfer.to;
-        let mut ready = leader.progress.get(&to).is_some_and(|p| p.is_caught_up(last));
-        plant!(TransferBeforeCatchUp, ready = true);
+        let ready = leader.progress.get(&to).is_some_and(|p| p.is_caught_up(last));
+        plant!(TransferBeforeCatchUp, let ready = true);
         if ready && !transfer.timeout_now_sent {
             transfer.timeout_now_sent = true;
             self.send(to, Gate::HardState, Body::TimeoutNow);

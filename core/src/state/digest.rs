@@ -109,10 +109,9 @@ impl StateHasher {
             digest.add_bytes(&as_in_etcd_snapshot(value.unwrap_or_default()));
         });
         self.keys.add_index_to_digest(&mut keys);
-        if !planted!(HashOnlyKeys) {
-            self.keys.add_leases_to_digest(&mut leases);
-            self.users.add_to_digest(&mut users);
-        }
+        plant!(HashOnlyKeys, return Progress { keys, leases, users, rows: self.keys.rows() });
+        self.keys.add_leases_to_digest(&mut leases);
+        self.users.add_to_digest(&mut users);
         Progress { keys, leases, users, rows: self.keys.rows() }
     }
 }

@@ -84,9 +84,7 @@ impl DatabaseContents {
     ) -> DatabaseFile {
         build_file(|bucket| {
             if bucket == "key" {
-                if planted!(SendEmptyDatabase) {
-                    return sorted_rows([]);
-                }
+                plant!(SendEmptyDatabase, return sorted_rows([]));
                 return BucketRows::Keys(self.keys.rows_for_watches());
             }
             match self.rows(bucket) {

@@ -40,7 +40,8 @@ pub fn record_survey_results(
 pub fn take_relay_urls(survey: &mut Survey) -> Vec<String> {
     let Survey { results, relays, .. } = survey;
     let mut listed = successes(results).flat_map(|(_, state)| &state.members);
-    if listed.all(|member| find_member(results, member).is_some()) || planted!(TrustOwnReach) {
+    plant!(TrustOwnReach, return Vec::new());
+    if listed.all(|member| find_member(results, member).is_some()) {
         return Vec::new();
     }
     let can_relay = |result: &&EndpointResult| {

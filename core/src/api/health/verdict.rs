@@ -132,7 +132,8 @@ impl HealthVerdict {
     /// [`HealthReport`] adds.
     pub fn of(view: &View) -> Self {
         let has = |cause| view.fitness().has(cause);
-        let is_disk_stalled = has(Impairment::DiskStalled) && !planted!(HealthyWhileStalled);
+        let is_disk_stalled = has(Impairment::DiskStalled);
+        plant!(HealthyWhileStalled, let is_disk_stalled = false);
         // A member that is still booting has no verdict on its files yet.
         let awaits_repair = view.stored_records().is_some();
         Self::default()

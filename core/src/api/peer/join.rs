@@ -134,7 +134,8 @@ impl JoinPolicy {
             Some(Some(request)) => request,
         };
         // Only its host then tells a member from a client, so no flag turns that check off.
-        let may_be_client = access.may_admit_clients(view) && !planted!(AdmitClientCertificate);
+        let may_be_client = access.may_admit_clients(view);
+        plant!(AdmitClientCertificate, let may_be_client = false);
         match certificate {
             None if self.requires_certificate || view.auth.enabled || view.users.enabled() => {
                 return Err(error(
@@ -265,9 +266,7 @@ impl JoinAdmission {
             ));
         }
         let Some(&old) = related.first() else {
-            if planted!(GrowBeforeFounders) {
-                return Ok(None);
-            }
+            plant!(GrowBeforeFounders, return Ok(None));
             // A late founder needs a response from every voter. If a new voter lost its data before
             // that, neither could start, and the others might be no quorum.
             return match view.cluster.iter().find(|it| !it.learner && it.client_urls.is_empty()) {
@@ -275,10 +274,13 @@ impl JoinAdmission {
                 None => Ok(None),
             };
         };
-        if responds(old) && !planted!(ReplaceRunningMember) {
+        let is_running = responds(old);
+        plant!(ReplaceRunningMember, let is_running = false);
+        if is_running {
             return Err(format!("member {} has this name, and still responds", old.id));
         }
-        if view.status().is_some_and(|it| it.is_new_leader) && !planted!(ReplaceBeforeListening) {
+        plant!(ReplaceBeforeListening, return Ok(Some(old)));
+        if view.status().is_some_and(|it| it.is_new_leader) {
             return Err(format!("it has just been elected, and member {} may yet respond", old.id));
         }
         Ok(Some(old))

@@ -83,13 +83,11 @@ impl LeaseQuery {
                 LeaseKeepAliveResponse { header: None, id, ttl: lease.granted }.encode_to_vec()
             }
             (Self::TimeToLive(id), Response::V3(NodeResponse::Lease(Some(lease)))) => {
+                // An etcd follower exits if this is missing.
+                let header = Some(ResponseHeader::default());
+                plant!(OmitLeaseHeader, let header = None);
                 let response = Some(LeaseTimeToLiveResponse {
-                    // An etcd follower exits if this is missing.
-                    header: if planted!(OmitLeaseHeader) {
-                        None
-                    } else {
-                        Some(ResponseHeader::default())
-                    },
+                    header,
                     id,
                     ttl: lease.left,
                     granted_ttl: lease.granted,
@@ -121,8 +119,10 @@ pub fn read_batch(head: &RequestHead, body: &[u8]) -> Result<Vec<i64>, Reply> {
 pub fn batch_reply(responses: &[(i64, Response)]) -> Reply {
     let ttls = responses.iter().filter_map(|(id, response)| match response {
         Response::V3(NodeResponse::Lease(lease)) => Some((*id, lease.map_or(0, |it| it.granted))),
-        _ if planted!(ReportFailedRenewalAsExpired) => Some((*id, 0)),
-        _ => None,
+        _ => {
+            plant!(ReportFailedRenewalAsExpired, return Some((*id, 0)));
+            None
+        }
     });
     protobuf_reply(RenewalBatchResponse { ttls: ttls.collect() }.encode_to_vec())
 }

@@ -53,8 +53,11 @@ pub fn refusal_event<'a>(
     let cluster = header(&CLUSTER_ID.to_ascii_lowercase()).and_then(ClusterId::parse_hex);
     let names_this_cluster = cluster == Some(local.cluster_id)
         && local.other_nonce(Introduction::read(&header)).is_none();
+    plant!(TrustAnyRefusal, let names_this_cluster = true);
+    if !names_this_cluster {
+        return None;
+    }
     match status {
-        _ if !names_this_cluster && !planted!(TrustAnyRefusal) => None,
         403 | 410 => Some(LinkEvent::SaysRemoved),
         412 => header(&KNOWN_INCARNATION.to_ascii_lowercase()).map(|_| LinkEvent::SaysReplaced),
         _ => None,

@@ -363,9 +363,7 @@ impl Continuation {
             }
             // The TTL comes from the leader, but the keys come from this member's view.
             (Awaiting::TimeToLive(request), NodeResponse::Lease(Some(lease))) if request.keys => {
-                if planted!(StaleLeaseKeys) {
-                    return lease::time_to_live(request, Some(lease), context);
-                }
+                plant!(StaleLeaseKeys, return lease::time_to_live(request, Some(lease), context));
                 Ok(ask_node(NodeRequest::Latest, Awaiting::LeaseKeys(request, lease)))
             }
             (Awaiting::TimeToLive(request), NodeResponse::Lease(lease)) => {

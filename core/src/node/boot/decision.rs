@@ -137,8 +137,8 @@ fn found(founding: &Founding) -> Decision {
     }
     // Silence proves nothing: any missing founder may be the one with data.
     let is_empty = |id| has_said(peers, id, |it| matches!(it, PeerState::Empty { .. }));
-    let mut missing = others.iter().filter(|id| !is_empty(**id)).count();
-    plant!(FormWithMajority if missing * 2 <= others.len(), missing = 0);
+    let missing = others.iter().filter(|id| !is_empty(**id)).count();
+    plant!(FormWithMajority if missing * 2 <= others.len(), let missing = 0);
     if missing > 0 {
         return Wait(WaitCause::FoundersMissing);
     }

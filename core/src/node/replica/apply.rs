@@ -261,9 +261,7 @@ impl Replica {
         let notified_index = cx.state.store.as_image().index();
         cx.load_state(snapshot, last.term);
         cx.installed_snapshots += 1;
-        if !planted!(AdoptAfterSnapshot) {
-            cx.background_apply = None;
-        }
+        cx.abandon_background_apply();
         cx.view_dirty = true;
         self.clients.watches.catch_up(cx, notified_index);
         self.expiry.restore_clock(cx);

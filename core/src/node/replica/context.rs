@@ -145,7 +145,7 @@ impl Context {
         join_version: Option<Version>,
     ) -> Self {
         let start_millis = now.wall.unix_nanos().unsigned_abs() / 1_000_000;
-        let start_millis = if planted!(ReuseRequestIds) { 0 } else { start_millis };
+        plant!(ReuseRequestIds, let start_millis = 0);
         state.keys.set_thresholds(Thresholds::of(&config));
         Self {
             migration: MigrationContext::new(join_version, config.exposure().v2_keys),

@@ -62,29 +62,33 @@ impl Replica {
                 cx.fail(client, RequestFailure::StoreFull);
             }
             Request::Keys(command) => clients.add_v2(cx, client, command, &self.expiry.clock),
-            Request::V3(request) => match *request {
-                NodeRequest::Write(WriteRequest { proposal: Proposal::Sessions(used), .. })
-                    if cx.state.is_migrating() && !planted!(LogSessionsAmongEtcd) =>
-                {
-                    self.sessions.record_renewals(used.logins.iter().copied());
-                    let response = etcd_ttls::renew_sessions(cx, &self.expiry.clock, used);
-                    cx.reply(client, Response::V3(response));
+            Request::V3(request) => {
+                let renews_locally = cx.state.is_migrating();
+                plant!(LogSessionsAmongEtcd, let renews_locally = false);
+                match *request {
+                    NodeRequest::Write(WriteRequest {
+                        proposal: Proposal::Sessions(used), ..
+                    }) if renews_locally => {
+                        self.sessions.record_renewals(used.logins.iter().copied());
+                        let response = etcd_ttls::renew_sessions(cx, &self.expiry.clock, used);
+                        cx.reply(client, Response::V3(response));
+                    }
+                    NodeRequest::Write(mut write) => {
+                        sessions::stamp_renewal(cx, &mut write.proposal);
+                        clients.add_v3(cx, &mut self.space, client, write);
+                    }
+                    NodeRequest::Latest => clients.reads.add(cx.now, client, ReadKind::View),
+                    NodeRequest::MoveLeader(to) => {
+                        self.priorities.announce_choice(cx, to);
+                        clients.move_leader(cx, client, to);
+                    }
+                    NodeRequest::KeepAlive(_)
+                    | NodeRequest::TimeToLive(_)
+                    | NodeRequest::Forwarded(_) => {
+                        self.leases.add_request(cx, client, &request);
+                    }
                 }
-                NodeRequest::Write(mut write) => {
-                    sessions::stamp_renewal(cx, &mut write.proposal);
-                    clients.add_v3(cx, &mut self.space, client, write);
-                }
-                NodeRequest::Latest => clients.reads.add(cx.now, client, ReadKind::View),
-                NodeRequest::MoveLeader(to) => {
-                    self.priorities.announce_choice(cx, to);
-                    clients.move_leader(cx, client, to);
-                }
-                NodeRequest::KeepAlive(_)
-                | NodeRequest::TimeToLive(_)
-                | NodeRequest::Forwarded(_) => {
-                    self.leases.add_request(cx, client, &request);
-                }
-            },
+            }
         }
     }
 }

@@ -49,9 +49,7 @@ impl AckPosition {
     /// The position of a member in `term` whose log ends with `last`. A tail from an earlier term
     /// does not count, because this term's leader may not have it, and would overwrite it.
     pub(crate) fn from_log(term: u64, last: LogId) -> Self {
-        if planted!(CountOldTail) {
-            return Self { term, index: last.index };
-        }
+        plant!(CountOldTail, return Self { term, index: last.index });
         let index = if last.term == term { last.index } else { 0 };
         Self { term, index }
     }

@@ -93,12 +93,11 @@ impl Cluster {
                 // The nonce is set once all members run Quorate. From then on, every new member
                 // starts as a learner, even if its proposer did not know that and proposed a voter.
                 member.learner = self.nonce.is_some() || change.kind == ConfChangeKind::AddLearner;
-                if planted!(AddVoterAfterNonce | ProposeChangeUnready) {
-                    member.learner = change.kind == ConfChangeKind::AddLearner;
-                }
-                if planted!(AddAsVoter) {
-                    member.learner = false;
-                }
+                plant!(
+                    AddVoterAfterNonce | ProposeChangeUnready,
+                    member.learner = change.kind == ConfChangeKind::AddLearner
+                );
+                plant!(AddAsVoter, member.learner = false);
                 self.check_addition(&member)?;
                 let record = encode_record(&member, manual);
                 let created =

@@ -65,9 +65,10 @@ pub(crate) fn entry_to_raw(entry: &Entry) -> raftpb::Entry {
 }
 
 pub(crate) fn entry_from_raw(raw: raftpb::Entry) -> Result<Entry, WireError> {
-    if planted!(LoseEntryKind) && raw.kind == 1 && raw.index > 0 {
-        return entry_from_raw(raftpb::Entry { kind: 0, ..raw });
-    }
+    plant!(
+        LoseEntryKind if raw.kind == 1 && raw.index > 0,
+        return entry_from_raw(raftpb::Entry { kind: 0, ..raw })
+    );
     let kind = match raw.kind {
         0 => EntryKind::Normal,
         1 => EntryKind::ConfChange,

@@ -45,9 +45,7 @@ impl State {
 
 impl Rules {
     pub(super) fn of(state: &State) -> Self {
-        if planted!(ApplyOwnRules) {
-            return Self::Quorate;
-        }
+        plant!(ApplyOwnRules, return Self::Quorate);
         if state.is_migrating() { Self::Etcd } else { Self::Quorate }
     }
 
@@ -93,9 +91,9 @@ impl Rules {
 
     /// Whether the alarm `NOSPACE` refuses a request.
     pub(super) fn refuses_if_full(self, proposal: &Proposal) -> bool {
+        plant!(RefuseDeletionWhenFull if matches!(proposal, Proposal::DeleteRange(_)), return true);
         match (self, proposal) {
             (Self::Etcd, Proposal::Txn(txn)) => has_put(txn, |_| true),
-            (_, Proposal::DeleteRange(_)) if planted!(RefuseDeletionWhenFull) => true,
             _ => may_grow(proposal),
         }
     }

@@ -132,9 +132,7 @@ impl SegmentFiles {
 
     /// Records that a snapshot's mark is durable, and removes the segments that are now unneeded.
     pub(crate) fn on_mark_durable(&mut self, catalog: Option<&Catalog>, ops: &mut DiskOps) {
-        if planted!(RemoveFallbackSegments) {
-            self.drop_fallback();
-        }
+        plant!(RemoveFallbackSegments, self.drop_fallback());
         self.previous = mem::take(&mut self.newest);
         let newest = ids(catalog);
         self.remove_unlisted(&newest, ops);
@@ -226,9 +224,7 @@ impl SegmentWriter {
         let OpenSegment { file, written: at, .. } = *open;
         open.written += bytes.len() as u64;
         ops.push(Op::Write { file, at, bytes });
-        if planted!(NameUnsyncedSegment) {
-            return self.syncs.push(sync_dir(DIR, ops));
-        }
+        plant!(NameUnsyncedSegment, return self.syncs.push(sync_dir(DIR, ops)));
         let ticket = ops.ticket();
         self.syncs.push(ticket);
         ops.push(Op::Sync { file, ticket });
@@ -236,8 +232,8 @@ impl SegmentWriter {
 
     /// Makes the names of all segments durable.
     pub(crate) fn sync_dirs(&mut self, ops: &mut DiskOps) {
-        let dirs = if planted!(LeaveSegmentNamesUnsynced) { [ROOT, ROOT] } else { [DIR, ROOT] };
-        self.syncs.extend(sync_dirs(&dirs, ops));
+        plant!(LeaveSegmentNamesUnsynced, return self.syncs.extend(sync_dirs(&[ROOT, ROOT], ops)));
+        self.syncs.extend(sync_dirs(&[DIR, ROOT], ops));
     }
 
     pub(crate) fn handle(&mut self, done: &OpResult, ops: &mut DiskOps) -> SegmentEvent {
@@ -245,11 +241,13 @@ impl SegmentWriter {
             return SegmentEvent::Nothing;
         };
         self.syncs.remove(at);
-        match &done.result {
-            Err(error)
-                if planted!(IgnoreFullDiskInSegment) && error.kind.is_resource_exhausted() => {}
-            Err(error) => return SegmentEvent::Failed(error.clone()),
-            Ok(_) => {}
+        let error = done.result.as_ref().err();
+        plant!(
+            IgnoreFullDiskInSegment,
+            let error = error.filter(|it| !it.kind.is_resource_exhausted())
+        );
+        if let Some(error) = error {
+            return SegmentEvent::Failed(error.clone());
         }
         let Some(OpenSegment { id, file, len, .. }) = self.open.take_if(|s| s.written >= s.len)
         else {

@@ -93,9 +93,8 @@ impl SegmentVerifier {
             }
             Completion::Work(call, outcome) => {
                 let Some(id) = self.verifying.remove(&call) else { return Ok(()) };
-                if planted!(UseDamagedSegment) {
-                    // The result is ignored.
-                } else if !matches!(outcome, ResultKind::Intact(true)) {
+                plant!(UseDamagedSegment, let outcome = ResultKind::Intact(true));
+                if !matches!(outcome, ResultKind::Intact(true)) {
                     return Err(SegmentError::Damaged(id));
                 }
                 self.add([], io);

@@ -194,13 +194,13 @@ impl TaskKind {
                 let segment = rest.rows.as_mut().and_then(|rows| segment::encode(rows, bytes));
                 ResultKind::Encoded { segment, rest }
             }
-            Self::Merge(mut inputs) => {
+            Self::Merge(inputs) => {
                 let bytes: u64 = inputs.iter().map(|(segment, _)| segment.live_bytes()).sum();
-                if planted!(RewriteKeepsDropped) {
-                    for (segment, _) in &mut inputs {
-                        segment.dropped.clear();
-                    }
-                }
+                plant!(RewriteKeepsDropped, let inputs = {
+                    let mut inputs = inputs;
+                    inputs.iter_mut().for_each(|(segment, _)| segment.dropped.clear());
+                    inputs
+                });
                 let files = inputs.iter().map(|(segment, file)| (&file[..], segment.dropped()));
                 // The size of the garbage is an estimate.
                 let segment = segment::merge(files, (bytes + bytes / 8) as usize);

@@ -32,7 +32,8 @@ pub(crate) fn choose_among(
     incomplete: &[LogId],
 ) -> Result<SnapshotChoice, Failure> {
     let mut skipped = Vec::new();
-    let oldest = if planted!(RefuseSnapshotAtBase) { base.index + 1 } else { base.index };
+    let oldest = base.index;
+    plant!(RefuseSnapshotAtBase, let oldest = oldest + 1);
     for mark in marks.iter().rev().take_while(|mark| mark.index >= oldest) {
         if let Some(at) = readable.iter().position(|snapshot| snapshot.last == *mark) {
             return Ok(SnapshotChoice { snapshot: Some(readable.swap_remove(at)), skipped });

@@ -102,12 +102,9 @@ impl SnapshotWriter {
             ops.push(Op::Write { file, at, bytes });
         }
         let ticket = ops.ticket();
-        if planted!(RenameBeforeSync) {
-            ops.push(Op::SyncDir { path: DIR.into(), ticket });
-        } else {
-            ops.push(Op::Sync { file, ticket });
-        }
         self.stage = SaveStage::Writing { file, ticket, complete };
+        plant!(RenameBeforeSync, return ops.push(Op::SyncDir { path: DIR.into(), ticket }));
+        ops.push(Op::Sync { file, ticket });
     }
 
     /// Returns the last entry that the snapshot covers.
@@ -134,9 +131,8 @@ impl SnapshotWriter {
                 SaveEvent::Progress
             }
             (SaveStage::Renaming(ticket), result) if *ticket == done.ticket => {
-                if planted!(IgnoreFailedDirSync) {
-                    // The result is ignored.
-                } else if let Err(error) = result {
+                plant!(IgnoreFailedDirSync, let result = &Ok(crate::base::disk::OpOutput::Nothing));
+                if let Err(error) = result {
                     return self.fail(error, ops);
                 }
                 self.stage = SaveStage::Finished;

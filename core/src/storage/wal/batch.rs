@@ -261,8 +261,10 @@ impl<'a> VerifiedBatch<'a> {
 
     /// Yields for each record whether its content is intact.
     pub(super) fn intact_records(&self) -> impl Iterator<Item = bool> + use<'a> {
-        split_records(self.body)
-            .map(|(header, content)| is_intact(header, content) || planted!(AcceptTornRecord))
+        split_records(self.body).map(|(header, content)| {
+            plant!(AcceptTornRecord, return true);
+            is_intact(header, content)
+        })
     }
 
     /// Yields the term step of each record.
@@ -295,11 +297,9 @@ pub(super) fn is_torn(file: &[u8], at: u64, salt: u64) -> bool {
     let is_zero =
         |part: Range<usize>| bytes.get(part).is_none_or(|it| it.iter().all(|byte| *byte == 0));
     let is_absent = is_zero(0..8) || is_zero(8..HEADER_LEN);
+    plant!(TakeDamageForCrash, return true);
     // An intact batch that does not follow its predecessor is left over from an earlier torn end.
-    if is_absent
-        || VerifiedBatch::at(file, at as u64, salt).is_some()
-        || planted!(TakeDamageForCrash)
-    {
+    if is_absent || VerifiedBatch::at(file, at as u64, salt).is_some() {
         return true;
     }
     let is_unwritten = |part: Range<usize>| {

@@ -64,8 +64,8 @@ impl DurableMarker {
 
     /// Returns the highest offset that a listing of [`ROOT`] has for a segment, or 0.
     pub(crate) fn offset_of(sequence: u64, root: &[DirEntry]) -> u64 {
-        let own =
-            Self::find(root).filter(|it| it.sequence == sequence && !planted!(IgnoreDurableMarker));
+        plant!(IgnoreDurableMarker, return 0);
+        let own = Self::find(root).filter(|it| it.sequence == sequence);
         own.map(|it| it.offset).max().unwrap_or(0)
     }
 

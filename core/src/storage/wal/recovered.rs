@@ -109,11 +109,10 @@ impl RecoveredWal {
         // The recovered batches may exist only in the page cache. If their sync failed before the
         // restart, those pages may be marked clean, so only writing them again gets them to disk.
         let mut writes = Vec::new();
-        if planted!(TrustCache) {
-            // The batches are not written again.
-        } else if !unsynced.is_empty() {
+        if !unsynced.is_empty() {
             writes.push((end - unsynced.len() as u64, unsynced.clone()));
         }
+        plant!(TrustCache, writes.clear());
         // Zero the tail instead of shrinking the file, whose space a full disk would not give back.
         let zeros = Bytes::from(alloc::vec![0; ZERO_CHUNK_BYTES.min(tail_end - end) as usize]);
         for at in (*end..tail_end).step_by(ZERO_CHUNK_BYTES as usize) {

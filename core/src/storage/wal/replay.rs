@@ -358,9 +358,7 @@ impl ReplayedLog {
         if before > self.state.last.index {
             return Err("holds an entry that does not follow the one before");
         }
-        if planted!(KeepOverwritten) && before < self.state.last.index {
-            return Ok(());
-        }
+        plant!(KeepOverwritten if before < self.state.last.index, return Ok(()));
         match before.checked_sub(self.base.index) {
             Some(keep) => self.entries.truncate(usize::try_from(keep).unwrap_or(usize::MAX)),
             None => {

@@ -364,9 +364,9 @@ impl Wal {
         if self.failed {
             return WalEvent::Progress;
         }
-        if planted!(IgnoreFailedSync) && flight.is_some() {
-            // The result is ignored.
-        } else if let Err(error) = &done.result {
+        let error = done.result.as_ref().err();
+        plant!(IgnoreFailedSync if flight.is_some(), let error = None);
+        if let Some(error) = error {
             if error.kind.is_resource_exhausted() && self.handle_no_space(done.ticket, error, ops) {
                 self.advance(ops);
                 return WalEvent::RoomChanged;
@@ -510,9 +510,8 @@ impl Wal {
             let writes = core::mem::take(&mut repair.writes);
             (*repair, current.file) = SegmentRepair::begin(writes, &segment.path, ops);
         }
-        if planted!(NeverRetrySpare) {
-            // The spare stays unallocated.
-        } else if matches!(self.spare, SpareSegment::Full(_)) {
+        plant!(NeverRetrySpare, return self.remove_next(ops));
+        if matches!(self.spare, SpareSegment::Full(_)) {
             self.spare = SpareSegment::prepare(self.segment_bytes, ops);
         }
         self.remove_next(ops);
@@ -713,7 +712,8 @@ impl Wal {
         ops.push(Op::Rename { from: SpareSegment::path(), to: path_of(header) });
         // For the first segment, the parent directories are new too.
         let dirs: &[&str] = if self.current.is_none() { &[DIR, ROOT, ""] } else { &[DIR] };
-        sync_dirs(if planted!(NameNotSynced) { &[""] } else { dirs }, ops)
+        plant!(NameNotSynced, return sync_dirs(&[""], ops));
+        sync_dirs(dirs, ops)
     }
 
     fn activate_segment(&mut self, file: FileId, header: &SegmentHeader, ops: &mut DiskOps) {
@@ -723,11 +723,10 @@ impl Wal {
                 closed.end = old.end;
             }
         }
-        if planted!(ReleaseFull) {
-            // Bug: remove full segments that no snapshot covers.
+        plant!(ReleaseFull, {
             self.to_remove.extend(self.segments.drain(..).map(|segment| segment.path));
             self.remove_next(ops);
-        }
+        });
         self.segments.push_back(WalSegment {
             path: path_of(header),
             base: header.state.last.index,

@@ -54,9 +54,7 @@ impl RevisionBump {
             return Err(Refusal::new(format!("cannot raise revision {revision} by {by}"))
                 .hint(format!("the result must be at most {MAX_REVISION}: lower -bump-revision")));
         }
-        if planted!(IgnoreRevisionBump) {
-            return Ok(StateSnapshot { store, v3: Some(v3) });
-        }
+        plant!(IgnoreRevisionBump, return Ok(StateSnapshot { store, v3: Some(v3) }));
         let keys = if by > 0 { v3.keys.with_bumped_revision(by) } else { v3.keys };
         Ok(StateSnapshot { store, v3: Some(V3State { keys, ..v3 }) })
     }

@@ -39,8 +39,8 @@ pub(super) fn check(
     let has_too_few = voters.len() < majority + missing.len() + unable.len();
     // A member passes its health check only after a quorum has confirmed a read. So the voters that
     // seem to be missing are only unreachable from this client.
-    let is_confirmed =
-        members.iter().any(|(_, own)| own.passes_health_check()) && !planted!(TrustOwnReach);
+    let is_confirmed = members.iter().any(|(_, own)| own.passes_health_check());
+    plant!(TrustOwnReach, let is_confirmed = false);
     let (problem, writes_fail) = match report.leader.is_empty() {
         _ if !report.formed => ("the cluster has not formed yet", true),
         true => ("there is no leader, so writes fail", true),
@@ -58,9 +58,8 @@ pub(super) fn check(
         // Deleted files may never return, and only a quorum can replace their member. So that member
         // counts as a voter that cannot vote, if another one can continue without it.
         let is_lost = |own: &Responses| {
-            own.verdict().has(HealthProblem::DirectoryLost)
-                && survivor.is_some()
-                && !planted!(AwaitLostDirectory)
+            plant!(AwaitLostDirectory, return false);
+            own.verdict().has(HealthProblem::DirectoryLost) && survivor.is_some()
         };
         let has_disk_fault = members
             .iter()

@@ -203,11 +203,8 @@ impl Contender {
     /// successive holders thus increase, and clients can use them as fencing tokens.
     fn acquired_response(self, view: &View) -> RpcResponse {
         let won_at_once = matches!(self.predecessor(view, self.entry_revision), Ok(None));
-        let mut revision = if won_at_once { self.entry_revision } else { view.keys.revision() };
-        if planted!(LockRevisionOfEntry) {
-            // Bug: respond with the revision at which the client began to wait.
-            revision = self.entry_revision;
-        }
+        let revision = if won_at_once { self.entry_revision } else { view.keys.revision() };
+        plant!(LockRevisionOfEntry, let revision = self.entry_revision);
         let header = Some(header(view, revision));
         let Self { kind, name, key, lease, create_revision: rev, .. } = self;
         match kind {
@@ -223,33 +220,33 @@ impl Contender {
     /// the key. It needs no permission, because the client created the key.
     pub(super) fn abandon(&self) -> NodeRequest {
         let key = &self.key;
-        let deletion = if planted!(AbandonSharedLock) {
-            if_created(key, self.create_revision, delete(key), None)
-        } else {
-            let is_holder = Compare {
-                result: CompareResult::Greater.into(),
-                range_end: contenders(&self.name).range_end,
-                ..compare(
-                    &contenders(&self.name).key,
-                    Operand::CreateRevision(self.create_revision - 1),
-                )
-            };
-            // If the key now holds the lock, another call may have won with it without a write. So
-            // only the call that created the key deletes it: a retry would have rewritten the key.
-            // But once the creation is compacted, a retry cannot tell that the key had to wait, and
-            // skips the rewrite. The read of the creation then fails the transaction.
-            let revision = self.create_revision;
-            let creation = RangeRequest { key: key.clone(), revision, ..RangeRequest::default() };
-            let as_creator = [Operation::Range(creation), delete(key)];
-            let as_holder =
-                as_creator.into_iter().filter(|_| self.write_revision == self.create_revision);
-            let by_role = txn(is_holder, as_holder, [delete(key)]);
-            txn(
-                compare(key, Operand::ModRevision(self.write_revision)),
-                [Operation::Txn(by_role)],
-                [],
+        let is_holder = Compare {
+            result: CompareResult::Greater.into(),
+            range_end: contenders(&self.name).range_end,
+            ..compare(
+                &contenders(&self.name).key,
+                Operand::CreateRevision(self.create_revision - 1),
             )
         };
+        // If the key now holds the lock, another call may have won with it without a write. So
+        // only the call that created the key deletes it: a retry would have rewritten the key.
+        // But once the creation is compacted, a retry cannot tell that the key had to wait, and
+        // skips the rewrite. The read of the creation then fails the transaction.
+        let revision = self.create_revision;
+        let creation = RangeRequest { key: key.clone(), revision, ..RangeRequest::default() };
+        let as_creator = [Operation::Range(creation), delete(key)];
+        let as_holder =
+            as_creator.into_iter().filter(|_| self.write_revision == self.create_revision);
+        let by_role = txn(is_holder, as_holder, [delete(key)]);
+        let deletion = txn(
+            compare(key, Operand::ModRevision(self.write_revision)),
+            [Operation::Txn(by_role)],
+            [],
+        );
+        plant!(
+            AbandonSharedLock,
+            let deletion = if_created(key, self.create_revision, delete(key), None)
+        );
         NodeRequest::Write(WriteRequest::internal(Proposal::Txn(deletion)))
     }
 }
@@ -267,10 +264,8 @@ pub(super) fn proclaim(
 ) -> Result<CallStep, Status> {
     let LeaderKey { key, rev, lease, .. } = leader_key(request.leader)?;
     let put = PutRequest { key, value: request.value, lease, ..PutRequest::default() };
-    let mut txn = if_created(&put.key.clone(), rev, Operation::Put(put), None);
-    if planted!(ProclaimAfterResigning) {
-        txn.compare.clear();
-    }
+    let txn = if_created(&put.key.clone(), rev, Operation::Put(put), None);
+    plant!(ProclaimAfterResigning, let txn = TxnRequest { compare: Vec::new(), ..txn });
     write(Proposal::Txn(txn), Awaiting::Written(WriteKind::HeaderIfLeader), context)
 }
 

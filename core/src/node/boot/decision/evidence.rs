@@ -21,9 +21,9 @@ pub struct Listed<D> {
 impl<D: Copy + PartialEq> Listed<D> {
     /// Its place, for an empty process with its ID. `own` is that process's directory, once it has one.
     pub fn place(self, own: Option<D>) -> Place {
-        let mut has_run = self.has_started
+        let has_run = self.has_started
             || own.is_some_and(|own| has_run_elsewhere(own, self.directory.as_slice()));
-        plant!(AcceptWiped, has_run = false);
+        plant!(AcceptWiped, let has_run = false);
         match (has_run, self.is_learner) {
             (true, _) => Place::Taken,
             (false, true) => Place::Learner,

@@ -46,8 +46,8 @@ impl SetAside {
             OpOutput::Entries(entries) => {
                 for entry in entries {
                     let path = format!("{dir}/{}", entry.name);
-                    let mut has_content = entry.is_dir;
-                    plant!(KeepNestedSetAside, has_content = false);
+                    let has_content = entry.is_dir;
+                    plant!(KeepNestedSetAside, let has_content = false);
                     if has_content {
                         self.pending.insert(list_dir(&path, ops).0, path.clone());
                     }

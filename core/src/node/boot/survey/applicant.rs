@@ -176,9 +176,9 @@ impl Applicant {
         if pending != call {
             return;
         }
-        let mut granted =
+        let granted =
             report.running_in(cluster).filter(|it| it.confirmed_by == ConfirmedBy::Quorum);
-        plant!(JoinAfterRefusal, granted = report.running());
+        plant!(JoinAfterRefusal, let granted = report.running());
         let joined =
             granted.and_then(|it| Some(JoinInfo::new(it, it.member_at(&self.request.urls)?.id)));
         self.admission = joined.map_or(Admission::Failed, Admission::Granted);
@@ -209,8 +209,11 @@ impl Applicant {
     ) -> Facts {
         let search = self.search(now, seen, founding.as_ref());
         // Only a call that has ended shows that the process has had its chance to ask.
-        let mut is_out_of_time = self.last_report >= self.started + REJOIN_TIMEOUT + self.slack;
-        plant!(LatchDamage if self.rejoin == Some(RejoinCause::Damaged), is_out_of_time = false);
+        let is_out_of_time = self.last_report >= self.started + REJOIN_TIMEOUT + self.slack;
+        plant!(
+            LatchDamage if self.rejoin == Some(RejoinCause::Damaged),
+            let is_out_of_time = false
+        );
         match self.rejoin {
             None => Facts::AutoJoin { search, founding },
             Some(RejoinCause::Removed) => Facts::Removed { search, is_out_of_time },

@@ -144,10 +144,10 @@ impl Joiner {
                 let place =
                     entry.map_or(Place::Absent, |it| listed_in(info, it).place(self.incarnation));
                 let state = PeerState::Running(listing(info, entry.map(|it| it.id), place));
-                let mut id = info.responder;
+                let id = info.responder;
                 plant!(
                     CountResponseForUrl,
-                    id = info.member_at(core::slice::from_ref(url)).map(|it| it.id)
+                    let id = info.member_at(core::slice::from_ref(url)).map(|it| it.id)
                 );
                 Peer { id, state }
             }

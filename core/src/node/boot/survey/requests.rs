@@ -33,7 +33,7 @@ impl Survey {
         if let (Query::Dial, Role::Forcer(forcer)) = (query, &self.role) {
             return forcer.dial(url, self.timeout(target));
         }
-        let mut url = match (query, self.applicant()) {
+        let url = match (query, self.applicant()) {
             (Query::Dial, _) => unreachable!("only a forced start dials"),
             (Query::Members, _) => format!("{url}/members"),
             (Query::Identity, _) => format!("{url}/members?{OWN_URL_QUERY}"),
@@ -42,7 +42,10 @@ impl Survey {
             }
             (Query::Confirmed | Query::Place, _) => format!("{url}/members?{CONFIRM_QUERY}"),
         };
-        plant!(JoinUnconfirmed if matches!(self.role, Role::Joiner(_)), url = url.replace(CONFIRM_QUERY, ""));
+        plant!(
+            JoinUnconfirmed if matches!(self.role, Role::Joiner(_)),
+            let url = url.replace(CONFIRM_QUERY, "")
+        );
         Call::get(url, TlsRole::Peer, self.timeout(target))
     }
 

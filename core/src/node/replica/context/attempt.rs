@@ -30,9 +30,7 @@ impl Context {
     /// Whether a proposal that this member has not applied will never be applied. A snapshot hides
     /// its entries, and may contain that one.
     pub(crate) fn is_lost(&self, attempt: Attempt) -> bool {
-        if planted!(DropAtHandover) {
-            return false;
-        }
+        plant!(DropAtHandover, return false);
         let has_seen_all = attempt.installed_snapshots == self.installed_snapshots;
         attempt.is_bound && attempt.term < self.state.term && has_seen_all
     }

@@ -20,17 +20,24 @@ pub(crate) struct BackgroundApply {
 }
 
 impl Context {
+    /// Discards the result of the running task, because a snapshot has replaced the state that the
+    /// task began with.
+    pub(crate) fn abandon_background_apply(&mut self) {
+        plant!(AdoptAfterSnapshot, return);
+        self.background_apply = None;
+    }
+
     /// Returns the leases that committed entries will revoke, if the task has delayed those entries
     /// for a heartbeat interval. Renewals of all other leases need not wait for it.
     pub(crate) fn delayed_revocations(&self) -> Option<BTreeSet<i64>> {
         let heartbeats = self.thresholds().get(Threshold::OvertakeHeartbeats) as u32;
         let delay = self.config.heartbeat_interval * heartbeats;
         self.background_apply.as_ref().filter(|it| self.now >= it.since + delay)?;
-        let mut first = self.raft.applied_index() + 1;
-        if planted!(RenewDuringRevocation) {
-            // Bug: look only at the entries that wait for the task.
-            first += self.background_apply.as_ref()?.len as u64;
-        }
+        let first = self.raft.applied_index() + 1;
+        plant!(
+            RenewDuringRevocation,
+            let first = first + self.background_apply.as_ref()?.len as u64
+        );
         let unapplied = first..=self.raft.commit();
         Some(unapplied.filter_map(|index| self.lease_revoked_at(index)).collect())
     }

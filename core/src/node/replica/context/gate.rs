@@ -44,11 +44,14 @@ impl Context {
         match EntryRequest::decode(data) {
             Ok(EntryRequest::V2(command)) => self.is_safe_command(&command),
             Ok(EntryRequest::V3(request)) => match request.proposal {
-                Some(Proposal::Sessions(_)) => planted!(LogSessionsAmongEtcd),
-                Some(Proposal::LeaseCheckpoint(_)) if planted!(CheckpointAmongEtcd) => true,
+                Some(Proposal::Sessions(_)) => {
+                    plant!(LogSessionsAmongEtcd, return true);
+                    false
+                }
                 // An etcd leader does not clear a checkpoint by default, so the lease would expire
                 // in spite of renewals.
                 Some(Proposal::LeaseCheckpoint(request)) => {
+                    plant!(CheckpointAmongEtcd, return true);
                     let clears = |it: &LeaseCheckpoint| it.id != 0 && it.remaining_ttl == 0;
                     !request.checkpoints.is_empty() && request.checkpoints.iter().all(clears)
                 }

@@ -78,7 +78,8 @@ impl DirectoryCheck {
     }
 
     pub(crate) fn deadline(&self) -> Option<Instant> {
-        (self.is_idle() && !planted!(IgnoreLostDirectory)).then_some(self.due)
+        plant!(IgnoreLostDirectory, return None);
+        self.is_idle().then_some(self.due)
     }
 
     pub(crate) fn begin_if_due(&mut self, now: Instant, wal: &Wal, ops: &mut DiskOps) {

@@ -128,15 +128,17 @@ impl DiskLatency {
         if let Some((_, since)) = self.uncommitted.drain(..committed).next() {
             self.commit_latency = now.since(since);
         }
-        if planted!(ResignAmongSlowDisks) && pending.is_some_and(|waited| waited >= timeout) {
-            cx.raft.transfer(now);
-        }
+        plant!(
+            ResignAmongSlowDisks if pending.is_some_and(|waited| waited >= timeout),
+            cx.raft.transfer(now)
+        );
     }
 
     /// Whether this member leads, and its disk is hung. `probe_due` is when a pending check of the
     /// directory should have completed.
     pub(crate) fn is_hung(&self, cx: &Context, probe_due: Option<Instant>) -> bool {
-        if !cx.raft.leads() || planted!(LeadWithStalledDisk) {
+        plant!(LeadWithStalledDisk, return false);
+        if !cx.raft.leads() {
             return false;
         }
         // An idle leader writes nothing, so the check of the directory stands in for a write. A

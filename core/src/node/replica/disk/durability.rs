@@ -68,11 +68,11 @@ impl Durability {
     /// Holds a message until [`Durability::release`] finds its gate open.
     pub fn hold(&mut self, outgoing: Outgoing) {
         let ticket = match outgoing.gate {
-            Gate::HardState if planted!(VoteBeforeSync) => self.durable,
             Gate::HardState => self.hard,
-            Gate::Log if planted!(AckBeforeSync) => self.hard,
             Gate::Log => self.log,
         };
+        plant!(VoteBeforeSync if outgoing.gate == Gate::HardState, let ticket = self.durable);
+        plant!(AckBeforeSync if outgoing.gate == Gate::Log, let ticket = self.hard);
         self.held.push_back((ticket, outgoing.message));
     }
 

@@ -63,16 +63,13 @@ impl DurableLog {
     /// Retains `segments` WAL files even if they are obsolete, as long as the disk has space.
     pub(crate) fn new(mut wal: Wal, segments: usize) -> Self {
         wal.set_min_segments(segments);
-        let (durability, latency) = Default::default();
+        let (durability, latency, retry) = Default::default();
+        plant!(RetryWithoutPause, let retry = Retry::fixed(Duration::ZERO));
         Self {
             wal,
             durability,
             latency,
-            retry: if planted!(RetryWithoutPause) {
-                Retry::fixed(Duration::ZERO)
-            } else {
-                Retry::default()
-            },
+            retry,
             rejected: false,
             was_exhausted: false,
             wants_handover: false,
@@ -182,8 +179,8 @@ impl DurableLog {
     /// Whether the next segment, a checkpoint, or the leader's entries or snapshot, have found no room.
     pub(crate) fn lacks_space(&self, cx: &Context) -> bool {
         // The WAL forgets its error during each retry, so the scheduled retry stands for it.
-        let is_full =
-            if planted!(HealthyWhileRetrying) { self.is_full() } else { self.retry.is_scheduled() };
+        let is_full = self.retry.is_scheduled();
+        plant!(HealthyWhileRetrying, let is_full = self.is_full());
         // Only a leader's next entries end a stall, so without a leader it says nothing about the disk.
         is_full
             || self.checkpoints_lack_space
@@ -261,9 +258,7 @@ impl DurableLog {
         let (unwritten, unwritten_bytes) = cx.raft.unwritten();
         let overhead = wal::ENTRY_OVERHEAD.saturating_mul((entries + unwritten) as u64);
         let needed = overhead.saturating_add((bytes + unwritten_bytes) as u64);
-        if planted!(NeverMakeRoom) {
-            return self.wal.has_room(needed);
-        }
+        plant!(NeverMakeRoom, return self.wal.has_room(needed));
         ops.with_owner(Owner::Log, |ops| self.wal.make_room(needed, ops));
         let fits = self.wal.has_room(needed);
         self.rejected |= !fits && self.is_full();
@@ -284,10 +279,13 @@ impl DurableLog {
         match body {
             Body::Append { entries, .. } | Body::Propose { entries } if !entries.is_empty() => {
                 let bytes = entries.iter().map(|entry| entry.data.len()).sum();
-                let fits = self.reserve(cx, entries.len(), bytes, fx.ops)
-                    // The WAL queues them until its next segment is ready. Raft's flow control
-                    // bounds that queue.
-                    || !(self.is_full() || self.retry.is_scheduled() || planted!(NeverMakeRoom))
+                let has_room = self.reserve(cx, entries.len(), bytes, fx.ops);
+                // The WAL queues them until its next segment is ready. Raft's flow control bounds
+                // that queue.
+                let may_queue = !self.is_full() && !self.retry.is_scheduled();
+                plant!(NeverMakeRoom, let may_queue = false);
+                let fits = has_room
+                    || may_queue
                     // There may be room without the entries that arrived out of order.
                     || self.is_full()
                         && cx.raft.clear_reordered()
@@ -314,9 +312,7 @@ impl DurableLog {
 
     /// Records that the leader's entries or snapshot have found no room.
     pub(crate) fn stall(&mut self, cx: &Context, shortage: DiskErrorKind) {
-        if planted!(ForwardWhileFull) {
-            return;
-        }
+        plant!(ForwardWhileFull, return);
         if !cx.raft.leads() {
             self.stalled = Some((cx.raft.log().last(), shortage));
         }
@@ -352,7 +348,8 @@ impl DurableLog {
         data: &Bytes,
         fx: &mut Effects<'_>,
     ) -> Result<bool, RequestFailure> {
-        let is_full = self.must_shrink(cx) && !planted!(ForwardWhileFull);
+        let is_full = self.must_shrink(cx);
+        plant!(ForwardWhileFull, let is_full = false);
         let is_cluster_full = self.full_peers.are_needed(cx, is_full);
         if !((is_full || is_cluster_full) && WriteKind::of_request(data) == WriteKind::Growing) {
             return self.may_propose(cx, data.len(), fx);

@@ -444,10 +444,8 @@ impl Snapshots {
         self.files.on_mark_durable(catalog, fx.ops);
         fx.log(Note::SnapshotSaved { last });
         // Keep the log from the previous snapshot on, in case this one cannot be read.
-        let mut keep_from = self.dir.kept().iter().rev().nth(1).map(|previous| previous.index);
-        if planted!(KeepLogForNewest) && keep_from.is_some() {
-            keep_from = Some(last.index);
-        }
+        let keep_from = self.dir.kept().iter().rev().nth(1).map(|previous| previous.index);
+        plant!(KeepLogForNewest if keep_from.is_some(), let keep_from = Some(last.index));
         log.remove_before(keep_from.unwrap_or(0) + 1, fx.ops);
         if self.schedule.is_cleaning_up() {
             log.free_space(fx.ops);
@@ -459,12 +457,7 @@ impl Snapshots {
 /// Exits at an I/O error, even if no job waits for the operation any more. The content of such a
 /// disk is unknown, and it probably holds the log too.
 pub(crate) fn exit_on_io_error(cx: &mut Context, done: &OpResult) {
-    if planted!(IgnoreFailedDirSync) {
-        return;
-    }
-    if planted!(RetrySnapshotSync) {
-        return;
-    }
+    plant!(IgnoreFailedDirSync | RetrySnapshotSync, return);
     if let Err(error) = &done.result
         && error.kind == DiskErrorKind::Other
         && cx.exit.is_none()

@@ -76,7 +76,8 @@ impl FounderDialer {
             }
         }
         let mut absent = absent_founders(&self.listed, local.cluster);
-        if member.is_none() || planted!(ForgetFounders) {
+        plant!(ForgetFounders, absent.clear());
+        if member.is_none() {
             absent.clear();
         }
         self.poll.retain(|url, ()| absent.iter().any(|founder| founder.peer_urls.contains(url)));

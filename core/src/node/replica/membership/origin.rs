@@ -96,7 +96,8 @@ impl OriginCheck {
         self.calls.retain(|_, (_, retry)| !retry.is_due(cx.now));
         let is_founder = matches!(cx.origin.kind, OriginKind::Formed { .. });
         let was_asked = self.calls.values().any(|(sender, _)| *sender == from);
-        if !is_founder || was_asked || !cx.mode().is_pure() || planted!(IgnoreEarlierCluster) {
+        plant!(IgnoreEarlierCluster, return);
+        if !is_founder || was_asked || !cx.mode().is_pure() {
             return;
         }
         // A confirmed list shows a majority that cannot reach this founder. Without a leader, only the
@@ -126,8 +127,8 @@ impl OriginCheck {
         let has_majority = self.record_rival(cx.now, cx.config.peer_slack(), rival, remote);
         let other_members = describe_members(&remote.members);
         let local_members = describe_members(&local.iter().cloned().collect::<Vec<_>>());
-        let mut is_later = self.is_first_process;
-        plant!(YieldAfterRestart, is_later = true);
+        let is_later = self.is_first_process;
+        plant!(YieldAfterRestart, let is_later = true);
         if is_later && has_majority {
             let id = cx.owner.cluster.to_string();
             let clusters = DuplicateCluster { id, earlier_members: other_members, local_members };

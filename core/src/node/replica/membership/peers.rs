@@ -180,12 +180,11 @@ impl KnownPeers {
         let Some(known) = self.known.get(&from) else {
             let past = PeerHistory { boot: last_boot(intro.boots), acked: AckPosition::default() };
             let peer = KnownPeer { incarnation, past };
-            if planted!(MeetBeforeSync) {
-                // Bug: accept the peer before its incarnation is durable.
+            plant!(MeetBeforeSync, {
                 Arc::make_mut(&mut self.known).insert(from, peer);
                 self.file.mark_dirty_at(now + WRITE_DELAY);
                 return Admission::Accepted;
-            }
+            });
             self.pending.entry(from).or_insert(peer);
             return Admission::Deferred;
         };
@@ -277,9 +276,7 @@ impl KnownPeers {
         ops: &mut DiskOps,
     ) {
         self.pending.retain(|peer, _| !removed.contains(peer));
-        if planted!(SkipLazyWrite) {
-            self.file.mark_clean();
-        }
+        plant!(SkipLazyWrite, self.file.mark_clean());
         // A write before the read would erase the records of earlier runs.
         if !self.is_loaded || self.file.is_writing() {
             return;
@@ -374,9 +371,7 @@ impl KnownPeers {
         if self.etcd_peers.contains(&peer) && !self.quorate_peers.contains(&peer) {
             return Some(false);
         }
-        if planted!(IgnoreRecordedPeers) {
-            return self.quorate_peers.contains(&peer).then_some(true);
-        }
+        plant!(IgnoreRecordedPeers, return self.quorate_peers.contains(&peer).then_some(true));
         (self.quorate_peers.contains(&peer) || self.known.contains_key(&peer)).then_some(true)
     }
 

@@ -98,7 +98,8 @@ impl Priorities {
         let is_chosen = (self.choice)
             .is_some_and(|(term, at)| term == cx.raft.term() && cx.now < at + CHOICE_TIME);
 
-        if is_chosen || cx.raft.is_transferring() || planted!(IgnorePriorities) {
+        plant!(IgnorePriorities, return);
+        if is_chosen || cx.raft.is_transferring() {
             return;
         }
         let wait = cx.config.election_timeout * if own == 0 { 1 } else { STEADY_TIMEOUTS };

@@ -37,9 +37,7 @@ pub(crate) fn promotion_request(id: u64, learner: MemberId) -> ConfChange {
 
 /// Whether this member is a learner that the leader will promote without a client's request.
 pub(crate) fn awaits_promotion(cx: &Context) -> bool {
-    if planted!(ReadyBeforePromotion) {
-        return false;
-    }
+    plant!(ReadyBeforePromotion, return false);
     let local = cx.owner.member;
     cx.raft.conf().learners.contains(&local)
         && cx.mode().is_pure()
@@ -52,8 +50,10 @@ pub(crate) fn promote_learner(cx: &mut Context) {
         return;
     }
     let store = cx.state.store.as_image();
-    let is_automatic =
-        |id| if planted!(PromoteUnasked) { true } else { !needs_manual_promotion(store, id) };
+    let is_automatic = |id| {
+        plant!(PromoteUnasked, return true);
+        !needs_manual_promotion(store, id)
+    };
     let ready = |member: &&Member| is_promotable(cx, member) && is_automatic(member.id);
     let Some(node) = cx.state.cluster.iter().find(ready).map(|member| member.id) else {
         return;
@@ -70,9 +70,7 @@ pub(crate) fn encode_approved(cx: &Context, change: ConfChange) -> Bytes {
 
 /// Approves the promotions that other members have forwarded.
 pub(crate) fn approve_forwarded(cx: &Context, entries: &mut [Entry]) {
-    if planted!(RefuseForwardedPromotion) {
-        return;
-    }
+    plant!(RefuseForwardedPromotion, return);
     for entry in entries.iter_mut().filter(|entry| entry.kind == EntryKind::ConfChange) {
         if let Ok(change) = ConfChange::decode(entry.data.clone())
             && change.node == UNAPPROVED
@@ -115,16 +113,14 @@ fn promotion_blocker(cx: &Context, learner: &Member) -> Option<PromotionBlocker>
     if !cx.mode().excludes_old_etcd() {
         return Some(PromotionBlocker::Mixed);
     }
-    if planted!(PromoteAtOnce) && !cx.raft.change_is_pending() {
-        return None;
-    }
-    let has_started = if planted!(PromoteUnstarted) { true } else { !learner.name.is_empty() };
+    plant!(PromoteAtOnce if !cx.raft.change_is_pending(), return None);
+    let has_started = !learner.name.is_empty();
+    plant!(PromoteUnstarted, let has_started = true);
     if !has_started {
         return Some(PromotionBlocker::NotStarted);
     }
-    let lacks_links = cx.mode().is_pure()
-        && !cx.links.linked_learners.contains(&learner.id)
-        && !planted!(PromoteUnreachable);
+    let lacks_links = cx.mode().is_pure() && !cx.links.linked_learners.contains(&learner.id);
+    plant!(PromoteUnreachable, let lacks_links = false);
     // Under load, a distant learner always lacks the entries of a round trip, however many those are.
     let max_lag = cx.config.bounds.raft.learner_lag.max(cx.raft.recent_entries());
     match cx.raft.follower_status(learner.id).map(|status| status.lag_beyond(max_lag)) {

@@ -134,9 +134,7 @@ impl Versions {
     /// Lowers a cluster version that is above this member's own, as after an import or a migration.
     /// The peers' versions cannot raise the minimum, so this works while some of them are down.
     fn lower_version(&self, cx: &mut Context) {
-        if planted!(KeepImportedVersion) {
-            return;
-        }
+        plant!(KeepImportedVersion, return);
         let local = self.profile(cx).cluster;
         if !cx.is_migrating() && cx.cluster_version().is_some_and(|current| current > local) {
             propose_version(cx, local);
@@ -156,10 +154,9 @@ impl Versions {
         cx.record_confirmation(peer, confirmation.is_some());
         match response.and_then(|response| parse_version(&response.body)) {
             Some(version) => {
-                let lowest = self.poll.lowest.map_or(version, |lowest| lowest.min(version));
-                if !planted!(IgnorePeerVersions) {
-                    self.poll.lowest = Some(lowest);
-                }
+                let lowest = Some(self.poll.lowest.map_or(version, |lowest| lowest.min(version)));
+                plant!(IgnorePeerVersions, let lowest = self.poll.lowest);
+                self.poll.lowest = lowest;
             }
             None => {
                 self.poll.failed = true;

@@ -264,10 +264,8 @@ impl DataLossDetector {
         }
         let identity = self.identity;
         // The log now covers the acknowledgements of all earlier runs, even of unknown ones.
-        let mut boots = identity.boots.with_earlier_boots_expired();
-        if planted!(DistrustEarlierBoots) {
-            boots = identity.boots;
-        }
+        let boots = identity.boots.with_earlier_boots_expired();
+        plant!(DistrustEarlierBoots, let boots = identity.boots);
         self.set_identity(Identity { behind: false, boots, ..identity });
         self.baseline = AckPosition::from_log(cx.raft.term(), cx.raft.log().last());
         self.sent_acks.clear();
@@ -338,9 +336,7 @@ impl DataLossDetector {
 /// Describes the data loss that a heartbeat reveals. Its commit index covers only entries that this
 /// member has acknowledged, so the index cannot be beyond the end of an intact log.
 pub(crate) fn check_heartbeat(cx: &Context, message: &Message) -> Option<DataLoss> {
-    if planted!(CommitOutOfRange) {
-        return None;
-    }
+    plant!(CommitOutOfRange, return None);
     let Body::Heartbeat { commit, .. } = message.body else { return None };
     let last = cx.raft.log().last().index;
     (message.term >= cx.raft.term() && commit > last).then(|| {

@@ -163,7 +163,7 @@ impl Lifecycle {
             fx,
         );
         let Some((latest, _)) = self.publication else { return };
-        let latest = if planted!(CountOldPublication) { id } else { latest };
+        plant!(CountOldPublication, let latest = id);
         if id != latest {
             return;
         }

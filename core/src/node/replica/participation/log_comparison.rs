@@ -294,9 +294,7 @@ impl LogComparison {
                 }
             }
         }
-        if planted!(IgnoreNewerLog) {
-            self.vote_floor = LogId::default();
-        }
+        plant!(IgnoreNewerLog, self.vote_floor = LogId::default());
     }
 
     fn end_election(&mut self, has_lost_data: bool) {

@@ -83,10 +83,10 @@ impl Clients {
         command: Command,
         clock: &ExpiryClock,
     ) {
-        if planted!(ReadWithoutQuorum) && command.verb == Verb::Get && cx.raft.leads() {
+        plant!(ReadWithoutQuorum if command.verb == Verb::Get && cx.raft.leads(), {
             let result = cx.state.store.as_image().read(&command.path, command.recursive);
             return cx.reply(client, Response::Keys { result, stamp: cx.index_stamp() });
-        }
+        });
         // Among etcd members with only v2 data, quorum reads go through the log, as in etcd.
         if command.verb == Verb::Get && cx.mode().excludes_old_etcd() {
             return self.reads.add(cx.now, client, ReadKind::Key(command));

@@ -30,7 +30,9 @@ impl AppliedEntries {
 
     /// Records the effect of that entry.
     pub(crate) fn finish(&mut self, applied: &Applied, state: &State) {
-        if matches!(applied, Applied::Deferred) && !planted!(JournalDeferredEntry) {
+        let is_deferred = matches!(applied, Applied::Deferred);
+        plant!(JournalDeferredEntry, let is_deferred = false);
+        if is_deferred {
             self.entries.pop();
             return;
         }

@@ -17,9 +17,9 @@ pub(crate) fn complete(cx: &mut Context, clock: &ExpiryClock, change: &V3Change)
         return;
     }
     match change {
-        V3Change::LeaseGrant { .. } if planted!(KeepShortTtl) => {}
         // An etcd member proposes the TTL as its client has sent it.
         V3Change::LeaseGrant { lease, .. } => {
+            plant!(KeepShortTtl, return);
             cx.state.keys.raise_ttl(*lease, min_ttl(cx.config.election_timeout));
         }
         // The entry has no time, so the session begins as expired. It stays so if this member is

@@ -66,9 +66,7 @@ impl KeyExpiry {
 
     /// Resumes from the last time in the log.
     fn resume_clock(&mut self) {
-        if planted!(NeverResumeClock) {
-            return;
-        }
+        plant!(NeverResumeClock, return);
         if let Some(log_clock) = self.log_clock {
             self.clock = log_clock;
         }
@@ -98,9 +96,7 @@ impl KeyExpiry {
 
     /// Sets the clock to the leader's `time` in the entry at `index`, as of that entry's arrival.
     fn sync_clock(&mut self, cx: &Context, index: u64, time: WallTime) {
-        if planted!(IgnoreArrivalTime) {
-            self.arrivals = ArrivalTimes::default();
-        }
+        plant!(IgnoreArrivalTime, self.arrivals = ArrivalTimes::default());
         match self.arrivals.get(index) {
             Some(arrived) => self.clock.set(arrived, time),
             // The entry predates this process, so the running clock is more recent.
@@ -136,9 +132,7 @@ impl KeyExpiry {
     /// Continues from the leader's time in a snapshot. Even if no key in the snapshot has a TTL,
     /// later entries may, and the leader does not log its time again for them.
     pub(crate) fn restore_clock(&mut self, cx: &Context) {
-        if planted!(IgnoreSnapshotClock) {
-            return;
-        }
+        plant!(IgnoreSnapshotClock, return);
         let time = cx.state.store.as_image().leader_clock().time;
         if time != 0 {
             self.apply_leader_time(cx, time);
@@ -238,8 +232,8 @@ impl KeyExpiry {
         // First, so that no log has a time or a TTL without the offset that belongs to it.
         self.propose_skew(cx);
         self.sync_at = cx.now + SYNC_INTERVAL;
-        let early = if planted!(ExpireAhead) { SYNC_INTERVAL } else { Duration::ZERO };
-        let time = self.clock.at(cx.now + early).unix_nanos();
+        let time = self.clock.at(cx.now).unix_nanos();
+        plant!(ExpireAhead, let time = self.clock.at(cx.now + SYNC_INTERVAL).unix_nanos());
         let is_appended = cx.propose(Command { time, ..Command::new(Verb::Sync, "") }).is_some();
         if is_appended {
             self.synced_term = cx.raft.term();

@@ -127,11 +127,8 @@ impl Leases {
             interval.unwrap_or(u32::MAX).max(last.renewal_interval)
         });
         let overdue_after = (seconds(renewal_interval.into()) * 3 / 2).min(ttl * 2 / 3);
-        let idle_after = if planted!(CheckpointAtHalfTtl) {
-            ttl / 2
-        } else {
-            overdue_after.max(self.idle_after)
-        };
+        let idle_after = overdue_after.max(self.idle_after);
+        plant!(CheckpointAtHalfTtl, let idle_after = ttl / 2);
         let checkpoint_at = Some(now + idle_after);
         timers.set(id, LeaseTimer { expires, checkpoint_at, renewal_interval });
     }
@@ -179,12 +176,8 @@ impl Leases {
     pub(crate) fn serve(&mut self, cx: &mut Context, reads: &mut ReadQueue, fx: &mut Effects<'_>) {
         self.measure_time(cx);
         let term = cx.raft.term();
-        let is_primary = if planted!(EndLeasesAnywhere) {
-            // Bug: followers expire leases too.
-            term == cx.state.term
-        } else {
-            cx.is_established_leader()
-        };
+        let is_primary = cx.is_established_leader();
+        plant!(EndLeasesAnywhere, let is_primary = term == cx.state.term);
         if self.timers.take_if(|timers| !is_primary || timers.term != term).is_some() {
             self.requeue_requests(reads);
         }
@@ -217,7 +210,8 @@ impl Leases {
         let elapsed =
             if only_clears { 0 } else { whole_seconds(cx.now.since(timers.logged_until)) };
         let logged_until = timers.logged_until + seconds(elapsed);
-        let is_logged = if planted!(CheckpointAtHalfTtl) { false } else { elapsed > 0 };
+        let is_logged = elapsed > 0;
+        plant!(CheckpointAtHalfTtl, let is_logged = false);
         let mut checkpoints = Vec::from_iter(is_logged.then(|| LeaseCheckpoint::elapsed(elapsed)));
         let renewed = self.requests.renewals_to_log();
         checkpoints.extend(renewed.map(|id| LeaseCheckpoint { id, remaining_ttl: 0 }));
@@ -290,9 +284,7 @@ impl Leases {
 
     /// Whether a later leader may find a checkpoint of this lease in the log.
     fn has_checkpoint(&self, cx: &Context, id: i64) -> bool {
-        if planted!(RenewInMemory) {
-            return false;
-        }
+        plant!(RenewInMemory, return false);
         let logged = cx.state.keys.as_image().lease(id).map_or(0, Lease::remaining_ttl);
         logged > 0 || self.timers.iter().any(|timers| timers.checkpointing.contains(&id))
     }
@@ -323,7 +315,8 @@ impl LeaseTimers {
             } else {
                 granted
             });
-            let expires = if planted!(EndLeasesAtElection) { now } else { now + left + grace };
+            let expires = now + left + grace;
+            plant!(EndLeasesAtElection, let expires = now);
             // The lease may have been idle for a long time, and this leader may not last either.
             // Renewals that have waited for the election come first, and need no entry.
             let checkpoint_at = (remaining <= 0).then_some(now + TICK_INTERVAL);
@@ -347,9 +340,7 @@ impl LeaseTimers {
 
     /// Counts the TTL of a renewed lease from `start`, which is not in the past.
     fn restart_at(&mut self, cx: &Context, request: &LeaseRequest, start: Instant) {
-        if planted!(ExpireWhileRenewing | IgnoreRenewal) {
-            return;
-        }
+        plant!(ExpireWhileRenewing | IgnoreRenewal, return);
         let lease = cx.state.keys.as_image().lease(request.lease).filter(|_| request.is_renewal);
         if let Some((lease, &timer)) = lease.zip(self.by_id.get(&request.lease)) {
             let expires = start + seconds(lease.granted_ttl());
@@ -402,10 +393,10 @@ impl LeaseTimers {
             let Some(&(_, id)) = self.by_expiry.first().filter(|_| is_due(self, cx)) else {
                 return;
             };
-            if planted!(NeverEndLeases) {
+            plant!(NeverEndLeases, {
                 self.remove(id);
                 continue;
-            }
+            });
             if cx.propose(Proposal::LeaseRevoke(LeaseRevokeRequest { id })).is_none() {
                 self.next_round = now + RETRY_INTERVAL;
                 return;
@@ -421,7 +412,8 @@ impl LeaseTimers {
 
 /// Whether the leader writes no checkpoints, except to clear those of etcd.
 fn only_clears(cx: &Context) -> bool {
-    if planted!(CheckpointAmongEtcd) { false } else { cx.is_migrating() }
+    plant!(CheckpointAmongEtcd, return false);
+    cx.is_migrating()
 }
 
 fn seconds(seconds: i64) -> Duration {

@@ -92,12 +92,12 @@ impl StoreHistory {
         recursive: bool,
         since: u64,
     ) -> Result<Option<Arc<StoreEvent>>, StoreError> {
-        if planted!(SkipCleared) {
-            // The scan starts at the oldest retained event.
-        } else if since < self.start {
+        let is_cleared = since < self.start;
+        plant!(SkipCleared, let is_cleared = false);
+        if is_cleared {
             return Err(self.cleared_error(since));
         }
-        let since = if planted!(MissFirstEvent) { since + 1 } else { since };
+        plant!(MissFirstEvent, let since = since + 1);
         let events = (since..=self.last).filter_map(|index| self.event(index));
         Ok(events.filter(|event| matches_watch(event, path, recursive)).map(Arc::clone).next())
     }

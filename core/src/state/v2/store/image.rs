@@ -317,7 +317,10 @@ impl StoreImage {
 
     fn list(&self, path: &str, node: &TreeNode, recursive: bool, levels: u32) -> Vec<NodeView> {
         let Some(id) = node.directory().filter(|_| levels > 0) else { return Vec::new() };
-        let is_visible = |name| !path::is_hidden(name) || planted!(ListHiddenKeys);
+        let is_visible = |name| {
+            plant!(ListHiddenKeys, return true);
+            !path::is_hidden(name)
+        };
         let visible = self.0.tree.children(id).iter().filter(|node| is_visible(node.name()));
         let mut nodes = Vec::new();
         for node in visible {

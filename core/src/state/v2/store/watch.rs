@@ -202,8 +202,9 @@ impl<W: Copy + Ord> WatchHub<W> {
     ) {
         let Some(watchers) = self.by_path.get_mut(path) else { return };
         watchers.retain(|id, watcher| {
-            let since = if planted!(EventBeforeAsked) { 0 } else { watcher.since };
-            if event.index < since || !filter(watcher) {
+            let is_early = event.index < watcher.since;
+            plant!(EventBeforeAsked, let is_early = false);
+            if is_early || !filter(watcher) {
                 return true;
             }
             send(*id, event, !watcher.stream);

@@ -50,7 +50,7 @@ impl Precondition {
         let text = String::from_utf8_lossy;
         let by_value = (!self.value.is_empty() && self.value != value)
             .then(|| format!("[{} != {}]", text(&self.value), text(value)));
-        let index = if planted!(IgnorePrevIndex) { self.index } else { index };
+        plant!(IgnorePrevIndex, let index = self.index);
         let by_index = (self.index != 0 && self.index != index)
             .then(|| format!("[{} != {index}]", self.index));
         match (by_value, by_index) {
@@ -104,7 +104,7 @@ impl Store {
         expires: Option<i64>,
     ) -> Result<StoreChange, StoreError> {
         let next = self.next_index();
-        let next = if planted!(InsertUnderOneName) { next & !1 } else { next };
+        plant!(InsertUnderOneName, let next = next & !1);
         let mut buffer = itoa::Buffer::new();
         let number = buffer.format(next);
         let zeros = &"00000000000000000000"[number.len()..];
@@ -215,10 +215,11 @@ impl Store {
         self.refuse_root(path)?;
         let existing = if ttl.refresh { Some(self.image.lookup(path)?.clone()) } else { None };
         let value = value.map(|value| existing.as_ref().and_then(TreeNode::value).unwrap_or(value));
-        let mut expires = ttl.expires;
-        if planted!(KeepOldExpiry) {
-            expires = expires.or_else(|| self.image.lookup(path).ok()?.expires);
-        }
+        let expires = ttl.expires;
+        plant!(
+            KeepOldExpiry,
+            let expires = expires.or_else(|| self.image.lookup(path).ok()?.expires)
+        );
         let (node, prev) = self.insert_node(path, value, expires)?;
         let prev = prev.map(|prev| node_view(path, &prev));
         let event = StoreEvent {
@@ -310,15 +311,16 @@ impl Store {
         value: &[u8],
         ttl: Ttl,
     ) -> StoreChange {
-        let index = if planted!(SwapKeepsIndex) { prev.modified } else { self.next_index() };
+        let index = self.next_index();
+        plant!(SwapKeepsIndex, let index = prev.modified);
         let value = if ttl.refresh { prev.value().unwrap_or_default() } else { value };
         let tree = &mut self.image.state_mut().tree;
-        let written = if planted!(RefreshLosesValue) && ttl.refresh {
-            let emptied = tree.rewrite(path, &[], index, ttl.expires);
-            NodeView { value: prev.shared_value(), ..node_view(path, &emptied) }
-        } else {
-            node_view(path, &tree.rewrite(path, value, index, ttl.expires))
-        };
+        plant!(RefreshLosesValue if ttl.refresh, let value = &value[..0]);
+        let written = node_view(path, &tree.rewrite(path, value, index, ttl.expires));
+        plant!(
+            RefreshLosesValue if ttl.refresh,
+            let written = NodeView { value: prev.shared_value(), ..written }
+        );
         let node = NodeView { modified_index: index, ..written };
         let prev = Some(node_view(path, prev));
         let event =
@@ -327,16 +329,13 @@ impl Store {
     }
 
     fn remove(&mut self, action: Action, path: &str, prev: &TreeNode) -> StoreChange {
-        let removed = if planted!(DeleteKeepsKey) && action == Action::Delete {
-            None
-        } else {
-            self.image.state_mut().tree.remove(path)
-        };
         let prev = node_view(path, prev);
         let modified_index = self.next_index();
         let node = NodeView { value: None, expiration: None, modified_index, ..prev.clone() };
         let event =
             StoreEvent { action, node, prev: Some(prev), index: self.next_index(), refresh: false };
+        plant!(DeleteKeepsKey if action == Action::Delete, return self.commit(event, None));
+        let removed = self.image.state_mut().tree.remove(path);
         self.commit(event, removed)
     }
 

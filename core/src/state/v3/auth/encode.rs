@@ -81,16 +81,14 @@ struct SessionRecord {
 
 impl UserRecord {
     fn of(name: &str, user: &UserEntry) -> Self {
+        let password_revision = user.password_revision;
+        plant!(LosePasswordRevision, let password_revision = 0);
         Self {
             name: name.into(),
             password: user.password.clone(),
             roles: user.roles.iter().cloned().collect(),
             options: Some(UserAddOptions { no_password: user.no_password }),
-            password_revision: if planted!(LosePasswordRevision) {
-                0
-            } else {
-                user.password_revision
-            },
+            password_revision,
         }
     }
 }

@@ -432,9 +432,7 @@ impl UserPermissions<'_> {
             if range_to <= RangeEnd::Before(end) {
                 return true;
             }
-            if planted!(IgnoreGapInPermissions) {
-                return true;
-            }
+            plant!(IgnoreGapInPermissions, return true);
             from = end;
         }
         false

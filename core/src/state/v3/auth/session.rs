@@ -172,8 +172,8 @@ impl UsersImage {
         let user = self.state().users.get(&session.user)?;
         let is_live = now < expires_at(session.renewed, ttl);
         let is_current = session.auth_revision >= user.password_revision;
-        let valid = is_live && (is_current || planted!(KeepSessionOfOldPassword));
-        (valid && constant_time_eq(&session.token, token)).then_some(session)
+        plant!(KeepSessionOfOldPassword, let is_current = true);
+        (is_live && is_current && constant_time_eq(&session.token, token)).then_some(session)
     }
 
     pub(crate) fn without_sessions(&self) -> Self {

@@ -104,8 +104,9 @@ impl UsersImage {
     /// The time at which to check a token: its session's timestamp plus the session's age. Without
     /// a timer, it is the time on `clock`.
     pub(crate) fn session_time(&self, token: &str, clock: ExpiryClock, now: Now) -> WallTime {
+        plant!(ExpireSessionsByWallClock, return clock.read(now));
         let timer = |login| self.timers.get(login, self.state().sessions.renewed(login)?);
-        match login_index(token).and_then(timer).filter(|_| !planted!(ExpireSessionsByWallClock)) {
+        match login_index(token).and_then(timer) {
             Some(timer) => add_duration(timer.initial, now.mono.since(timer.started)),
             None => clock.read(now),
         }

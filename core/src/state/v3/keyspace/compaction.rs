@@ -218,19 +218,19 @@ impl KeyspaceState {
             on_drop(DroppedRecord::of(before));
         }
         let after = change.after();
-        if planted!(KeepSweptDeletion) {
-            // The tombstone stays in its segment.
-        } else if change.is_deletion() {
-            on_drop(DroppedRecord::of(after));
-        }
-        if change.is_deletion() {
-            self.size.remove(after);
-        }
-        // A tombstone stays in the tree until its change is swept.
-        let is_removed = if planted!(SweepNewest) { true } else { change.is_deletion() };
         let is_latest = |latest: &KeyRecord| latest.position == after.position;
-        if is_removed && self.keys.get(change.raw_key()).is_some_and(is_latest) {
+        if !change.is_deletion() {
+            plant!(SweepNewest if self.keys.get(change.raw_key()).is_some_and(is_latest), {
+                self.keys.remove(change.raw_key());
+            });
+            return;
+        }
+        self.size.remove(after);
+        // A tombstone stays in the tree until its change is swept.
+        if self.keys.get(change.raw_key()).is_some_and(is_latest) {
             self.keys.remove(change.raw_key());
         }
+        plant!(KeepSweptDeletion, return);
+        on_drop(DroppedRecord::of(after));
     }
 }

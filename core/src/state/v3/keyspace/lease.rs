@@ -186,7 +186,8 @@ impl Keyspace {
     ) -> Result<WriteSummary<LeaseRevokeResponse>, KeyspaceError> {
         let lease = self.image.lease(request.id).ok_or(KeyspaceError::LeaseNotFound)?;
         let keys = lease.keys.clone();
-        let len = keys.live_count().saturating_sub(usize::from(planted!(RevokeLeavesKey)));
+        let len = keys.live_count();
+        plant!(RevokeLeavesKey, let len = len.saturating_sub(1));
         let state = self.image.state_mut();
         // Remove the lease first, so that its keys need not be detached one by one.
         state.leases.remove(&sort_key(request.id));

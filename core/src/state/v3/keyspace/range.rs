@@ -229,7 +229,8 @@ pub(super) fn candidates(request: &RangeRequest) -> (SortOrder, usize) {
     }
     // Without a sort order or filter, etcd reads `limit + 1` keys and sorts only those.
     let sorts_all = request.sort_order() != SortOrder::None || is_filtered(request);
-    (SortOrder::Ascend, if sorts_all && !planted!(LimitBeforeSort) { usize::MAX } else { first })
+    plant!(LimitBeforeSort, let sorts_all = false);
+    (SortOrder::Ascend, if sorts_all { usize::MAX } else { first })
 }
 
 /// The order in which a request walks its range, and the most keys that it visits.

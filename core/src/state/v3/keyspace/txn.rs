@@ -63,21 +63,25 @@ impl<'a> TxnPlan<'a> {
     fn new(state: &KeyspaceState, request: &'a TxnRequest) -> Self {
         let succeeded = request.compare.iter().all(|compare| eval_compare(state, compare));
         let branch = if succeeded { &request.success } else { &request.failure };
-        let step = |(at, operation): (usize, &'a RequestOp)| match &operation.request {
+        let step = |operation: &'a RequestOp| match &operation.request {
             Some(Operation::Range(range)) => TxnOp::Range(range),
             Some(Operation::Put(put)) => TxnOp::Put(put),
             Some(Operation::DeleteRange(delete)) => TxnOp::DeleteRange(delete),
-            Some(Operation::Txn(nested)) if planted!(CompareAfterWrites) => {
-                let mut later = state.clone();
-                let earlier =
-                    TxnRequest { success: branch[..at].to_vec(), ..TxnRequest::default() };
-                let _ = TxnPlan::new(state, &earlier).execute(&mut WriteTxn::new(&mut later, 0));
-                TxnOp::Txn(Self::new(&later, nested))
+            Some(Operation::Txn(nested)) => {
+                plant!(CompareAfterWrites, {
+                    let mut later = state.clone();
+                    let before = branch.iter().take_while(|it| !core::ptr::eq(*it, operation));
+                    let earlier =
+                        TxnRequest { success: before.cloned().collect(), ..TxnRequest::default() };
+                    let _ =
+                        TxnPlan::new(state, &earlier).execute(&mut WriteTxn::new(&mut later, 0));
+                    return TxnOp::Txn(Self::new(&later, nested));
+                });
+                TxnOp::Txn(Self::new(state, nested))
             }
-            Some(Operation::Txn(nested)) => TxnOp::Txn(Self::new(state, nested)),
             None => TxnOp::Empty,
         };
-        Self { succeeded, steps: branch.iter().enumerate().map(step).collect() }
+        Self { succeeded, steps: branch.iter().map(step).collect() }
     }
 
     fn check_puts(&self, state: &KeyspaceState) -> Result<(), KeyspaceError> {

@@ -173,9 +173,9 @@ impl WatchStream {
         self.responses.push_back(created);
         let next = match request.start_revision {
             0 => image.revision().saturating_add(1),
-            start if planted!(WatchFromNext) => start + 1,
             start => start,
         };
+        plant!(WatchFromNext if request.start_revision != 0, let next = next + 1);
         if next < image.compacted() {
             self.responses.push_back(compacted_response(id, image.state()));
             return None;
@@ -183,16 +183,14 @@ impl WatchStream {
         let unsynced =
             (next <= image.revision().max(self.synced_to)).then(|| self.unsynced.push_back(id));
         self.index.add(id, key.clone(), range_end.clone());
+        let prev_kv_after = if request.prev_kv { image.compacted() } else { i64::MAX };
+        plant!(CompactedPrevKv if request.prev_kv, let prev_kv_after = 0);
         let filter = EventFilter {
             key,
             range_end,
             no_put: request.filters.contains(&0),
             no_delete: request.filters.contains(&1),
-            prev_kv_after: match request.prev_kv {
-                true if planted!(CompactedPrevKv) => 0,
-                true => image.compacted(),
-                false => i64::MAX,
-            },
+            prev_kv_after,
         };
         let watch = Watcher {
             filter,
@@ -244,8 +242,12 @@ impl WatchStream {
         id: i64,
         cancel_reason: String,
     ) -> bool {
-        let found =
-            planted!(KeepCanceledWatch) && self.watches.contains_key(&id) || self.remove_watch(id);
+        plant!(KeepCanceledWatch if self.watches.contains_key(&id), {
+            let response = new_response(id, image.revision());
+            self.responses.push_back(WatchResponse { canceled: true, cancel_reason, ..response });
+            return true;
+        });
+        let found = self.remove_watch(id);
         if found {
             let response = new_response(id, image.revision());
             self.responses.push_back(WatchResponse { canceled: true, cancel_reason, ..response });
@@ -371,14 +373,12 @@ impl WatchStream {
             }
             let is_requested =
                 self.progress_request.is_some_and(|revision| revision <= self.synced_to);
-            let mut reports_progress = is_requested && self.max_sent <= self.synced_to;
+            let reports_progress = is_requested && self.max_sent <= self.synced_to;
+            plant!(ProgressGoesBack, let reports_progress = is_requested);
             // While a progress response is due, stop all watches at its revision. Otherwise, steady
             // writes would always keep some watch ahead of that revision.
-            let mut until = if reports_progress { self.synced_to } else { state.revision };
-            if planted!(ProgressGoesBack) {
-                reports_progress = is_requested;
-                until = state.revision;
-            }
+            let until = if reports_progress { self.synced_to } else { state.revision };
+            plant!(ProgressGoesBack, let until = state.revision);
             while self.work < pace.max_work
                 && let Some(id) = self.unsynced.pop_front()
             {
@@ -430,9 +430,8 @@ impl WatchStream {
                 None => (deferred.take(usize::MAX), None),
             };
         }
-        // With batches of one revision, the planted bug would otherwise never catch up.
-        let repeats = planted!(WatchLastAgain) && revision >= until;
-        watch.next = if repeats { revision } else { watch.next.max(revision.saturating_add(1)) };
+        watch.next = watch.next.max(revision.saturating_add(1));
+        plant!(WatchLastAgain if revision >= until, watch.next = revision);
         watch.unsynced = (revision < until).then(|| self.unsynced.push_back(id));
         if events.is_empty() && self.deferred.is_none() {
             return None;
@@ -464,11 +463,8 @@ impl WatchStream {
 
     /// Advances `synced_to` to the revision of `state`, and marks the affected watches as unsynced.
     fn sync_to(&mut self, state: &KeyspaceState) {
-        let from = if planted!(WatchLastAgain) {
-            self.synced_to
-        } else {
-            self.synced_to.saturating_add(1)
-        };
+        let from = self.synced_to.saturating_add(1);
+        plant!(WatchLastAgain, let from = self.synced_to);
         let mut mark_unsynced = |id: i64, watch: &mut Watcher| {
             if watch.unsynced.is_none() {
                 watch.unsynced = Some(self.unsynced.push_back(id));

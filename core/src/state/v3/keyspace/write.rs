@@ -67,9 +67,7 @@ impl Keyspace {
         request: &DeleteRangeRequest,
     ) -> WriteSummary<DeleteRangeResponse> {
         let mut writer = WriteTxn::new(self.image.state_mut(), 0);
-        if planted!(DeleteWithoutRevision) {
-            writer.revision -= 1;
-        }
+        plant!(DeleteWithoutRevision, writer.revision -= 1);
         let response = writer.delete_range(request);
         writer.finish(response)
     }

@@ -402,9 +402,8 @@ impl Archive {
         let Some((&first, _)) = old.last() else { return Vec::new() };
         let bases = self.bases.range(..first).map(|(_, base)| base.name.clone());
         let changes = self.headers().filter(|header| {
-            let position =
-                if planted!(ExpireChangesAcrossBase) { header.after } else { header.last };
-            position.index < first
+            plant!(ExpireChangesAcrossBase, return header.after.index < first);
+            header.last.index < first
         });
         bases.chain(changes.map(BatchHeader::file_name)).collect()
     }

@@ -91,9 +91,11 @@ impl ChangeReplay {
             if index - 1 != self.header.last.index {
                 break;
             }
-            let stops_early = planted!(RestoreFirstOfRevision)
-                && self.point == RestorePoint::Revision(self.state.keys.as_image().revision());
-            if stops_early || !self.point.includes(revision, time) {
+            let is_included = self.point.includes(revision, time);
+            plant!(RestoreFirstOfRevision if is_included, let is_included = {
+                self.point != RestorePoint::Revision(self.state.keys.as_image().revision())
+            });
+            if !is_included {
                 if matches!((self.point, earliest), (RestorePoint::Time(at), Some(it)) if it < at) {
                     self.undated = Some(entry);
                     return Err(format!(

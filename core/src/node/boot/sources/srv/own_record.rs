@@ -41,8 +41,8 @@ impl ResolvedRecords {
             let lines = rows.iter().map(|row| self.line(row, urls));
             lines.chain(self.unresolved(urls)).collect::<Vec<_>>()
         };
-        let mut resolved = rows.iter().all(|row| row.addresses.is_ok());
-        plant!(SkipUnresolvable, resolved = true);
+        let resolved = rows.iter().all(|row| row.addresses.is_ok());
+        plant!(SkipUnresolvable, let resolved = true);
         if !resolved {
             return RecordMatch::Incomplete(table());
         }

@@ -37,13 +37,13 @@ impl FullPeers {
     }
 
     pub(super) fn record(&mut self, cx: &Context, follower: MemberId) {
-        if !planted!(IgnoreFullFollowers) {
-            self.reports.insert(follower, cx.now + cx.config.election_timeout * 2);
-        }
+        plant!(IgnoreFullFollowers, return);
+        self.reports.insert(follower, cx.now + cx.config.election_timeout * 2);
     }
 
     pub(super) fn withdraw_if(&mut self, follower: MemberId, has_room: impl FnOnce() -> bool) {
-        if self.reports.contains_key(&follower) && has_room() && !planted!(KeepOutdatedFullReport) {
+        if self.reports.contains_key(&follower) && has_room() {
+            plant!(KeepOutdatedFullReport, return);
             self.reports.remove(&follower);
         }
     }

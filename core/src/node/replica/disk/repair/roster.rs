@@ -43,10 +43,11 @@ impl RosterFile {
     ) {
         let Some(nonce) = current_nonce(cx) else { return };
         let cluster = &cx.state.cluster;
+        plant!(KeepOutdatedRoster if !self.members.is_empty(), {
+            self.members = cluster.iter().cloned().collect();
+        });
         if !cluster.iter().eq(&self.members) {
-            if self.members.is_empty() || !planted!(KeepOutdatedRoster) {
-                self.file.mark_dirty();
-            }
+            self.file.mark_dirty();
             self.members = cluster.iter().cloned().collect();
         }
         if !self.file.is_due(cx.now) {

@@ -54,7 +54,8 @@ impl Scrubber {
     /// When the next file is verified, or the next pass begins. A listing needs no timer, because
     /// it is the second step of a directory check.
     pub(crate) fn deadline(&self) -> Option<Instant> {
-        if self.queue.is_empty() && !planted!(NoIdentityTimer) {
+        plant!(NoIdentityTimer, return self.next_file_at());
+        if self.queue.is_empty() {
             return self.due.map(|(_, pass_at)| pass_at + TIMER_SLACK);
         }
         self.next_file_at()
@@ -140,7 +141,8 @@ impl Scrubber {
                         && self.snapshots.insert(file.clone(), *len) != Some(*len);
                     self.queue.extend(has_changed.then(|| file.clone()));
                 }
-                Some(_) if !cx.damage.files.contains(file) && !planted!(IgnoreMissingFile) => {
+                Some(_) if !cx.damage.files.contains(file) => {
+                    plant!(IgnoreMissingFile, continue);
                     self.found.push(file.clone());
                 }
                 _ => {}

@@ -103,11 +103,8 @@ impl ValueRepair {
         let mut peers: Vec<_> = peer_urls(cx.members().iter(), cx.owner.member).collect();
         // The leader is known to be reachable, so it is asked first.
         peers.sort_by_key(|(_, id)| Some(*id) != cx.raft.leader());
-        let step = if planted!(AskForValuesOnce) {
-            self.failures
-        } else {
-            self.failures % (peers.len() + 1)
-        };
+        let step = self.failures % (peers.len() + 1);
+        plant!(AskForValuesOnce, let step = self.failures);
         if let Some((url, _)) = peers.get(step) {
             self.fetch = Some(RecordFetch::new(url.clone(), self.missing.clone()));
             return;

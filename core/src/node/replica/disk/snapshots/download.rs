@@ -288,14 +288,7 @@ impl Download {
             file.abort(fx.ops);
         }
         let damaged = match error {
-            DownloadError::DamagedSegment(id) => {
-                if planted!(ResumeWithDamagedSegment) {
-                    // The segment stays usable.
-                } else {
-                    files.mark_suspect(*id, fx.ops);
-                }
-                Some(self.file_name(Some(*id)))
-            }
+            DownloadError::DamagedSegment(id) => Some(self.reject_segment(*id, files, fx)),
             DownloadError::Unreadable(_) => Some(self.file_name(None)),
             DownloadError::LeaderChanged
             | DownloadError::OfferWithdrawn
@@ -304,6 +297,18 @@ impl Download {
         self.status.failure = Some(error.to_string());
         self.log_progress(fx);
         TransferReport { member: self.source.owner.member, status: self.status, damaged }
+    }
+
+    /// Keeps the next download from reusing a damaged segment, and returns the segment's file name.
+    fn reject_segment(
+        &self,
+        id: SegmentId,
+        files: &mut SegmentFiles,
+        fx: &mut Effects<'_>,
+    ) -> String {
+        plant!(ResumeWithDamagedSegment, return self.file_name(Some(id)));
+        files.mark_suspect(id, fx.ops);
+        self.file_name(Some(id))
     }
 
     fn handle_chunk(&mut self, now: Instant, request: ChunkRequest, response: &CallResponse) {

@@ -107,9 +107,7 @@ impl Snapshots {
         fx: &mut Effects<'_>,
     ) {
         let SnapshotJob::Downloading(download) = &mut self.job else { return };
-        if planted!(FetchFromFormerLeader) {
-            return download.advance(cx.now, fx);
-        }
+        plant!(FetchFromFormerLeader, return download.advance(cx.now, fx));
         if download.is_outdated_in(cx.raft.term()) {
             return self.abort_download(cx, log, &DownloadError::LeaderChanged, fx);
         }

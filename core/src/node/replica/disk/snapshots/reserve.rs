@@ -71,9 +71,7 @@ impl CheckpointReserve {
 
     /// Frees the space, until it is [reclaimed](Self::reclaim).
     pub(super) fn lend(&mut self, ops: &mut DiskOps) {
-        if planted!(KeepCheckpointReserve) {
-            return;
-        }
+        plant!(KeepCheckpointReserve, return);
         if self.target > 0 && !self.is_lent() && !self.is_growing() {
             self.remove(ops);
             self.retry.cancel();

@@ -248,13 +248,9 @@ impl Snapshots {
             return;
         }
         let index = cx.raft.applied_index();
-        let mut last = LogId { term: cx.state.term, index };
-        if planted!(SnapshotOfOwnTerm) {
-            last.term = cx.raft.term();
-        }
-        if planted!(ApplyTwice) {
-            last = cx.raft.log().get(index - 1).map_or(last, Entry::id);
-        }
+        let last = LogId { term: cx.state.term, index };
+        plant!(SnapshotOfOwnTerm, let last = LogId { term: cx.raft.term(), index });
+        plant!(ApplyTwice, let last = cx.raft.log().get(index - 1).map_or(last, Entry::id));
         let saved = SavedSnapshot { last, conf: cx.raft.conf().into(), catalog: None };
         let state = StateSnapshot::of(&cx.state);
         let conf = saved.conf.clone();
@@ -443,11 +439,10 @@ impl Snapshots {
             Ok(false) => self.job = SnapshotJob::WritingSegments { writer, state, draft },
             Ok(true) => {
                 let (catalog, new_segments) = writer.finish();
-                if planted!(RemoveSegmentsBeforeMark) {
-                    // Bug: remove rewritten segments before the checkpoint is committed.
+                plant!(RemoveSegmentsBeforeMark, {
                     self.files.drop_fallback();
                     self.files.on_mark_durable(Some(&catalog), fx.ops);
-                }
+                });
                 draft.saved.catalog = Some(Arc::new(catalog));
                 draft.new_segments = new_segments;
                 self.write_snapshot_file(cx, state, draft, fx);
@@ -514,18 +509,14 @@ impl Snapshots {
         data: Bytes,
         fx: &mut Effects<'_>,
     ) {
-        let (mut last, mut conf, draft) = match mem::take(&mut self.job) {
+        let (last, conf, draft) = match mem::take(&mut self.job) {
             SnapshotJob::Encoding { call: expected, last, conf, draft } if expected == call => {
                 (last, conf, draft)
             }
             job => return self.job = job,
         };
-        if planted!(SkipApply) {
-            last = LogId { term: cx.state.term, index: cx.raft.applied_index() };
-        }
-        if planted!(SnapshotOfLaterMembers) {
-            conf = cx.raft.conf().into();
-        }
+        plant!(SkipApply, let last = LogId { term: cx.state.term, index: cx.raft.applied_index() });
+        plant!(SnapshotOfLaterMembers, let conf = cx.raft.conf().into());
         let snapshot = Snapshot { last, conf, data };
         // Followers that have started to need a snapshot in the meantime get this one too.
         if last.index >= cx.raft.log().base().index {
@@ -588,9 +579,7 @@ impl Snapshots {
             return Some(self.install_converted(cx, log, draft, state, fx));
         }
         self.dropped = self.dropped.split_off(draft.dropped);
-        if planted!(ForgetRecordsDroppedMeanwhile) {
-            self.dropped.clear();
-        }
+        plant!(ForgetRecordsDroppedMeanwhile, self.dropped.clear());
         if !self.schedule.has_failed {
             self.schedule.halvings = self.schedule.halvings.saturating_sub(1);
         }
@@ -637,9 +626,7 @@ impl Snapshots {
         error: &DiskError,
         fx: &mut Effects<'_>,
     ) -> bool {
-        if planted!(RetrySnapshotSync) {
-            return true;
-        }
+        plant!(RetrySnapshotSync, return true);
         if error.kind.is_resource_exhausted() {
             log.free_space(fx.ops);
             self.dir.free_space(fx.ops);
@@ -672,7 +659,8 @@ impl Snapshots {
         // Another leader may have space for the checkpoint that a follower needs. Each member
         // resigns once, or leadership would circle among full disks.
         let is_needed = self.uploads.needing_offer().next().is_some();
-        if is_needed && !self.schedule.has_resigned && !planted!(LeadWithoutCheckpoint) {
+        plant!(LeadWithoutCheckpoint, let is_needed = false);
+        if is_needed && !self.schedule.has_resigned {
             self.schedule.wants_handover = true;
         }
         self.fail_offers(cx, &error.message, fx);

@@ -362,8 +362,8 @@ impl Snapshots {
         else {
             return;
         };
-        let mut is_read = checkpoint.reading.is_empty();
-        plant!(VerifyUnreadSnapshot, is_read = true);
+        let is_read = checkpoint.reading.is_empty();
+        plant!(VerifyUnreadSnapshot, let is_read = true);
         plant!(OfferDamagedFileAgain, return);
         if !is_read {
             return;

@@ -58,9 +58,7 @@ impl Connections {
 
     /// Puts a change of the members into effect in Raft.
     pub(crate) fn apply_change(&mut self, cx: &mut Context, change: MemberChange) {
-        if planted!(DropRemovedAtOnce) {
-            return cx.raft.change_conf(change);
-        }
+        plant!(DropRemovedAtOnce, return cx.raft.change_conf(change));
         if let MemberChange::Remove(id) = change
             && cx.mode().is_pure()
             && cx.links.has_stream(id)

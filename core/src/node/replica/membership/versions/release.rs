@@ -34,9 +34,7 @@ impl Versions {
 /// more, the version rises, and no etcd of the current version can join any more. So this member
 /// reports more only once the operator has upgraded all etcd members.
 fn migration_profile(cx: &Context, version: Version) -> VersionProfile {
-    if planted!(ReportLatestVersion) {
-        return VersionProfile::migrating(Version::new(3, 6, 0));
-    }
+    plant!(ReportLatestVersion, return VersionProfile::migrating(Version::new(3, 6, 0)));
     let lowest = cx.implementations().filter_map(|(_, runs)| match runs {
         Implementation::Quorate => None,
         Implementation::Etcd(server) => Some(server),

@@ -25,9 +25,9 @@ impl Versions {
         let term = cx.raft.term();
         let is_due = match cx.mode() {
             ClusterMode::Mixed | ClusterMode::Restored => true,
-            ClusterMode::Migrating => planted!(FinishUnasked),
-            ClusterMode::PureV2 | ClusterMode::Pure => false,
+            ClusterMode::Migrating | ClusterMode::PureV2 | ClusterMode::Pure => false,
         };
+        plant!(FinishUnasked if cx.mode() == ClusterMode::Migrating, let is_due = true);
         if !is_due || self.nonce_term == Some(term) {
             return;
         }
@@ -52,8 +52,8 @@ impl Versions {
         if !is_leader || cx.mode() != ClusterMode::PureV2 || self.enable_v3_term == Some(term) {
             return;
         }
-        let presume_v3_support =
-            if planted!(V3WaitsForAll) { false } else { self.is_first_leader || needs_v3_auth(cx) };
+        let presume_v3_support = self.is_first_leader || needs_v3_auth(cx);
+        plant!(V3WaitsForAll, let presume_v3_support = false);
         if cx
             .other_members()
             .all(|peer| *self.v3_support.get(&peer.id).unwrap_or(&presume_v3_support))
@@ -75,9 +75,7 @@ fn needs_v3_auth(cx: &Context) -> bool {
 /// A cluster with v3 data from a restore or import has no etcd members. A cluster formed by a
 /// majority cannot wait for absent members, and a running etcd connects during the first election.
 fn expects_no_etcd(cx: &Context) -> bool {
-    if planted!(V3WaitsForAll) {
-        return false;
-    }
+    plant!(V3WaitsForAll, return false);
     needs_v3_auth(cx)
         || cx.state.mode().has_v3()
         || cx.state.cluster.version.is_none() && cx.flags.forms_by_majority

@@ -100,7 +100,7 @@ impl Hashing {
         if self.running.is_none()
             && let Some((index, state)) = self.queued.take()
         {
-            let state = if planted!(HashLaterState) { capture(cx) } else { state };
+            plant!(HashLaterState, let state = capture(cx));
             let call = fx.compute_for(Owner::Hashing, TaskKind::Hash(state));
             self.running = Some(RunningHash { index, call, since: cx.now });
         }

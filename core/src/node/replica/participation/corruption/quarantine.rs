@@ -120,9 +120,8 @@ impl Quarantine {
     fn handle_read(&mut self, cx: &mut Context, done: &OpResult) {
         match &done.result {
             Ok(output) => {
-                if let OpOutput::Bytes(file) = output
-                    && !planted!(ForgetQuarantine)
-                {
+                plant!(ForgetQuarantine, let output = &OpOutput::Nothing);
+                if let OpOutput::Bytes(file) = output {
                     self.cause = Some(parse_cause(file));
                 }
                 self.is_on_disk = true;

@@ -25,10 +25,10 @@ struct Check {
 impl Check {
     /// Whether two voters have arrived at this digest independently, or all voters have it.
     fn confirms(&self, digest: StateDigest, voters: &BTreeSet<MemberId>) -> bool {
+        plant!(OutvoteWithoutMajority, return true);
         let agrees = |voter: &MemberId| self.digests.get(voter) == Some(&digest);
         voters.difference(&self.copies).filter(|voter| agrees(voter)).count() >= 2
             || voters.iter().all(agrees)
-            || planted!(OutvoteWithoutMajority)
     }
 }
 
@@ -142,7 +142,8 @@ impl Verdicts {
 /// count, because a new member is a copy of the leader.
 fn majority_digest(digests: &Digests, voters: &BTreeSet<MemberId>) -> Option<StateDigest> {
     let votes = || voters.iter().filter_map(|voter| digests.get(voter));
-    let needed = if planted!(OutvoteWithoutMajority) { 1 } else { (voters.len() / 2 + 1).max(2) };
+    let needed = (voters.len() / 2 + 1).max(2);
+    plant!(OutvoteWithoutMajority, let needed = 1);
     votes().find(|digest| votes().filter(|other| other == digest).count() >= needed).copied()
 }
 

@@ -79,9 +79,7 @@ impl StopState {
         if self.removed_at.is_some_and(|at| cx.now < at + REMOVAL_GRACE) {
             return false;
         }
-        if planted!(ExitWithoutDrain) && !self.is_handing_over {
-            return true;
-        }
+        plant!(ExitWithoutDrain if !self.is_handing_over, return true);
         // The port is open until its last connection has closed. A member that has not caught up has
         // accepted nothing that it could finish, except for the backup of a survivor.
         let is_serving = if cx.ready {

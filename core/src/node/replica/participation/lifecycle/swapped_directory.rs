@@ -25,9 +25,7 @@ const SWAP_BACK_HINT: &str =
 
 /// Exits the process if the membership shows that the directory belongs to another member.
 pub(crate) fn refuse_swapped_directory(cx: &mut Context) {
-    if planted!(AcceptSwapped) {
-        return;
-    }
+    plant!(AcceptSwapped, return);
     let Config { name, data_dir: dir, .. } = &*cx.config;
     let local = cx.owner.member;
     let flags = member_flags(&cx.config);

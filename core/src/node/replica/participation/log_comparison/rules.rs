@@ -141,9 +141,9 @@ pub fn stance(
         Outcome::Require { .. } if logs.len() == 1 && !known.knows_peers => least,
         Outcome::Require { last, term, is_final, .. } => {
             // A learner that has not responded yet may have a newer log.
-            let mut overrides_loss =
+            let overrides_loss =
                 own.has_lost_data && (known.did_override || is_final && known.has_asked_all);
-            plant!(WaitDespiteAllLogs, overrides_loss = false);
+            plant!(WaitDespiteAllLogs, let overrides_loss = false);
             let leaves_terms_up_to = (overrides_loss && !known.did_override).then_some(term);
             Stance { vote_floor: last, skips_terms, overrides_loss, leaves_terms_up_to }
         }

@@ -116,9 +116,7 @@ impl QueuedChange {
         if !cx.state.cluster.keeps_quorum(&self.change) {
             return Err("too few of the voters after the change have ever started".into());
         }
-        if planted!(RemoveWithoutQuorum) {
-            return Ok(true);
-        }
+        plant!(RemoveWithoutQuorum, return Ok(true));
         if self.probe.take_if(|probe| probe.is_outdated(cx)).is_some() {
             self.proposed = None;
         }
@@ -238,10 +236,10 @@ impl ConfChanges {
         peers: &KnownPeers,
         fx: &mut Effects<'_>,
     ) {
-        if planted!(ProposeChangeUnready) {
-            // A lagging member proposes too.
-        } else if !cx.ready {
-            // A member that is still catching up may not know that the cluster has left mixed mode.
+        // A member that is still catching up may not know that the cluster has left mixed mode.
+        let knows_mode = cx.ready;
+        plant!(ProposeChangeUnready, let knows_mode = true);
+        if !knows_mode {
             return;
         }
 
@@ -397,10 +395,7 @@ fn admit_removal(cx: &mut Context, change: &mut ConfChange) -> bool {
     {
         return false;
     }
-    if planted!(CountAtAppend) {
-        // Bug: apply the removal before it is committed.
-        cx.raft.change_conf(MemberChange::Remove(change.node));
-    }
+    plant!(CountAtAppend, cx.raft.change_conf(MemberChange::Remove(change.node)));
     let removes_leader = change.node == cx.owner.member && cx.mode().is_pure();
     !(removes_leader && (cx.raft.transfer(cx.now) || is_checked))
 }

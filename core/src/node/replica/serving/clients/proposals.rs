@@ -193,9 +193,10 @@ impl PendingRequests {
                 }
                 Err(failure) => Some(failure),
             };
-            if planted!(ProposeTwice) && failure.is_none() {
-                cx.raft.propose(EntryKind::Normal, draft.data.clone());
-            }
+            plant!(
+                ProposeTwice if failure.is_none(),
+                cx.raft.propose(EntryKind::Normal, draft.data.clone())
+            );
             if let Some(request) = self.by_id.get_mut(&id) {
                 request.proposed = Some((cx.attempt(), draft.clone()));
             }
@@ -225,9 +226,7 @@ impl PendingRequests {
 
     /// Makes a request fail when it would be proposed, for the first time or again.
     pub(crate) fn abandon(&mut self, client: ClientId) {
-        if planted!(RepeatAbandonedWrite) {
-            return;
-        }
+        plant!(RepeatAbandonedWrite, return);
         if let Some(request) = self.by_client.get(&client).and_then(|id| self.by_id.get_mut(id)) {
             request.is_abandoned = true;
         }

@@ -134,8 +134,9 @@ impl QuorumProbe {
             return;
         }
         // A mixed cluster follows etcd's rule.
-        let checks_links = cx.mode().is_pure() && !planted!(RemoveDespiteLinks);
-        self.working.insert(voter, linked.filter(|_| checks_links));
+        let linked = if cx.mode().is_pure() { linked } else { None };
+        plant!(RemoveDespiteLinks, let linked = None);
+        self.working.insert(voter, linked);
         let reports =
             |one, other| self.working.get(&one).is_some_and(|it| is_linked(it.as_ref(), other));
         self.has_passed |= self.working.keys().any(|&one| {

@@ -154,11 +154,11 @@ impl ReadQueue {
         if !self.unbatched.is_empty() && cx.raft.leader().is_some() {
             let contexts = Vec::from([request_read_index(cx)]);
             let reads = core::mem::take(&mut self.unbatched);
-            let is_view = |read: &PendingRead| matches!(read.kind, ReadKind::View);
-            let mut index = None;
-            if planted!(ReadAtOldLeader) && cx.raft.leads() && reads.iter().all(is_view) {
-                index = Some(cx.raft.applied_index());
-            }
+            let index = None;
+            plant!(ReadAtOldLeader if cx.raft.leads(), let index = {
+                let are_views = reads.iter().all(|read| matches!(read.kind, ReadKind::View));
+                are_views.then(|| cx.raft.applied_index())
+            });
             self.rounds.push_back(ReadRound {
                 contexts,
                 reads,
@@ -247,9 +247,10 @@ impl ReadQueue {
         waiting.for_each(|round| (round.sent_at, round.term) = (cx.now, term));
         cx.activity.slow_read_indexes += u64::from(is_overdue);
         if let Some(newest) = self.rounds.back_mut() {
-            if planted!(ReuseReadContext | EchoRequestContext) {
-                return cx.raft.read(newest.contexts[0].clone());
-            }
+            plant!(
+                ReuseReadContext | EchoRequestContext,
+                return cx.raft.read(newest.contexts[0].clone())
+            );
             newest.contexts.push(request_read_index(cx));
         }
     }

@@ -48,9 +48,7 @@ impl Watches {
     /// Sends the events after `notified_index` that a snapshot has skipped, or an error if the
     /// history no longer has them.
     pub(crate) fn catch_up(&mut self, cx: &mut Context, notified_index: u64) {
-        if planted!(SilentSnapshot) {
-            return;
-        }
+        plant!(SilentSnapshot, return);
         self.0.catch_up(notified_index, cx.state.store.as_image().history(), |id, event, last| {
             let response = match event {
                 Ok(event) => Response::Event(event.clone()),

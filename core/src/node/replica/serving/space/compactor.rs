@@ -59,7 +59,8 @@ impl Compactor {
                 while let Some((_, old)) =
                     self.revisions.pop_front_if(|(at, _)| now.since(*at) >= time)
                 {
-                    target = Some(if planted!(CompactToLatestSample) { revision } else { old });
+                    plant!(CompactToLatestSample, let old = revision);
+                    target = Some(old);
                 }
                 target
             }

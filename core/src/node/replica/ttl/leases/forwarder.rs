@@ -95,7 +95,8 @@ impl Forwarder {
 
     /// Records that `term` has a leader. The requests to an earlier leader return to `queued`.
     pub(super) fn set_term(&mut self, term: u64, queued: &mut Vec<LeaseRequest>) {
-        if mem::replace(&mut self.term, term) == term || planted!(RenewAtFormerLeader) {
+        plant!(RenewAtFormerLeader, self.term = term);
+        if mem::replace(&mut self.term, term) == term {
             return;
         }
         queued.splice(..0, mem::take(&mut self.calls).into_values().flat_map(|call| call.requests));

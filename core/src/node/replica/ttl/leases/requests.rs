@@ -95,8 +95,8 @@ impl Leases {
 
     /// When requests are refused for lack of a leader. `None` while there is one.
     fn leaderless_deadline(&self, cx: &Context) -> Option<Instant> {
-        let timeouts = if planted!(RefuseRenewalInElection) { 0 } else { LEADERLESS_TIMEOUTS };
-        let deadline = cx.leadership.since() + cx.config.election_timeout * timeouts;
+        let deadline = cx.leadership.since() + cx.config.election_timeout * LEADERLESS_TIMEOUTS;
+        plant!(RefuseRenewalInElection, let deadline = cx.leadership.since());
         cx.raft.leader().is_none().then_some(deadline)
     }
 
@@ -135,12 +135,11 @@ impl Leases {
         }
         if self.is_primary(cx) {
             for request in mem::take(&mut self.requests.queued) {
-                if planted!(AnswerForLeasesAlone) {
-                    // Bug: respond without confirming leadership with a quorum.
+                plant!(AnswerForLeasesAlone, {
                     self.respond(cx, request);
-                } else {
-                    reads.add(request.since, request.client, ReadKind::Lease(request));
-                }
+                    continue;
+                });
+                reads.add(request.since, request.client, ReadKind::Lease(request));
             }
         } else if !cx.raft.leads() {
             for request in self.requests.queued.extract_if(.., |request| request.is_forwarded) {
@@ -189,16 +188,17 @@ impl Leases {
         }
     }
 
+    fn renew_for_client(&mut self, now: Instant, id: i64, granted_ttl: i64) {
+        plant!(IgnoreRenewal, return);
+        self.renew(now, id, seconds(granted_ttl));
+    }
+
     /// Renews a lease or reports its TTL, after a quorum has confirmed this member's leadership.
     pub(crate) fn respond(&mut self, cx: &mut Context, request: LeaseRequest) {
         let id = request.lease;
         let remaining = self.lease_ttl(cx, id, (!request.is_renewal).then_some(cx.now));
         if let Some(lease) = remaining.filter(|_| request.is_renewal) {
-            if planted!(IgnoreRenewal) {
-                // The timer keeps its old expiry.
-            } else {
-                self.renew(cx.now, id, seconds(lease.granted));
-            }
+            self.renew_for_client(cx.now, id, lease.granted);
             // A later leader must learn of the renewal, or the lease would expire early.
             if self.has_checkpoint(cx, id) {
                 return self.requests.unlogged.push(request);

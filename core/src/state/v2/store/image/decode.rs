@@ -138,8 +138,10 @@ fn read_member<'a>(
     top: &mut PartialNode<'a>,
 ) -> Result<(), ParseError> {
     match name {
-        "CreatedIndex" if planted!(LoseCreatedIndex) => top.node.created = json.number()?.min(1),
-        "CreatedIndex" => top.node.created = json.number()?,
+        "CreatedIndex" => {
+            top.node.created = json.number()?;
+            plant!(LoseCreatedIndex, top.node.created = top.node.created.min(1));
+        }
         "ModifiedIndex" => top.node.modified = json.number()?,
         "ExpireTime" => top.node.expires = read_expiry(json)?,
         // If this is not the exact value, `ValueHex` follows and replaces it.
@@ -225,12 +227,12 @@ fn read_event(json: &mut DumpReader<'_>) -> Result<StoreEvent, ParseError> {
             "node" => node = Some(read_view(json)?),
             "prevNode" if json.eat_null() => prev = None,
             "prevNode" => prev = Some(read_view(json)?),
-            "refresh" if planted!(LoseRefreshMark) => _ = json.boolean()?,
             "refresh" => refresh = json.boolean()?,
             _ => json.skip()?,
         }
         Ok(())
     })?;
+    plant!(LoseRefreshMark, refresh = false);
     let action = action.ok_or_else(|| json.malformed("the event has no known action"))?;
     let node = node.ok_or_else(|| json.malformed("the event has no node"))?;
     Ok(StoreEvent { action, index: node.modified_index, node, prev, refresh })

@@ -223,9 +223,7 @@ fn read_leases(
             return Err(input.damaged("leases out of order"));
         }
         let keys = Tree::from_sorted(attached.remove(&id).unwrap_or_default());
-        if planted!(LoseLeases) {
-            continue;
-        }
+        plant!(LoseLeases, continue);
         leases.push(Lease::new(id, granted, remaining, keys));
     }
     Ok(Tree::from_sorted(leases))

@@ -86,7 +86,8 @@ impl SegmentRebuilder {
             Self { id, range, live_records, dropped, is_verified, indexed, damaged, copies };
         for item in items(&segment.file).filter(|item| range.contains(item.id)) {
             this.indexed.insert(item.id);
-            let copy = to_copy(&item, is_verified || planted!(TrustDamagedIndex));
+            plant!(TrustDamagedIndex, let is_verified = true);
+            let copy = to_copy(&item, is_verified);
             if has_value(&segment, &item) {
                 this.insert(copy, usize::MAX);
             } else if this.dropped.binary_search(&item.id).is_err() {
@@ -152,8 +153,9 @@ impl SegmentRebuilder {
         let live = encode_if(&|copy, _| {
             copy.is_certain && self.dropped.binary_search(&copy.id()).is_err()
         });
-        live.finish()
-            .filter(|it| it.records == self.live_records || planted!(RebuildWithoutAllRecords))
+        let live = live.finish();
+        plant!(RebuildWithoutAllRecords if live.is_some(), return live);
+        live.filter(|it| it.records == self.live_records)
             .or_else(|| if_same(encode_if(&|copy, _| self.indexed.contains(&copy.id()))))
             .or_else(|| if_same(encode_if(&|copy, sources| copy.is_certain || sources > 1)))
             .or_else(|| if_same(encode_if(&|_, _| true)))

@@ -187,8 +187,8 @@ impl DeferredEvents {
                 let size = filter.matches(change).then(|| filter.size(change));
                 if slice.is_spent() || size.is_some_and(|size| bytes >= max_bytes || !accepts(size))
                 {
-                    let next = if planted!(SkipEventAfterChunk) { at + 1 } else { at };
-                    unread.push_front(next..positions.end);
+                    plant!(SkipEventAfterChunk, let at = at + 1);
+                    unread.push_front(at..positions.end);
                     break 'scan;
                 }
                 state.thresholds.record_work(1);
