@@ -107,6 +107,7 @@ impl Raft {
                 leader.transfer.take_if(|transfer| transfer.to == id);
             }
         }
+        // The majority of the new voters may already hold more entries, and no response need follow.
         self.advance_commit();
     }
 

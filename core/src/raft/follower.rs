@@ -56,6 +56,8 @@ impl Raft {
         if let Some(index) = self.find_contradiction(prev, &entries) {
             return self.refuse_contradiction(from, index);
         }
+        // Every later leader has all committed entries, so the logs match up to the commit index,
+        // even where this one is compacted.
         if prev.index < self.commit {
             self.acknowledge(from, self.match_index(self.commit));
             return;
@@ -74,6 +76,8 @@ impl Raft {
                 // Such an append follows each lone write, and a response could commit nothing more.
                 // If the leader was probing, its next append brings no news, and gets a response.
                 let only_commits = is_empty && self.commit < last && last <= commit;
+                // Entries after `last` may be a deposed leader's, so this leader's commit index does
+                // not cover them.
                 self.commit_to(commit.min(last));
                 if !(only_commits && self.is_pure && self.integrity == Integrity::Sound) {
                     self.acknowledge(from, last);
@@ -145,6 +149,8 @@ impl Raft {
         if !has_data {
             self.acknowledge(from, self.commit);
         } else if !self.installing {
+            // The leader sends no index beyond the entries that this member has acknowledged. That
+            // proves a match only if this member still has those entries.
             self.commit_to(commit);
         }
         // Echoing the context confirms that this member follows no later leader. A member that may
@@ -181,6 +187,8 @@ impl Raft {
             self.acknowledge(from, self.commit);
             return;
         }
+        // Until the snapshot is installed, this member appends and commits nothing. `installed`
+        // relies on that when it discards the log.
         self.installing = true;
         self.pending_snapshot = Some(snapshot);
     }

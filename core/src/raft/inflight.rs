@@ -81,7 +81,10 @@ impl Inflight {
     /// Records that a follower that lacks `rejected` has all entries up to `stored`.
     pub(super) fn record_stored(&mut self, stored: u64, rejected: u64) {
         let is_sent = self.appends.back().is_some_and(|(last, _)| rejected <= *last);
-        if let Some(gap) = self.gap.as_mut().filter(|_| is_sent && stored < rejected) {
+        if is_sent
+            && stored < rejected
+            && let Some(gap) = &mut self.gap
+        {
             gap.stored = stored;
             if stored >= gap.end {
                 gap.end = rejected;

@@ -110,9 +110,11 @@ impl Raft {
         let last = self.log.last().index;
         let interval = self.settings.heartbeat_interval;
         let RaftRole::Leader(leader) = &mut self.role else { return };
-        let Some(progress) = leader.progress.get_mut(&from).filter(|_| index <= last) else {
+        // A leader's log only grows, so no follower can match it beyond its end.
+        if index > last {
             return;
-        };
+        }
+        let Some(progress) = leader.progress.get_mut(&from) else { return };
         if progress.in_quorum {
             *progress = Progress { in_quorum: false, ..Progress::new(index + 1, interval) };
         }

@@ -92,6 +92,8 @@ impl Raft {
             reads: ReadIndexQueue::default(),
         });
         self.leader = Some(self.settings.id);
+        // Only an entry of this term can commit the entries of earlier terms. Reads wait for that
+        // commit, so the leader appends an entry even if no client writes.
         plant!(SkipNoOp, return);
         self.append(EntryKind::Normal, Bytes::new());
     }
@@ -150,8 +152,10 @@ impl Raft {
         };
         plant!(TwoChangesAtOnce if kind == EntryKind::ConfChange, leader.pending_change = 0);
         if kind == EntryKind::ConfChange && leader.pending_change > self.applied {
-            // Only one change may be pending. etcd turns a second one into an empty entry, and its
-            // client times out. Quorate does that only if the queue is full.
+            // Only one change may be pending. Two configurations that differ in one voter have
+            // overlapping majorities; after two changes, each could elect its own leader.
+            // etcd turns a second change into an empty entry, and its client times out. Quorate
+            // does that only if the queue is full.
             if leader.queued_changes.len() < MAX_QUEUED_CHANGES {
                 return leader.queued_changes.push_back(data);
             }
@@ -181,6 +185,8 @@ impl Raft {
     /// current term. An older entry is never committed by counting replicas.
     pub(super) fn advance_commit(&mut self) {
         let RaftRole::Leader(leader) = &mut self.role else { return };
+        // A committed entry must survive a crash of all members. Followers acknowledge only durable
+        // entries, but the leader sends entries before its own sync, so it counts its durable ones.
         let local = self.log.durable();
         plant!(CountUnsynced, let local = self.log.last().index);
         let matched = |id| match leader.progress.get(&id) {
@@ -189,7 +195,12 @@ impl Raft {
             _ => 0,
         };
         let index = quorum::committed_index(&self.conf.voters, matched);
-        let Some(term) = self.log.term_at(index).filter(|_| index > self.commit) else { return };
+        // The commit index never decreases. The majority's index can, when a voter is added or has
+        // lost data.
+        if index <= self.commit {
+            return;
+        }
+        let Some(term) = self.log.term_at(index) else { return };
         // An entry of an earlier term can still be replaced, even on a majority (figure 8 of the paper).
         let is_of_own_term = term == self.term;
         plant!(CommitOlderTerm, let is_of_own_term = true);
@@ -225,6 +236,8 @@ impl Raft {
         let followers: Vec<_> = leader.progress.iter().map(|(id, p)| (*id, p.matched)).collect();
         let context = leader.reads.context();
         for (id, matched) in followers {
+            // A follower commits this index without comparing logs. Beyond `matched`, it may still
+            // hold the entries of a deposed leader.
             let commit = matched.min(self.commit);
             plant!(HeartbeatBeyondMatch | CommitOutOfRange, let commit = self.commit);
             self.send(id, Gate::HardState, Body::Heartbeat { commit, context: context.clone() });

@@ -148,6 +148,8 @@ impl Log {
 
     /// Appends a leader's entries after `prev`, truncating the log at the first conflict.
     pub fn offer(&mut self, prev: LogId, entries: Vec<Entry>, commit: u64) -> AppendResult {
+        // A term has one leader, which never changes its entries. So two logs with the same term at
+        // one index are equal up to that index (the Log Matching Property).
         if self.term_at(prev.index) != Some(prev.term) {
             return AppendResult::Gap;
         }
@@ -170,6 +172,8 @@ impl Log {
             }
             self.push(entry);
         }
+        // Entries after `last` stay. This append may be a delayed one, and the leader may already
+        // have counted the later entries for a commit.
         plant!(TruncateOnOldAppend if last < self.last().index, self.truncate(last + 1));
         AppendResult::Taken(last)
     }
@@ -236,7 +240,8 @@ impl Log {
 
     /// Records that a write is durable. Returns whether [`Log::durable`] has advanced.
     pub fn written(&mut self, write: WriteId) -> bool {
-        // After a truncation, only a later write counts.
+        // After a truncation, only a later write counts. An earlier one has stored other entries at
+        // the same indexes.
         let moved = write.epoch == self.epoch && write.last > self.durable;
         if moved {
             assert!(write.last <= self.submitted, "only submitted entries become durable");
@@ -251,7 +256,9 @@ impl Log {
     /// If `index` is beyond the last durable entry.
     pub fn compact(&mut self, index: u64) {
         assert!(index <= self.durable, "only durable entries are compacted");
-        if let Some(term) = self.term_at(index).filter(|_| index > self.base.index) {
+        if index > self.base.index
+            && let Some(term) = self.term_at(index)
+        {
             let count = usize::try_from(index - self.base.index).unwrap_or(usize::MAX);
             for entry in self.entries.drain(..count) {
                 self.bytes -= entry.data.len();

@@ -6,7 +6,8 @@ use alloc::vec::Vec;
 use crate::base::id::MemberId;
 pub use crate::compat::raft::quorum::*;
 
-/// The size of a majority of `n` voters.
+/// The size of a majority of `n` voters. Any two majorities share a voter, so a term has at most one
+/// leader, and every election involves a voter that holds each committed entry.
 pub fn majority(n: usize) -> usize {
     plant!(ThirdIsMajority, return n.div_ceil(3));
     n / 2 + 1

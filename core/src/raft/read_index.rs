@@ -102,6 +102,8 @@ impl Raft {
         if !has_committed_in_term || leader.reads.deferred.is_empty() {
             return;
         }
+        // With an entry of this term committed, this index covers every write that an earlier leader
+        // has acknowledged. The round then proves that no later leader has acknowledged one.
         let index = self.commit;
         leader.reads.round += 1;
         let round = Bytes::copy_from_slice(&leader.reads.round.to_be_bytes());

@@ -70,6 +70,9 @@ impl Cluster {
         store: &mut Store,
     ) -> Result<AppliedChange, ConfChangeError> {
         let id = change.node;
+        // Every member must reach the same verdict on a change, so the checks here read only
+        // replicated state. A removed ID never returns: its new owner would lack the votes and
+        // entries that the former one has promised to keep.
         if self.removed.contains(&id) {
             return Err(ConfChangeError::Removed);
         }

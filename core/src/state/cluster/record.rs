@@ -95,8 +95,10 @@ impl Cluster {
     /// Adopts the nonce in a `QUORATE` command, which ends mixed mode. Only the first nonce counts.
     /// Returns whether the nonce was adopted.
     pub fn adopt_nonce(&mut self, request: &Command, store: &mut Store) -> bool {
-        let text = Some(&request.value).filter(|_| request.path == NONCE_PATH);
-        let nonce = text.and_then(|text| str::from_utf8(text).ok()).and_then(Nonce::parse);
+        if request.path != NONCE_PATH {
+            return false;
+        }
+        let nonce = str::from_utf8(&request.value).ok().and_then(Nonce::parse);
         let (None, Some(nonce)) = (self.nonce, nonce) else { return false };
         self.nonce = Some(nonce);
         store.set_identity(nonce.to_string().into());

@@ -118,7 +118,10 @@ impl LogRebuilder {
             // A snapshot has only committed entries, so it replaces a log that contradicts it.
             Some(own) => Some(if own == base { len } else { 0 }),
             None => {
-                let first = self.id_at(base.index + 1).filter(|_| len == self.chain.len())?;
+                if len != self.chain.len() {
+                    return None;
+                }
+                let first = self.id_at(base.index + 1)?;
                 (first.term == base.term || self.hard_state.commit >= base.index).then_some(len)
             }
         }
@@ -140,7 +143,8 @@ impl LogRebuilder {
         let last = entries.clone().next_back().map_or(base, Entry::id);
         // A log without a term would pass for that of an unfinished first start.
         let term = self.hard_state.term.max(last.term).max(1);
-        let vote = self.hard_state.vote.filter(|_| term == self.hard_state.term);
+        // A vote holds only for the term in which it was cast.
+        let vote = if term == self.hard_state.term { self.hard_state.vote } else { None };
         let hard_state = HardState { term, vote, commit: base.index };
         let mut state = LogState { hard_state, ..LogState::default() };
         if base.index > 0 {

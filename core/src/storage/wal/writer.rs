@@ -371,6 +371,8 @@ impl Wal {
                 self.advance(ops);
                 return WalEvent::RoomChanged;
             }
+            // After a failed sync, the kernel may have dropped the pages, and a later sync may
+            // succeed without them. So this log never again reports a batch as durable.
             self.failed = true;
             return WalEvent::Fault(error.clone());
         }
@@ -579,6 +581,8 @@ impl Wal {
             self.write_end_marker(ops);
             self.flush(ops);
         }
+        // Recovery takes a segment as proof that its predecessor is complete. So the next header
+        // waits until every written batch is durable.
         if let (WalStage::Cutting, SpareSegment::Ready(file)) = (&self.stage, &self.spare)
             && self.inflight.is_empty()
         {
@@ -596,9 +600,10 @@ impl Wal {
     }
 
     fn write_end_marker(&mut self, ops: &mut DiskOps) {
-        let Some(current) = self.current.as_ref().filter(|_| self.writes_end_markers) else {
+        if !self.writes_end_markers {
             return;
-        };
+        }
+        let Some(current) = &self.current else { return };
         let marker = EndMarker { sequence: current.sequence, len: current.file_len() };
         let has_state = current.sequence > 0 || current.durable > self.blank_until;
         if has_state && self.end_marker != Some(marker) {
@@ -638,6 +643,8 @@ impl Wal {
     fn write(&mut self, queued: QueuedBatch, ops: &mut DiskOps) {
         let current = self.current.as_mut().expect("an open log has a segment");
         let QueuedBatch { ticket, bytes, mark, last, hard_state, .. } = queued;
+        // The batch records how far the segment is durable. Recovery relies on that offset to tell
+        // damage from a write that a crash has torn, so only completed syncs may advance it.
         let batch = bytes.seal(current.salt, current.end, current.durable, current.prev_crc);
         current.prev_crc = batch.crc;
         let bytes = batch.bytes;

@@ -67,6 +67,9 @@ impl Durability {
 
     /// Holds a message until [`Durability::release`] finds its gate open.
     pub fn hold(&mut self, outgoing: Outgoing) {
+        // A vote or an acknowledgement is a promise that must survive a crash. The batch with that
+        // promise has already been submitted, and batches become durable in order. So the latest
+        // ticket covers it.
         let ticket = match outgoing.gate {
             Gate::HardState => self.hard,
             Gate::Log => self.log,

@@ -52,7 +52,7 @@ impl FounderDialer {
         let list = config.given_initial_cluster().and_then(|it| InitialCluster::parse(it).ok());
         let token = config.auto_join_token();
         Self {
-            lookup: FounderLookup::new(config).filter(|_| token.is_some()),
+            lookup: if token.is_some() { FounderLookup::new(config) } else { None },
             listed: list.zip(token).map(|(list, token)| list.members(&token)).unwrap_or_default(),
             poll: PeerPoll::new(DIAL_INTERVAL, []),
         }
@@ -67,12 +67,13 @@ impl FounderDialer {
     pub(crate) fn advance(&mut self, cx: &Context, local: &LocalMember<'_>, fx: &mut Effects<'_>) {
         let member = local.cluster.members.get(&local.member);
         if let Some(lookup) = &mut self.lookup {
-            match member.filter(|_| may_be_unlisted(&cx.origin.kind, local.cluster)) {
-                Some(member) => lookup.advance(cx.now, &member.peer_urls, fx),
-                None => {
-                    lookup.pause();
-                    self.listed.clear();
-                }
+            if let Some(member) = member
+                && may_be_unlisted(&cx.origin.kind, local.cluster)
+            {
+                lookup.advance(cx.now, &member.peer_urls, fx);
+            } else {
+                lookup.pause();
+                self.listed.clear();
             }
         }
         let mut absent = absent_founders(&self.listed, local.cluster);

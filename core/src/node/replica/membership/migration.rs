@@ -87,7 +87,11 @@ pub(crate) fn refuse_old_cluster(cx: &mut Context) {
 /// Exits the process if an imported member meets etcd before it has a leader. It has acknowledged
 /// nothing to etcd, so etcd's directory is still valid.
 pub(crate) fn refuse_partial_import(cx: &mut Context, peer: MemberId, intro: Introduction) {
-    let Some(version) = intro.server.filter(|_| intro.incarnation.is_none()) else { return };
+    // Only Quorate has an incarnation.
+    if intro.incarnation.is_some() {
+        return;
+    }
+    let Some(version) = intro.server else { return };
     if cx.mode() != ClusterMode::Restored || !cx.state.cluster.members.contains_key(&peer) {
         return;
     }

@@ -185,6 +185,9 @@ impl KnownPeers {
                 self.file.mark_dirty_at(now + WRITE_DELAY);
                 return Admission::Accepted;
             });
+            // The peer counts only once its incarnation is durable. Otherwise, this member could
+            // forget the incarnation in a crash, and then accept the same peer with an empty
+            // directory.
             self.pending.entry(from).or_insert(peer);
             return Admission::Deferred;
         };

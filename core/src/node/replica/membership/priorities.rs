@@ -144,7 +144,7 @@ impl Priorities {
                 .is_some_and(|it| it.heard && it.counts && it.matched >= self.log_ends[0]);
             // While etcd may be a member, a handover loses requests.
             let is_steady = keeps_up && is_fit && cx.mode().is_pure();
-            peer.steady_since = peer.steady_since.or(Some(cx.now)).filter(|_| is_steady);
+            peer.steady_since = if is_steady { peer.steady_since.or(Some(cx.now)) } else { None };
             // A member that has just restarted may be fit since the last poll, so it precedes
             // the members that should never lead.
             if keeps_up {

@@ -114,6 +114,8 @@ fn promotion_blocker(cx: &Context, learner: &Member) -> Option<PromotionBlocker>
         return Some(PromotionBlocker::Mixed);
     }
     plant!(PromoteAtOnce if !cx.raft.change_is_pending(), return None);
+    // A promotion can raise the quorum, and only that quorum could undo it. So the learner must
+    // already run, reach its peers and keep up with the log.
     let has_started = !learner.name.is_empty();
     plant!(PromoteUnstarted, let has_started = true);
     if !has_started {

@@ -40,7 +40,7 @@ fn migration_profile(cx: &Context, version: Version) -> VersionProfile {
         Implementation::Etcd(server) => Some(server),
         Implementation::Unknown => Some(version),
     });
-    let lowest = lowest.min().filter(|_| !cx.is_downgrading()).unwrap_or(version);
+    let lowest = if cx.is_downgrading() { version } else { lowest.min().unwrap_or(version) };
     VersionProfile::migrating(version.max(lowest))
 }
 

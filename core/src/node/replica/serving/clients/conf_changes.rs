@@ -75,8 +75,10 @@ impl QueuedChange {
     /// Whether the change adds an explicit learner beyond `-max-learners`. Members that are
     /// promoted automatically do not count, because etcd would have added them as voters.
     fn exceeds_learner_limit(&self, cx: &Context) -> bool {
-        let is_explicit = has_manual_mark(&self.change.context);
-        let Some(added) = self.added.as_ref().filter(|_| is_explicit) else { return false };
+        if !has_manual_mark(&self.change.context) {
+            return false;
+        }
+        let Some(added) = &self.added else { return false };
         let State { cluster, store, .. } = &cx.state;
         // For a duplicate, the error from applying the change is more helpful.
         let is_duplicate = cluster
