@@ -1,8 +1,10 @@
-//! Appends batches to the WAL, and rotates and removes its segments.
+//! Appends batches to the WAL, and reports when they are durable.
 //!
 //! A batch is written at once, or queued while the current segment is being repaired or replaced.
-//! A rotation syncs the old segment, then the new header, then the new name. So after a crash, the
-//! existence of a segment proves that its predecessor is complete.
+
+mod removal;
+mod rotation;
+mod space;
 
 use alloc::collections::VecDeque;
 use alloc::format;
@@ -15,18 +17,18 @@ use serde::{Deserialize, Serialize};
 
 use super::batch::UnsealedBatch;
 use super::end_marker::{DurableMarker, EndMarker, move_marker};
-use super::header::{self, PrevSegment, SegmentHeader};
+use super::header::{self, SegmentHeader};
 use super::log_state::LogState;
 use super::repair::SegmentRepair;
 use super::spare::SpareSegment;
 use super::tail_marker::TailMarker;
 use super::{DIR, MIN_SEGMENT_BYTES, SnapshotMark, WalBatch, WalEvent, name};
-use crate::base::disk::{DiskError, DiskOps, FileId, Op, OpResult, Ticket};
+use crate::base::disk::{DiskOps, FileId, Op, OpResult, Ticket};
 use crate::base::failure::Failure;
 use crate::base::id::{LogId, LogOwner};
 use crate::raft::HardState;
 use crate::storage::disk_state::{ROOT, SNAP};
-use crate::storage::{sync_dir, sync_dirs};
+use crate::storage::sync_dir;
 
 /// The write-ahead log of a member.
 #[derive(Clone, Debug, Serialize, Deserialize)]
@@ -265,21 +267,6 @@ impl Wal {
         ends.filter(|(_, end)| *end > 0).map(|(segment, end)| ((*segment.path).into(), end))
     }
 
-    /// Continues in a new segment, if that is possible now.
-    pub(crate) fn rotate(&mut self, ops: &mut DiskOps) {
-        match (&self.stage, &self.spare) {
-            _ if self.failed => {}
-            (WalStage::Open, SpareSegment::Absent) => {
-                self.spare = SpareSegment::prepare(self.segment_bytes, ops);
-            }
-            (WalStage::Open, SpareSegment::Ready(_)) => {
-                self.stage = WalStage::Cutting;
-                self.advance(ops);
-            }
-            _ => {}
-        }
-    }
-
     /// Whether the segment at `path` is still part of the log.
     pub(crate) fn retains(&self, path: &str) -> bool {
         self.segments.iter().any(|segment| *segment.path == *path)
@@ -397,41 +384,6 @@ impl Wal {
         event
     }
 
-    /// Handles an operation that failed for lack of space. Returns whether the log can continue.
-    ///
-    /// Even preallocated writes can fail on a copy-on-write file system. So batches stay in memory
-    /// until they are durable, and are written again once there is space.
-    fn handle_no_space(&mut self, ticket: Ticket, error: &DiskError, ops: &mut DiskOps) -> bool {
-        if self.removing == Some(ticket) {
-            // The segment stays first in the removal queue.
-            self.removing = None;
-            return true;
-        }
-        self.remove_all_but(0, ops);
-        if self.spare.ticket() == Some(ticket) {
-            self.spare.discard(error.clone(), ops);
-            return true;
-        }
-        match &mut self.stage {
-            WalStage::Repairing(repair) => repair.handle_no_space(ticket, error),
-            WalStage::Open | WalStage::Cutting => {
-                let writes = self.inflight.iter().map(|flight| (flight.at, flight.bytes.clone()));
-                let waiting = self.inflight.iter().filter(|flight| !flight.synced);
-                let pending = waiting.map(|flight| flight.ticket).filter(|wait| *wait != ticket);
-                let repair =
-                    SegmentRepair::after_no_space(writes.collect(), pending.collect(), error);
-                self.stage = WalStage::Repairing(repair);
-            }
-            WalStage::WritingHeader(..) => {
-                self.spare.discard(error.clone(), ops);
-                self.stage = WalStage::Cutting;
-            }
-            // The segment may have its old name or its new one.
-            WalStage::Renaming(..) => return false,
-        }
-        true
-    }
-
     fn handle_repair_done(&mut self, ticket: Ticket, ops: &mut DiskOps) -> WalEvent {
         let WalStage::Repairing(repair) = &mut self.stage else { return WalEvent::Progress };
         if !repair.handle_done(ticket) {
@@ -449,121 +401,9 @@ impl Wal {
         WalEvent::Durable(last.ticket)
     }
 
-    /// Whether a batch of `bytes` bytes fits into the preallocated space. For entries,
-    /// `bytes` is the length of their data plus [`ENTRY_OVERHEAD`](super::ENTRY_OVERHEAD) for each.
-    ///
-    /// A batch that is longer than a segment has room once a spare segment is ready.
-    pub fn has_room(&self, bytes: u64) -> bool {
-        let waiting: u64 = self.queue.iter().map(|queued| queued.bytes.len()).sum();
-        let current = self.current.as_ref().map_or(0, |current| {
-            current.limit.saturating_sub(self.reserve()).saturating_sub(current.end)
-        });
-        let next = match self.spare {
-            SpareSegment::Ready(_) => self.capacity(),
-            _ => 0,
-        };
-        let fits = |space: u64| waiting.saturating_add(bytes) <= space;
-        let is_oversized = bytes > self.capacity() && next > 0;
-        !self.failed
-            && match &self.stage {
-                WalStage::Repairing(repair) if repair.space_error.is_some() => false,
-                WalStage::Open | WalStage::Repairing(_) => {
-                    fits(current) || fits(next) || is_oversized
-                }
-                WalStage::Cutting | WalStage::WritingHeader(..) | WalStage::Renaming(..) => {
-                    fits(next) || is_oversized
-                }
-            }
-    }
-
-    /// Prepares the next segment early if there is no room for a batch of `bytes` bytes.
-    /// [`WalEvent::RoomChanged`] says when to check again.
-    pub fn make_room(&mut self, bytes: u64, ops: &mut DiskOps) {
-        if self.spare == SpareSegment::Absent && !self.failed && !self.has_room(bytes) {
-            self.spare = SpareSegment::prepare(self.segment_bytes, ops);
-        }
-    }
-
-    /// Returns the disk error if there was no space for the next segment or for a batch.
-    pub const fn space_error(&self) -> Option<&DiskError> {
-        match (&self.stage, &self.spare) {
-            (_, SpareSegment::Full(error)) => Some(error),
-            (WalStage::Repairing(repair), _) => repair.space_error.as_ref(),
-            _ => None,
-        }
-    }
-
-    /// Whether the next segment is being allocated, which may still fail for lack of space.
-    pub(crate) const fn is_allocating(&self) -> bool {
-        self.spare.ticket().is_some()
-    }
-
-    /// Retries the operations that failed because the disk was full.
-    pub fn retry(&mut self, ops: &mut DiskOps) {
-        if self.failed {
-            return;
-        }
-        if let WalStage::Repairing(repair) = &mut self.stage
-            && let (Some(current), Some(segment)) = (&mut self.current, self.segments.back())
-            && repair.can_retry()
-        {
-            // The old handle would keep reporting the error.
-            ops.push(Op::Close { file: current.file });
-            let writes = core::mem::take(&mut repair.writes);
-            (*repair, current.file) = SegmentRepair::begin(writes, &segment.path, ops);
-        }
-        plant!(NeverRetrySpare, return self.remove_next(ops));
-        if matches!(self.spare, SpareSegment::Full(_)) {
-            self.spare = SpareSegment::prepare(self.segment_bytes, ops);
-        }
-        self.remove_next(ops);
-    }
-
-    /// Keeps at least this many segments while the disk has space.
-    pub const fn set_min_segments(&mut self, segments: usize) {
-        self.min_segments = segments;
-    }
-
-    /// Removes the segments that hold only entries below `keep_from`, except those to be
-    /// [kept](Self::set_min_segments). Never removes entries that no durable snapshot covers.
-    pub fn release(&mut self, keep_from: u64, ops: &mut DiskOps) {
-        self.needed_from = keep_from.min(self.durable_snapshot_index.saturating_add(1));
-        self.remove_all_but(self.min_segments, ops);
-    }
-
-    /// Removes all unneeded segments, to free space on a full disk.
-    pub fn free_space(&mut self, ops: &mut DiskOps) {
-        self.remove_all_but(0, ops);
-    }
-
-    fn remove_all_but(&mut self, min_segments: usize, ops: &mut DiskOps) {
-        while self.segments.len() > min_segments
-            && self.segments.get(1).is_some_and(|next| next.base < self.needed_from)
-        {
-            self.to_remove.extend(self.segments.pop_front().map(|segment| segment.path));
-        }
-        self.remove_next(ops);
-    }
-
     /// Returns the newest snapshot marks that were written, oldest first.
     pub fn marks(&self) -> &[LogId] {
         &self.state.marks
-    }
-
-    /// How much of the spare must be allocated by now, so that it is ready before it is needed.
-    fn spare_bytes_due(&self) -> u64 {
-        self.current.as_ref().map_or(u64::MAX, |it| it.end.saturating_sub(it.limit / 2) * 3)
-    }
-
-    /// Returns the space for batches in an empty segment, without the reserve.
-    fn capacity(&self) -> u64 {
-        self.segment_bytes - header::LEN - self.reserve()
-    }
-
-    /// Returns the space at the end of a segment that is reserved for batches without entries, so
-    /// that a member with a full disk can still vote and mark a snapshot.
-    const fn reserve(&self) -> u64 {
-        if self.segment_bytes < 1 << 20 { 4 << 10 } else { 64 << 10 }
     }
 
     /// Makes all progress that does not depend on a pending disk operation.
@@ -625,21 +465,6 @@ impl Wal {
         }
     }
 
-    fn must_cut(&self, queued: &QueuedBatch) -> bool {
-        let current = self.current.as_ref().expect("an open log has a segment");
-        let end = current.end.saturating_add(queued.bytes.len());
-        if end.saturating_add(self.reserve()) <= current.limit || current.end == header::LEN {
-            return false;
-        }
-        match self.spare {
-            SpareSegment::Ready(_) => true,
-            SpareSegment::Absent | SpareSegment::Allocating(..) | SpareSegment::Syncing(..) => {
-                !(queued.may_use_reserve && end <= current.limit)
-            }
-            SpareSegment::Full(_) => false,
-        }
-    }
-
     fn write(&mut self, queued: QueuedBatch, ops: &mut DiskOps) {
         let current = self.current.as_mut().expect("an open log has a segment");
         let QueuedBatch { ticket, bytes, mark, last, hard_state, .. } = queued;
@@ -677,100 +502,6 @@ impl Wal {
             event = WalEvent::Durable(flight.ticket);
         }
         event
-    }
-
-    fn write_header(&mut self, file: FileId, ops: &mut DiskOps) {
-        let current = self.current.as_ref();
-        let sequence = current.map_or(0, |current| current.sequence + 1);
-        let header = SegmentHeader {
-            owner: self.owner,
-            sequence,
-            salt: segment_salt(self.entropy, sequence),
-            state: self.state.clone(),
-            previous: current.map(|current| PrevSegment { salt: current.salt, end: current.end }),
-        };
-        let ticket = ops.ticket();
-        ops.push(Op::Write { file, at: 0, bytes: header.encode() });
-        ops.push(Op::Sync { file, ticket });
-        self.stage = WalStage::WritingHeader(file, header, ticket);
-    }
-
-    /// Advances the stage, which waited for the operation with this ticket.
-    fn advance_stage(&mut self, ticket: Ticket, ops: &mut DiskOps) {
-        self.stage = match core::mem::replace(&mut self.stage, WalStage::Open) {
-            stage @ (WalStage::Open | WalStage::Cutting | WalStage::Repairing(_)) => stage,
-            WalStage::WritingHeader(file, header, _) => {
-                let pending = self.rename_spare(&header, ops);
-                WalStage::Renaming(file, header, pending)
-            }
-            WalStage::Renaming(file, header, mut pending) => {
-                pending.retain(|wait| *wait != ticket);
-                if pending.is_empty() {
-                    self.activate_segment(file, &header, ops);
-                    WalStage::Open
-                } else {
-                    WalStage::Renaming(file, header, pending)
-                }
-            }
-        };
-    }
-
-    fn rename_spare(&self, header: &SegmentHeader, ops: &mut DiskOps) -> Vec<Ticket> {
-        ops.push(Op::Rename { from: SpareSegment::path(), to: path_of(header) });
-        // For the first segment, the parent directories are new too.
-        let dirs: &[&str] = if self.current.is_none() { &[DIR, ROOT, ""] } else { &[DIR] };
-        plant!(NameNotSynced, return sync_dirs(&[""], ops));
-        sync_dirs(dirs, ops)
-    }
-
-    fn activate_segment(&mut self, file: FileId, header: &SegmentHeader, ops: &mut DiskOps) {
-        if let Some(old) = self.current.take() {
-            ops.push(Op::Close { file: old.file });
-            if let Some(closed) = self.segments.back_mut() {
-                closed.end = old.end;
-            }
-        }
-        plant!(ReleaseFull, {
-            self.to_remove.extend(self.segments.drain(..).map(|segment| segment.path));
-            self.remove_next(ops);
-        });
-        self.segments.push_back(WalSegment {
-            path: path_of(header),
-            base: header.state.last.index,
-            end: header::LEN,
-        });
-        self.current = Some(ActiveSegment {
-            file,
-            sequence: header.sequence,
-            salt: header.salt,
-            end: header::LEN,
-            prev_crc: header::crc(&header.encode()),
-            durable: header::LEN,
-            limit: self.segment_bytes,
-        });
-        self.spare = SpareSegment::Absent;
-        self.durable_snapshot_index = self.state.newest_mark();
-    }
-
-    /// Removes the oldest released segment. Each removal is durable before the next begins, so a
-    /// crash leaves no gap between segments.
-    fn remove_next(&mut self, ops: &mut DiskOps) {
-        if self.removing.is_none()
-            && !self.failed
-            && let Some(path) = self.to_remove.front().cloned()
-        {
-            ops.push(Op::Remove { path });
-            self.removing = Some(sync_dir(DIR, ops));
-        }
-    }
-
-    fn handle_removed(&mut self, ops: &mut DiskOps) {
-        self.removing = None;
-        self.to_remove.pop_front();
-        self.remove_next(ops);
-        if self.removing.is_none() {
-            self.retry(ops);
-        }
     }
 }
 
