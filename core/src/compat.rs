@@ -702,36 +702,7 @@ pub mod interface {
             NodeResponse as Told, WriteRequest as Write};
     }
 }
-pub mod internal {
-    pub use crate::api::discovery_service::public_url::service_config_for;
-    pub use crate::api::budget::windows::WindowPermit;
-    pub use crate::api::health::verdict::serving_status;
-    pub use crate::api::not_serving::{is_unapplied_reply, not_serving_cause};
-    pub use crate::api::v3::unapplied::{is_unapplied_call, mark_unapplied};
-    pub use crate::api::readiness::{CallNeeds, Handshake, LastReport, Patience, handshake_delay, has_started, is_go_away};
-    pub use crate::base::http::prefer::PREFER_NO_WAIT;
-    pub use crate::api::peer::refusal::{refusal_event, refusal_inputs};
-    pub use crate::api::diagnosis::remedy::{NamedMember, QuorumRemedy, Survivor};
-    pub use crate::api::diagnosis::survey::{
-        quorum_remedy, record_peer_report, record_survey_results, take_relay_urls,
-    };
-    pub use crate::api::diagnosis::relay::{
-        PeerReport, PeerSurvey, RELAY_PATH, report_reply, reported_paths,
-    };
-    pub use crate::api::v3::pull::{MessageFormat, PulledResponse, SlicedRead, has_keys, lost_response};
-    pub use crate::api::v3::write_reads::WriteReads;
-    pub use crate::compat::adapter::OutputDecoder;
-    /// The rules for elections after a restart, for the model checker.
-    pub mod log_comparison {
-        pub use crate::node::replica::participation::log_comparison::rules::{
-            Circumstances, MemberLog, Stance, stance,
-        };
-    }
-    /// The decision of a start, for the model checker and the manual.
-    pub mod boot_decision {
-        pub use crate::node::boot::decision::{decide, evidence::*, facts::*, flags::*, outcome::*};
-    }
-}
+pub mod internal { pub use crate::compat::adapter::OutputDecoder; }
 pub mod node {
     pub use crate::base::timer::Timer;
     pub use crate::interface::{Exit, Input, Output};

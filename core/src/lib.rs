@@ -88,6 +88,7 @@ pub mod base;
 pub mod compat;
 pub mod config;
 pub mod discovery;
+mod facade;
 pub mod interface;
 #[doc(hidden)]
 pub mod internal;

@@ -18,12 +18,14 @@ mod early_requests;
 mod failed_tasks;
 mod inspect;
 pub(crate) mod join_versions;
+pub(crate) mod panic_restart;
 mod peer_activity;
 pub mod proxy;
 mod rejoin;
 mod repair_calls;
 pub mod replica;
 mod step;
+pub(crate) mod succession;
 
 use alloc::boxed::Box;
 use alloc::sync::Arc;

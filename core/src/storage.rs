@@ -19,6 +19,7 @@ pub mod identity;
 pub(crate) mod join_members;
 pub mod layout;
 pub(crate) mod origin;
+pub(crate) mod path_mapper;
 pub mod peers;
 pub mod provenance;
 pub(crate) mod roster;

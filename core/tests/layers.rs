@@ -24,8 +24,8 @@ const CORE: &[&str] = &[
     "tools",
 ];
 
-/// Modules outside the layers: the crate root, former paths, planted bugs and test support.
-const EXEMPT: [&str; 4] = ["lib", "compat", "planted", "testing"];
+/// Modules outside the layers: the crate root, re-exports, planted bugs and test support.
+const EXEMPT: [&str; 5] = ["lib", "compat", "facade", "planted", "testing"];
 
 type ModulePath = Vec<String>;
 
@@ -70,6 +70,21 @@ fn only_the_adapter_uses_the_released_inputs_and_outputs() {
             let is_released = ["interface", "node"].contains(&path[0].as_str())
                 && ["Input", "Output", "Exit"].contains(&path[path.len() - 1].as_str());
             assert!(!is_released, "{module:?} imports {path:?}; use `internal`");
+        }
+    }
+}
+
+/// The facade is exempt from the layers, so an import through it could hide one against them.
+#[test]
+#[ignore = "slow"]
+fn core_does_not_import_through_the_facade() {
+    let sources = read_sources("src");
+    let interface = tokenize(&sources[&vec!["internal".to_owned()]]);
+    for (module, code) in sources.iter().filter(|(module, _)| **module != ["internal"]) {
+        for path in imports(module, code, &sources) {
+            let is_foreign = path.get(1).is_some_and(|name| !interface.contains(&name.as_str()));
+            let uses_facade = path[0] == "facade" || path[0] == "internal" && is_foreign;
+            assert!(!uses_facade, "{module:?} imports {path:?}; import it from its topic");
         }
     }
 }

@@ -2,6 +2,8 @@
 //!
 //! Each field is chosen by name, so no value, password or token can get into a line.
 
+pub(crate) mod quota;
+
 use alloc::format;
 use alloc::string::String;
 use alloc::vec::Vec;
@@ -10,6 +12,7 @@ use core::net::IpAddr;
 use super::migration::is_finish_request;
 use super::v3::{GrpcCode, RpcRequest, RpcResponse, Status};
 use super::{Route, path};
+use crate::api::audit::quota::AuditClass;
 use crate::base::applied::AppliedEntry;
 use crate::base::escape::escape;
 use crate::base::http::{Reply, RequestHead};
@@ -18,7 +21,6 @@ use crate::base::secret::redact;
 use crate::base::time::WallTime;
 use crate::base::time::rfc3339::Rfc3339;
 use crate::interface::View;
-use crate::internal::AuditClass;
 use crate::proto::kv::{OpResponse, Operation, TxnRequest, TxnResponse};
 use crate::proto::lock::{ProclaimRequest, ResignRequest};
 use crate::proto::log::Proposal;

@@ -1,6 +1,7 @@
 //! The peer port's HTTP resources, which members query outside of Raft. Most need only this
 //! member's published state (its view).
 
+pub(crate) mod access;
 mod hash;
 pub mod join;
 pub mod leases;

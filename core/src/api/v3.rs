@@ -17,6 +17,7 @@ pub mod chunks;
 pub mod client_version;
 pub mod compaction_hashes;
 pub mod cost;
+pub(crate) mod defragment;
 pub mod error;
 pub mod forward;
 pub mod frame;

@@ -8,7 +8,8 @@ use serde::{Deserialize, Serialize};
 use crate::base::error::Refusal;
 use crate::base::id::CallId;
 use crate::base::time::Instant;
-use crate::internal::{DamagedValue, Effects, Exit, Output, TaskFailure, TaskRemedy};
+use crate::internal::{Effects, Exit, Output, TaskFailure, TaskRemedy};
+use crate::state::v3::keyspace::damage::DamagedValue;
 
 /// The tasks that wait for a repair, and when each has failed first.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
@@ -70,7 +71,8 @@ mod tests {
     use super::*;
     use crate::base::disk::DiskOps;
     use crate::base::time::Duration;
-    use crate::internal::{DamagedValue, Necessity, PanicCause};
+    use crate::internal::{Necessity, PanicCause};
+    use crate::state::v3::keyspace::damage::DamagedValue;
 
     const DAMAGE: PanicCause = PanicCause::Damage(DamagedValue { segment: None });
 

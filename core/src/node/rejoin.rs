@@ -2,7 +2,8 @@
 
 use super::Node;
 use crate::config::Config;
-use crate::internal::{Exit, successor_config};
+use crate::internal::Exit;
+use crate::node::succession::successor_config;
 
 impl Node {
     /// Like [`successor`](Self::successor), with the [internal](crate::internal) type.

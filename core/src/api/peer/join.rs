@@ -10,13 +10,13 @@ use alloc::format;
 use alloc::string::{String, ToString as _};
 use alloc::vec::Vec;
 
+use crate::api::peer::access::PeerAccess;
 use crate::base::http::{Method, Reply, RequestHead, reply};
 use crate::base::member::Member;
 use crate::base::tls::Certificate;
 use crate::config::{Config, PeerLinkConfig};
 use crate::interface::progress::Progress;
 use crate::interface::{MembersRequest, Request, Response, View};
-use crate::internal::PeerAccess;
 use crate::peer::join::{
     JoinRequest, OTHER_TOKEN_HEADER, STANDBY_HEADER, STATUS_OWN_REQUEST, process_id,
 };

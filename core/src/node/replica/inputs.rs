@@ -16,10 +16,11 @@ use crate::base::id::{CallId, ClientId, MemberId};
 use crate::base::owner::Owner;
 use crate::base::time::{Instant, Now};
 use crate::interface::{LinkEvent, Request, Response, TaskResult};
-use crate::internal::{DamagedValue, Effects, Input, NodeTaskResult, Output, PanicCause};
+use crate::internal::{Effects, Input, NodeTaskResult, Output, PanicCause};
 use crate::peer::etcd_transfer::TransferRequest;
 use crate::raft::{Body, Message};
 use crate::state::cluster::identity::Introduction;
+use crate::state::v3::keyspace::damage::DamagedValue;
 use crate::storage::checkpoint::{Completion, ResultKind};
 use crate::storage::wal::WalEvent;
 

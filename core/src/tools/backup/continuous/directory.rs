@@ -11,7 +11,7 @@ use bytes::Bytes;
 use super::archive::{Archive, POSITION_FILE};
 use super::batch::ChangeBatch;
 use crate::base::error::Refusal;
-use crate::internal::DiskSpace;
+use crate::config::host::DiskSpace;
 use crate::tools::backup::refusals;
 
 /// The file of changes that is being written.

@@ -4,7 +4,7 @@ use alloc::format;
 use alloc::string::String;
 
 use crate::base::units::format_bytes;
-use crate::internal::DiskSpace;
+use crate::config::host::DiskSpace;
 
 /// The reserve is a tenth of the volume, up to this size.
 const MAX_RESERVE: u64 = 1 << 30;

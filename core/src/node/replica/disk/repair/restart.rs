@@ -16,10 +16,11 @@ use crate::base::http::CallResponse;
 use crate::base::id::CallId;
 use crate::base::owner::Owner;
 use crate::base::time::{Duration, Instant};
-use crate::internal::{DamagedValue, Effects, Output, RestartCause};
+use crate::internal::{Effects, Output, RestartCause};
 use crate::node::repair_calls::{QuorumPoll, RETRY_INTERVAL};
 use crate::node::replica::context::Context;
 use crate::peer::members::report::ConfirmedBy;
+use crate::state::v3::keyspace::damage::DamagedValue;
 use crate::storage::disk_state::{DIVERGED, IDENTITY, ROOT, find_file};
 use crate::storage::roster;
 

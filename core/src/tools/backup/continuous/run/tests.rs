@@ -5,7 +5,7 @@ use super::super::batch::{BatchHeader, ChangeBatch};
 use super::super::directory::ArchiveFiles;
 use super::*;
 use crate::base::time::WallTime;
-use crate::internal::DiskSpace;
+use crate::config::host::DiskSpace;
 
 #[derive(Default)]
 struct MemoryDir(BTreeMap<String, Bytes>);

@@ -2,8 +2,8 @@
 
 use super::harness::SNAPSHOT_COUNT;
 use super::*;
+use crate::base::thresholds::Threshold;
 use crate::interface::View;
-use crate::internal::Threshold;
 use crate::storage::snap;
 
 /// More keys than one iteration of the event loop may visit or sweep.

@@ -1,8 +1,7 @@
 //! Decides whether a process restarts after a panic in its event loop.
 
-use super::output::Output;
-use super::task_failure::PanicCause;
 use crate::base::note::Note;
+use crate::internal::{Output, PanicCause};
 use crate::state::v3::keyspace::damage::DamagedValue;
 
 /// What a process does when its node has panicked. The node is then in the middle of an input, so

@@ -2,8 +2,8 @@
 
 use alloc::boxed::Box;
 
-use super::exit::{Exit, StopCause};
 use crate::config::{ClusterState, Config, MemberSource, ProxyMode, RejoinCause};
+use crate::internal::{Exit, StopCause};
 use crate::state::cluster::list::InitialCluster;
 
 /// The nodes of one process. A removed or damaged member may get a *successor*, which asks the
