@@ -231,7 +231,7 @@ impl Config {
 
     /// The layout of the data directory; see [`Settings::layout_found`].
     pub const fn layout(&self) -> DirLayout {
-        self.first_start.layout
+        self.first_start.host.layout
     }
 
     /// The real path, with the data directory, for the path of a disk operation. It ignores

@@ -21,11 +21,11 @@ impl Config {
 
     /// Why the previous node of this process has ended, if this is its successor.
     pub(crate) const fn rejoin_cause(&self) -> Option<RejoinCause> {
-        self.first_start.rejoin_cause
+        self.first_start.restart.rejoin_cause
     }
 
     pub(crate) const fn with_rejoin_cause(mut self, cause: RejoinCause) -> Self {
-        self.first_start.rejoin_cause = Some(cause);
+        self.first_start.restart.rejoin_cause = Some(cause);
         self
     }
 }

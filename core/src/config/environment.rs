@@ -39,7 +39,7 @@ impl Settings {
         variables.sort();
         let mut unused = UnusedVariables::default();
         for (name, text) in variables {
-            self.has_password_variable |= name == PASSWORD_VARIABLE && !text.is_empty();
+            self.host.has_password_variable |= name == PASSWORD_VARIABLE && !text.is_empty();
             match flag_of(&name) {
                 None => unused.unknown.push(match suggest_variable(&name) {
                     Some(suggestion) => format!("{name} (perhaps {suggestion})"),

@@ -90,8 +90,8 @@ impl Config {
         });
         Exposure {
             optional_certificates: optional.collect(),
-            proxy_address: self.first_start.proxy_address.clone(),
-            has_password_variable: self.first_start.has_password_variable,
+            proxy_address: self.first_start.flags.proxy_address.clone(),
+            has_password_variable: self.first_start.host.has_password_variable,
             ..self.parsed().exposure.clone()
         }
     }

@@ -108,7 +108,7 @@ impl Settings {
         if let Some(given) = self.given(TAKEOVER_FLAG) {
             contents.settings.set(TAKEOVER_FLAG, given.clone());
         }
-        contents.settings.has_password_variable = self.has_password_variable;
+        contents.settings.host.has_password_variable = self.host.has_password_variable;
         Ok((contents.settings, notices))
     }
 }

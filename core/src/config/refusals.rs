@@ -50,7 +50,7 @@ pub(super) fn check_value(
     flag: &Flag,
     given: &GivenValue,
 ) -> Result<(), Refusal> {
-    if let Some(&ambiguous) = settings.ambiguities.get(flag.name) {
+    if let Some(&ambiguous) = settings.flags.ambiguities.get(flag.name) {
         return Err(ambiguous_value(flag, given, ambiguous));
     }
     // The URL parsers need the password, and never quote it in their errors.

@@ -28,7 +28,7 @@ pub fn load_root_password(
         Ok(content) => content,
         // An operator may delete the file after the setup. Only the node can know if that is over.
         Err(cause) => {
-            config.first_start.root_password_error = Some(refuse(&cause).message);
+            config.first_start.host.root_password_error = Some(refuse(&cause).message);
             return Ok(());
         }
     };
@@ -40,7 +40,7 @@ pub fn load_root_password(
 
 /// Lets a member enable auth, with this hash of root's password.
 pub fn set_root_hash(config: &mut Config, hash: String) {
-    config.first_start.root_hash = Some(hash);
+    config.first_start.host.root_hash = Some(hash);
 }
 
 /// Drops what editors add to a file with a password. Spaces and quotation marks stay, because a

@@ -71,7 +71,7 @@ impl Settings {
             match clean(flag.grammar, &given.text, given.source) {
                 Sanitized::Unchanged => {}
                 Sanitized::Ambiguous(ambiguous) => {
-                    self.ambiguities.insert(name.clone(), ambiguous);
+                    self.flags.ambiguities.insert(name.clone(), ambiguous);
                 }
                 Sanitized::Cleaned(cleaned) => {
                     let text = core::mem::replace(&mut given.text, cleaned);
@@ -84,7 +84,7 @@ impl Settings {
                         locations.push(display_name(name, given.source));
                     }
                     characters.extend(removed);
-                    self.originals.insert(name.clone(), redacted(name, &text));
+                    self.flags.originals.insert(name.clone(), redacted(name, &text));
                 }
             }
         }

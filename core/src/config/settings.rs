@@ -1,5 +1,7 @@
 //! The raw flag values, with their sources, before validation.
 
+mod stored;
+
 use alloc::boxed::Box;
 use alloc::collections::BTreeMap;
 use alloc::format;
@@ -10,6 +12,7 @@ use core::fmt;
 use once_cell::race::OnceBox;
 use serde::{Deserialize, Serialize};
 
+use self::stored::StoredSettings;
 use super::{Flag, ParsedFlags, RejoinCause, feature_gates, flags};
 use crate::base::disk::{DirEntry, DiskError};
 use crate::base::secret::{REDACTED, Secret, redact};
@@ -25,51 +28,58 @@ use crate::storage::provenance::Provenance;
 ///
 /// Passwords are stored separately. Only [`Settings::expose`] returns unredacted values.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(from = "StoredSettings", into = "StoredSettings")]
 pub struct Settings {
-    /// Changed only through [`Self::given_mut`].
+    pub(super) flags: GivenFlags,
+    pub(crate) host: HostFacts,
+    pub(super) restart: RestartState,
+    /// No flag sets them. They are here because a `Config` cannot gain a field.
+    pub(super) thresholds: Thresholds,
+    parsed: ParsedCache,
+}
+
+/// What the operator has given as flags, as variables or in a file.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub(super) struct GivenFlags {
+    /// Changed only through [`Settings::given_mut`].
     given: BTreeMap<String, GivenValue>,
     /// The full text of the values that are redacted in `given`.
-    #[serde(skip)]
     secrets: BTreeMap<String, Secret>,
     /// The original text of the values that were sanitized.
     pub(super) originals: BTreeMap<String, String>,
     /// For each value that can be read in two ways, the ambiguous character.
     pub(super) ambiguities: BTreeMap<String, char>,
+    /// `-advertise-client-url` of `grpc-proxy`, which is no flag of a member.
+    pub(super) proxy_address: Option<String>,
+}
+
+/// What the process has found on its host: directories, sizes and root's password.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub(crate) struct HostFacts {
     pub(super) etcd_dir: Option<String>,
+    pub(super) literal_dir: Option<String>,
     memory: Option<u64>,
     disk: Option<u64>,
-    #[serde(skip)]
     free_disk: Option<u64>,
     /// The size of the file system with `-wal-dir`.
     wal_disk: Option<u64>,
-    pub(super) literal_dir: Option<String>,
-    #[serde(skip)]
     provenance: Option<Provenance>,
-    #[serde(skip)]
     pub(super) layout: DirLayout,
     /// Whether the default data directory is etcd's.
-    #[serde(skip)]
     uses_etcd_dir: bool,
-    /// `-advertise-client-url` of `grpc-proxy`, which is no flag of a member.
-    #[serde(skip)]
-    pub(super) proxy_address: Option<String>,
-    /// Why this is the second start in its process. A recording needs it to replay that start.
-    #[serde(default)]
-    pub(super) rejoin_cause: Option<RejoinCause>,
-    /// No flag sets them. They are here because a `Config` cannot gain a field.
-    #[serde(default)]
-    pub(super) thresholds: Thresholds,
     /// The hash of the password in `-root-password-file`. A recording redacts it like any other.
-    #[serde(default)]
     pub(crate) root_hash: Option<String>,
     /// Why that file is unreadable. The member then serves only if auth is already enabled.
-    #[serde(default)]
     pub(crate) root_password_error: Option<String>,
     /// Whether the environment has the root password of Bitnami's image, which has no effect.
-    #[serde(skip)]
     pub(super) has_password_variable: bool,
-    #[serde(skip)]
-    parsed: ParsedCache,
+}
+
+/// What a node passes to its successor in the same process.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub(super) struct RestartState {
+    /// Why this is the second start in its process. A recording needs it to replay that start.
+    pub(super) rejoin_cause: Option<RejoinCause>,
 }
 
 /// The [`ParsedFlags`], from their first use until a flag or the memory changes.
@@ -119,25 +129,29 @@ impl Settings {
     /// Settings without any flag.
     pub const fn new() -> Self {
         Self {
-            given: BTreeMap::new(),
-            secrets: BTreeMap::new(),
-            originals: BTreeMap::new(),
-            ambiguities: BTreeMap::new(),
-            etcd_dir: None,
-            literal_dir: None,
-            memory: None,
-            disk: None,
-            free_disk: None,
-            wal_disk: None,
-            provenance: None,
-            layout: DirLayout::Legacy,
-            uses_etcd_dir: false,
-            proxy_address: None,
-            rejoin_cause: None,
+            flags: GivenFlags {
+                given: BTreeMap::new(),
+                secrets: BTreeMap::new(),
+                originals: BTreeMap::new(),
+                ambiguities: BTreeMap::new(),
+                proxy_address: None,
+            },
+            host: HostFacts {
+                etcd_dir: None,
+                literal_dir: None,
+                memory: None,
+                disk: None,
+                free_disk: None,
+                wal_disk: None,
+                provenance: None,
+                layout: DirLayout::Legacy,
+                uses_etcd_dir: false,
+                root_hash: None,
+                root_password_error: None,
+                has_password_variable: false,
+            },
+            restart: RestartState { rejoin_cause: None },
             thresholds: Thresholds::DEFAULT,
-            root_hash: None,
-            root_password_error: None,
-            has_password_variable: false,
             parsed: ParsedCache(OnceBox::new()),
         }
     }
@@ -154,7 +168,7 @@ impl Settings {
     /// The values to change. The parsed values would then be stale, so they are discarded.
     pub(super) fn given_mut(&mut self) -> &mut BTreeMap<String, GivenValue> {
         self.discard_parsed();
-        &mut self.given
+        &mut self.flags.given
     }
 
     /// Sets `flag` (without dashes) to `value`, as if it were on the command line.
@@ -166,11 +180,11 @@ impl Settings {
 
     /// Sets a value. The last one wins.
     pub fn set(&mut self, flag: &str, mut given: GivenValue) {
-        self.secrets.remove(flag);
+        self.flags.secrets.remove(flag);
         let printable = redacted(flag, &given.text);
         if printable != given.text {
             let whole = core::mem::replace(&mut given.text, printable);
-            self.secrets.insert(flag.into(), Secret::new(whole));
+            self.flags.secrets.insert(flag.into(), Secret::new(whole));
         }
         self.given_mut().insert(flag.into(), given);
     }
@@ -183,7 +197,7 @@ impl Settings {
     }
 
     pub(super) fn restore_secrets(&mut self) {
-        for (flag, secret) in core::mem::take(&mut self.secrets) {
+        for (flag, secret) in core::mem::take(&mut self.flags.secrets) {
             self.given_mut().entry(flag).and_modify(|given| given.text = secret.expose().into());
         }
     }
@@ -195,12 +209,12 @@ impl Settings {
         if cfg!(test) {
             check_name(flag);
         }
-        self.given.get(self.former_name_in_use(flag).unwrap_or(flag))
+        self.flags.given.get(self.former_name_in_use(flag).unwrap_or(flag))
     }
 
     /// The value that was given under exactly this name.
     pub(super) fn given_as(&self, name: &str) -> Option<&GivenValue> {
-        self.given.get(name)
+        self.flags.given.get(name)
     }
 
     /// The former name of a flag, if the value that counts was given under it. If both names are
@@ -208,8 +222,9 @@ impl Settings {
     pub(super) fn former_name_in_use(&self, flag: &str) -> Option<&'static str> {
         let (former, _) = flags::renamings().find(|(_, successor)| *successor == flag)?;
         let is_argument = |given: &GivenValue| given.source == ValueSource::Flag;
-        let old = self.given.get(former)?;
-        let counts = self.given.get(flag).is_none_or(|new| is_argument(old) && !is_argument(new));
+        let old = self.flags.given.get(former)?;
+        let counts =
+            self.flags.given.get(flag).is_none_or(|new| is_argument(old) && !is_argument(new));
         counts.then_some(former)
     }
 
@@ -231,12 +246,12 @@ impl Settings {
 
     /// Drops all passwords, and redacts the discovery token.
     pub(crate) fn redact(&mut self, redactor: &Redactor) {
-        self.secrets.clear();
+        self.flags.secrets.clear();
         for flag in ["discovery", "discovery-token"] {
             if let Some(given) = self.given_mut().get_mut(flag) {
                 redact_token(flag, &mut given.text, redactor);
             }
-            if let Some(original) = self.originals.get_mut(flag) {
+            if let Some(original) = self.flags.originals.get_mut(flag) {
                 redact_token(flag, original, redactor);
             }
         }
@@ -244,7 +259,7 @@ impl Settings {
 
     /// All flags that were given, in the order of their names.
     pub fn iter(&self) -> impl Iterator<Item = (&str, &GivenValue)> {
-        self.given.iter().map(|(flag, given)| (flag.as_str(), given))
+        self.flags.given.iter().map(|(flag, given)| (flag.as_str(), given))
     }
 
     /// etcd's default data directory for this member name; `None` if `-data-dir` is given. A user
@@ -255,7 +270,7 @@ impl Settings {
 
     /// Records that the directory of [`Settings::etcd_dir`] exists.
     pub fn etcd_dir_found(&mut self, dir: String) {
-        self.etcd_dir = Some(dir);
+        self.host.etcd_dir = Some(dir);
     }
 
     /// Chooses the default data directory, if that of [`Settings::etcd_dir`] exists: it may be the
@@ -271,18 +286,18 @@ impl Settings {
             Ok(DiskState::Etcd(_)) | Err(_) => self.is_on("migrate-from-etcd"),
             Ok(_) => true,
         };
-        self.uses_etcd_dir = is_usable && !has_own_dir;
-        self.etcd_dir = self.etcd_dir().filter(|_| !self.uses_etcd_dir && !is_empty);
+        self.host.uses_etcd_dir = is_usable && !has_own_dir;
+        self.host.etcd_dir = self.etcd_dir().filter(|_| !self.host.uses_etcd_dir && !is_empty);
     }
 
     /// Records how many bytes of memory this process may use, as reported by the system.
     pub fn memory_found(&mut self, bytes: u64) {
-        self.memory = Some(bytes);
+        self.host.memory = Some(bytes);
         self.discard_parsed();
     }
 
     pub(crate) fn memory(&self) -> Option<u64> {
-        self.memory
+        self.host.memory
     }
 
     /// The data directory, given or derived from the name.
@@ -291,7 +306,11 @@ impl Settings {
     }
 
     pub(super) fn default_data_dir(&self) -> String {
-        format!("{}.{}", self.value("name"), if self.uses_etcd_dir { "etcd" } else { "quorate" })
+        format!(
+            "{}.{}",
+            self.value("name"),
+            if self.host.uses_etcd_dir { "etcd" } else { "quorate" }
+        )
     }
 
     /// Records the layout of the data directory. The driver must then map paths as it says.
@@ -299,52 +318,52 @@ impl Settings {
     /// For a takeover in [`DirLayout::Member`], `Op::Remove` must remove an empty directory too, and
     /// a second `Op::Lock` must lock a new file if the first one was moved.
     pub const fn layout_found(&mut self, layout: DirLayout) {
-        self.layout = layout;
+        self.host.layout = layout;
     }
 
     /// Records the size in bytes of the file system with the data directory. The default quota then
     /// follows it. Pass no more than the process can map.
     pub fn disk_found(&mut self, bytes: u64) {
-        self.disk = Some(bytes);
+        self.host.disk = Some(bytes);
     }
 
     pub(crate) const fn wal_disk_found(&mut self, bytes: u64) {
-        self.wal_disk = Some(bytes);
+        self.host.wal_disk = Some(bytes);
     }
 
     /// The size of the smaller file system, of those with the data directory and with the log.
     pub(super) fn smallest_disk(&self) -> Option<u64> {
-        self.disk.into_iter().chain(self.wal_disk).filter(|size| *size > 0).min()
+        self.host.disk.into_iter().chain(self.host.wal_disk).filter(|size| *size > 0).min()
     }
 
     pub(super) const fn disk(&self) -> Option<u64> {
-        self.disk
+        self.host.disk
     }
 
     /// Records how many bytes this process may still write to the file system with the data
     /// directory. `-migrate-from-etcd` refuses to begin if they are too few.
     pub const fn free_disk_found(&mut self, bytes: u64) {
-        self.free_disk = Some(bytes);
+        self.host.free_disk = Some(bytes);
     }
 
     pub(crate) const fn free_disk(&self) -> Option<u64> {
-        self.free_disk
+        self.host.free_disk
     }
 
     /// Records which software created the data directory. A first start persists this.
     pub const fn provenance_found(&mut self, provenance: Provenance) {
-        self.provenance = Some(provenance);
+        self.host.provenance = Some(provenance);
     }
 
     pub(crate) const fn provenance(&self) -> Option<Provenance> {
-        self.provenance
+        self.host.provenance
     }
 
     /// The data directory that the unsanitized values name; `None` if sanitizing did not change it.
     /// Earlier releases did not sanitize, and may have stored the member's data there. The shell
     /// checks whether it exists.
     pub fn literal_dir(&self) -> Option<String> {
-        let original = |flag| self.originals.get(flag);
+        let original = |flag| self.flags.originals.get(flag);
         match (self.non_empty("data-dir"), original("data-dir"), original("name")) {
             (Some(_), Some(original), _) => Some(original.clone()),
             (None, _, Some(name)) => Some(format!("{name}.quorate")),
@@ -354,14 +373,14 @@ impl Settings {
 
     /// Records that the directory of [`Settings::literal_dir`] exists.
     pub fn literal_dir_found(&mut self, dir: String) {
-        self.literal_dir = Some(dir);
+        self.host.literal_dir = Some(dir);
     }
 
     /// Keeps only the flags for which `keep` returns true, and the flags that they replaced.
     #[must_use]
     pub fn only(mut self, keep: impl Fn(&str) -> bool) -> Self {
         self.given_mut().retain(|flag, _| is_selected(flag, &keep));
-        self.secrets.retain(|flag, _| is_selected(flag, &keep));
+        self.flags.secrets.retain(|flag, _| is_selected(flag, &keep));
         self
     }
 }

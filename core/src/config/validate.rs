@@ -57,12 +57,12 @@ impl Config {
             count => count,
         };
         let data_dir = settings.data_dir();
-        if let Some(literal) = settings.literal_dir.take() {
+        if let Some(literal) = settings.host.literal_dir.take() {
             return Err(ambiguous_data_dir(&literal, &data_dir));
         }
         Ok(Self {
             data_dir,
-            etcd_dir: settings.etcd_dir.take(),
+            etcd_dir: settings.host.etcd_dir.take(),
             environment_proxy: EnvironmentProxy::default(),
             name,
             listen_peer_urls,

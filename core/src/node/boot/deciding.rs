@@ -251,7 +251,7 @@ impl Boot {
                 );
                 // A new cluster has auth off, so it cannot do without `-root-password-file`.
                 if let (Decision::Form, Some(error)) =
-                    (decision, &self.config.first_start.root_password_error)
+                    (decision, &self.config.first_start.host.root_password_error)
                 {
                     return Err(refusals::no_root_password(error).into());
                 }

@@ -67,7 +67,7 @@ impl Versions {
 /// Whether this member has `-root-password-file`. It serves no client without v3, not even one that
 /// would replace a lost founder. So it cannot wait for silent members.
 fn needs_v3_auth(cx: &Context) -> bool {
-    cx.config.first_start.root_hash.is_some()
+    cx.config.first_start.host.root_hash.is_some()
 }
 
 /// Whether a member that has never connected is presumed to run Quorate.

@@ -74,14 +74,14 @@ pub(crate) struct AuthSetup {
 
 impl AuthSetup {
     fn hash<'a>(&self, cx: &'a Context) -> Option<&'a str> {
-        let hash = cx.config.first_start.root_hash.as_deref();
+        let hash = cx.config.first_start.host.root_hash.as_deref();
         // This alarm refuses all writes, the setup too, and only a client can disarm it.
         hash.filter(|_| !self.is_done && !cx.state.alarms.has(AlarmType::Corrupt))
     }
 
     /// Why the file is unreadable, while it may still be needed.
     fn file_error<'a>(&self, cx: &'a Context) -> Option<&'a str> {
-        cx.config.first_start.root_password_error.as_deref().filter(|_| !self.is_done)
+        cx.config.first_start.host.root_password_error.as_deref().filter(|_| !self.is_done)
     }
 
     /// Whether the applied state would let in clients that this member must refuse.
