@@ -53,12 +53,12 @@ use quorate_core::tools::backup::continuous::ChangesRequest;
 use tokio::sync::{Semaphore, oneshot};
 
 use self::turns::Turns;
-use crate::audit::AuditGuard;
+use crate::channels::audit::AuditGuard;
+use crate::channels::node_client::NodeClient;
 use crate::http::{
     ConnectionState, Http2Request, Incoming, PortLimits, ResponseBody, ServerRequest,
     ServerResponse, Service, StreamId,
 };
-use crate::node_client::NodeClient;
 use crate::outbound::HttpClient;
 use crate::platform::{ConnectInfo, Platform};
 use crate::proxy::Forwarder;

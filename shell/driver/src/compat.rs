@@ -41,7 +41,7 @@ pub mod root {
         StateMachine as Machine, DriverOptions as Options, PendingConnection as Pending,
         LivenessProbe as Pulse, QueueSizes as Queues, DiskReporter as Reports, DiskStep as Step,
         ProcessStats as Vitals};
-    pub mod together { pub use crate::join::join_all as all; }
+    pub mod together { pub use crate::concurrency::join::join_all as all; }
 }
 pub mod disk {
     pub use crate::disk::{DiskExecutor as Executor, FileOps as Files, DiskStep as Step};

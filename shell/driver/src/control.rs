@@ -1,5 +1,7 @@
 //! Handles with which an application stops a running node and checks its liveness.
 
+pub(crate) mod readiness;
+
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 

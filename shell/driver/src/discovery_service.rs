@@ -21,8 +21,8 @@ use quorate_core::base::http::{CallResponse, Reply, RequestHead};
 use quorate_core::internal::service_config_for;
 use quorate_core::state::v2::store::{Command, Watch};
 
+use crate::concurrency::sync::lock;
 use crate::platform::{ConnectInfo, Platform};
-use crate::sync::lock;
 pub use frontend::DiscoveryFrontend;
 use metrics::DiscoveryMetrics;
 pub(crate) use port::DiscoveryPort;

@@ -19,11 +19,11 @@ use quorate_core::tools::gateway::{self, Balancer, GatewayEndpoint, address};
 use tokio::sync::{Semaphore, mpsc};
 use tracing::{debug, info, warn};
 
+use crate::concurrency::sync::lock;
 use crate::control::Stopper;
+use crate::control::readiness::{ReadinessListener, SERVING_STATUS};
 use crate::platform::{Endpoint, Listener as _, PendingConnection as _, Platform};
-use crate::readiness::{ReadinessListener, SERVING_STATUS};
 use crate::shutdown::TaskGroup;
-use crate::sync::lock;
 
 /// The time limit for connecting to a member. It allows for two lost packets.
 const CONNECT_TIMEOUT: Duration = Duration::from_millis(3500);

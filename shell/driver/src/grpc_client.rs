@@ -16,9 +16,9 @@ use hyper::{Method, Request, Uri};
 use quorate_core::api::v3::frame;
 use quorate_core::base::url::Scheme;
 
+use crate::concurrency::timer::with_timeout;
 use crate::http::authority;
 use crate::platform::{Endpoint, Platform};
-use crate::timer::with_timeout;
 pub use call::{GrpcError, MessageReceiver, MessageSender};
 
 /// The default flow-control window of a stream, in bytes.

@@ -4,9 +4,9 @@
 //! **This module is no part of the API.** It changes with any release. Programs use
 //! [`Driver`](crate::Driver), which is an adapter around it.
 
+pub use crate::control::readiness::{ServiceListener, ServiceStatus};
 pub use crate::grpc_client::call::is_not_http2;
 pub use crate::http::client::client_error_kind;
-pub use crate::readiness::{ServiceListener, ServiceStatus};
 pub use crate::run::driver::{Machine, NodeDriver};
 
 /// Makes a channel send no call before the server's handshake, as gRPC's own libraries do.

@@ -11,57 +11,48 @@
 //! [`platform`], [`disk`] and [`run`]. The other public modules serve the daemon, the client and
 //! the simulator. They stay compatible, but may gain items.
 
-mod audit;
 mod bind;
+mod channels;
 pub mod client;
 #[doc(hidden)]
 #[rustfmt::skip]
 pub mod compat;
+mod concurrency;
 mod control;
-mod dialer;
 mod discovery_service;
 pub mod disk;
-mod fetch;
 mod gateway;
 pub mod grpc_client;
 pub mod http;
 #[doc(hidden)]
 pub mod internal;
-pub mod join;
 pub mod log;
-mod mailbox;
 mod metrics;
-mod node_client;
 pub mod outbound;
 pub mod peer;
 pub mod platform;
 mod proxy;
-mod published;
-mod read_ahead;
-mod readiness;
 pub mod run;
 mod shared;
 mod shutdown;
-mod sync;
 #[cfg(any(test, feature = "fuzzing"))]
 mod testing;
-pub mod timer;
-mod watch_channel;
 
 pub use crate::compat::root::*;
-pub use audit::AuditQueue;
+pub use channels::audit::AuditQueue;
+pub use concurrency::{join, timer};
 #[doc(hidden)]
 pub use control::DamageReporter;
+pub use control::readiness::ReadinessListener;
 pub use control::{LivenessProbe, Stopper};
-pub use dialer::Dialer;
 pub use discovery_service::DiscoveryFrontend;
 pub use disk::{DiskExecutor, DiskStep, FileOps};
-pub use fetch::{FetchResult, fetch, fetch_with_head};
 pub use gateway::Gateway;
+pub use outbound::dialer::Dialer;
+pub use outbound::fetch::{FetchResult, fetch, fetch_with_head};
 pub use platform::{
     ConnectInfo, Disk, DiskReporter, Endpoint, Listener, PendingConnection, Platform, ProcessStats,
 };
-pub use readiness::ReadinessListener;
 pub use run::{Driver, StateMachine};
 pub use shared::{DriverOptions, QueueSizes, Signer};
 #[cfg(feature = "fuzzing")]

@@ -37,8 +37,8 @@ use quorate_core::interface::stats::{MemberStats, RecentStats};
 use quorate_core::interface::{View, condition};
 use quorate_core::raft::Message;
 
+use crate::concurrency::sync::lock;
 use crate::platform::ProcessStats;
-use crate::sync::lock;
 use capacity::CapacityMonitor;
 pub(crate) use grpc::CallTracker;
 use health::HealthMonitor;

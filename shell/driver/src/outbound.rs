@@ -1,6 +1,8 @@
 //! Makes HTTP and gRPC calls to other servers, such as members and discovery services.
 
 mod client;
+pub(crate) mod dialer;
+pub(crate) mod fetch;
 mod grpc;
 
 use std::time::Duration;
@@ -19,13 +21,13 @@ use quorate_core::base::url::{
 use quorate_core::internal::{CallError, CallErrorKind, PREFER_NO_WAIT};
 use quorate_core::proto::call::GrpcCall;
 
+use crate::concurrency::timer::with_timeout;
 use crate::http::checksum::{report_mismatch, seal_request, verify_response};
 use crate::http::{
     ClientBody, ClientConnection, CollectedBody, authority, collect_body_sized, error_kind,
 };
 use crate::platform::{Endpoint, Platform};
 use crate::shutdown::TaskGroup;
-use crate::timer::with_timeout;
 pub use client::HttpClient;
 pub(crate) use client::LinkedServer;
 

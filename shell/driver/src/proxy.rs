@@ -28,11 +28,11 @@ use quorate_core::internal::{Input, is_unapplied_reply};
 use quorate_core::node::proxy::{FORWARDED_FOR, forwarded_for, is_end_to_end, is_retryable};
 use tracing::debug;
 
+use crate::channels::mailbox::Mailbox;
 use crate::http::{
     self, BodyStream, ClientBody, ClientConnection, MAX_HALF_CLOSE_DELAY, MAX_URI_BYTES,
     ServerResponse, StreamedBody, TimeoutBody, authority,
 };
-use crate::mailbox::Mailbox;
 use crate::platform::{ConnectInfo, Endpoint, Platform};
 use crate::shutdown::TaskGroup;
 pub(crate) use grpc::{CallBody, Upstream};

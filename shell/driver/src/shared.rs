@@ -16,12 +16,12 @@ use quorate_core::internal::{PeerAccess, Thresholds};
 use quorate_core::state::v3::auth::jwt::JwtOptions;
 use quorate_core::tools::backup::continuous::ChangeFeed;
 
-use crate::audit::AuditQueue;
-use crate::mailbox::Mailbox;
+use crate::channels::audit::AuditQueue;
+use crate::channels::mailbox::Mailbox;
+use crate::channels::node_client::NodeClient;
+use crate::channels::published::PublishedView;
 use crate::metrics::NodeMetrics;
-use crate::node_client::NodeClient;
 use crate::platform::Platform;
-use crate::published::PublishedView;
 
 /// The request timeout is this plus two election timeouts, as in etcd.
 const REQUEST_TIMEOUT_BASE: Duration = Duration::from_secs(5);

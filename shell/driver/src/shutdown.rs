@@ -10,9 +10,9 @@ use std::time::Duration;
 use tokio::sync::mpsc;
 use tracing::error;
 
+use crate::concurrency::timer::with_timeout;
+use crate::concurrency::watch_channel::{WaitFor, WatchReceiver, WatchSender, watch_channel};
 use crate::platform::Platform;
-use crate::timer::with_timeout;
-use crate::watch_channel::{WaitFor, WatchReceiver, WatchSender, watch_channel};
 
 /// How long connections may take to finish once the node has halted.
 const DRAIN_TIMEOUT: Duration = Duration::from_secs(1);

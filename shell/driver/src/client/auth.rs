@@ -18,10 +18,10 @@ use quorate_core::state::v2::auth::{
 use tokio::sync::oneshot;
 
 use super::ClientPort;
+use crate::concurrency::sync::lock;
 use crate::http::Incoming;
 use crate::platform::{ConnectInfo, Platform};
 use crate::shutdown::TaskGroup;
-use crate::sync::lock;
 
 /// Caches verification results, and queues the passwords that still need hashing.
 pub(super) struct PasswordVerifier {

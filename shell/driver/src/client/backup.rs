@@ -21,12 +21,12 @@ use tracing::info;
 
 use super::ClientPort;
 use super::pinned::HistoryPin;
+use crate::channels::read_ahead::ReadAhead;
+use crate::concurrency::sync::lock;
+use crate::concurrency::timer::with_timeout;
 use crate::http::{BodyError, BodyStream, ServerResponse};
 use crate::metrics::NodeMetrics;
 use crate::platform::{ConnectInfo, Platform};
-use crate::read_ahead::ReadAhead;
-use crate::sync::lock;
-use crate::timer::with_timeout;
 
 /// A member that cannot confirm its state within this time sends the changes that it has.
 const CONFIRM_TIMEOUT: Duration = Duration::from_secs(2);

@@ -9,7 +9,7 @@ use quorate_core::internal::{record_peer_report, record_survey_results};
 use quorate_core::state::v2::auth::Access;
 
 use super::ClientPort;
-use crate::join::join_all;
+use crate::concurrency::join::join_all;
 use crate::outbound::get_all;
 use crate::platform::{ConnectInfo, Platform};
 

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use quorate_core::api::budget::{Account, BudgetExhausted, Reservation};
 use quorate_core::api::v3::cost::PinnedHistory;
 
-use crate::published::PublishedView;
+use crate::channels::published::PublishedView;
 
 /// The memory reservation for the history that one reader pins.
 pub(super) struct HistoryPin {

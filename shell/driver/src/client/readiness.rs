@@ -10,8 +10,8 @@ use quorate_core::interface::View;
 use quorate_core::internal::{CallNeeds, Handshake, Patience, Phase, handshake_delay};
 
 use super::ClientPort;
+use crate::concurrency::timer::with_timeout;
 use crate::platform::Platform;
-use crate::timer::with_timeout;
 
 impl<P: Platform> ClientPort<P> {
     pub(super) fn is_serving(&self) -> bool {

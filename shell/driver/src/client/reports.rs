@@ -10,10 +10,10 @@ use quorate_core::internal::{CallError, PeerReport, PeerSurvey, report_reply, re
 use tokio::sync::oneshot;
 
 use super::ClientPort;
-use crate::join::join_all;
+use crate::concurrency::join::join_all;
 
+use crate::concurrency::timer::with_timeout;
 use crate::platform::Platform;
-use crate::timer::with_timeout;
 
 /// Maximum number of concurrent surveys of the peers. Any client can cause one.
 pub(super) const MAX_PEER_SURVEYS: usize = 32;

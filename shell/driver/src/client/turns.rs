@@ -13,10 +13,10 @@ use quorate_core::internal::Threshold;
 
 use super::ClientPort;
 use super::trace::RequestTrace;
-use crate::node_client::Submitted;
+use crate::channels::node_client::Submitted;
+use crate::concurrency::sync::lock;
+use crate::concurrency::timer::with_timeout;
 use crate::platform::Platform;
-use crate::sync::lock;
-use crate::timer::with_timeout;
 
 #[derive(Clone)]
 pub(super) struct Turns(Arc<Mutex<FairQueue<Option<Waker>>>>);

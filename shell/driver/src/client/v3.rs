@@ -43,9 +43,9 @@ use quorate_core::state::v3::keyspace::watch::DeferredEvents;
 
 use super::trace::RequestTrace;
 use super::{ClientPort, with_body_timeout};
+use crate::concurrency::timer::DeadlineTimer;
 use crate::http::{GoAway, StreamId};
 use crate::platform::Platform;
-use crate::timer::DeadlineTimer;
 pub(super) use caller::{ActiveSessions, TokenCache};
 pub(super) use gateway_limit::GatewayLimit;
 use keep_alive::KeepAliveStream;

@@ -14,9 +14,9 @@ use tokio::sync::OwnedSemaphorePermit;
 
 use super::ClientPort;
 use super::WATCH_QUEUE_LEN;
+use crate::channels::mailbox::StreamItem;
+use crate::channels::node_client::ResponseReceiver;
 use crate::http::{BodyError, BodyStream, ServerResponse};
-use crate::mailbox::StreamItem;
-use crate::node_client::ResponseReceiver;
 use crate::platform::Platform;
 
 struct WatchBody<P: Platform> {

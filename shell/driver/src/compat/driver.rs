@@ -13,7 +13,7 @@ use quorate_core::{Config, Node};
 use crate::internal::{Machine, NodeDriver};
 use crate::log::notices::log_notice;
 use crate::log::{MemberNames, OutputLogger, note_with_names};
-use crate::sync::lock;
+use crate::concurrency::sync::lock;
 use crate::{
     AuditQueue, DamageReporter, DriverOptions, LivenessProbe, Platform, ReadinessListener, Stopper,
 };

@@ -16,9 +16,9 @@ use super::{DiscoveryHandler, DiscoveryPort};
 use crate::bind::bind;
 use crate::client::{Audience, port_limits};
 use crate::control::Stopper;
+use crate::control::readiness::{ReadinessListener, SERVING_STATUS};
 use crate::http::{self, Admission};
 use crate::platform::Platform;
-use crate::readiness::{ReadinessListener, SERVING_STATUS};
 use crate::shared::DriverOptions;
 use crate::shutdown::TaskGroup;
 

@@ -12,10 +12,10 @@ use quorate_core::interface::Request;
 use quorate_core::state::v2::store::{Command, Watch};
 
 use super::{TokenStore, WaitResult, store_index};
+use crate::channels::mailbox::StreamItem;
 use crate::client::{ClientPort, WATCH_QUEUE_LEN};
-use crate::mailbox::StreamItem;
+use crate::concurrency::timer::with_timeout;
 use crate::platform::Platform;
-use crate::timer::with_timeout;
 
 impl<P: Platform> TokenStore for ClientPort<P> {
     async fn read(&self, read: &LocalRead) -> CallResponse {

@@ -15,10 +15,10 @@ use quorate_core::state::v2::store::{Command, Watch};
 use tracing::warn;
 
 use super::{TokenStore, WaitResult, store_index};
+use crate::concurrency::timer::with_timeout;
 use crate::outbound;
 use crate::platform::Platform;
 use crate::shutdown::TaskGroup;
-use crate::timer::with_timeout;
 
 /// Timeout for the response head of a watch.
 const HEADER_TIMEOUT: Duration = Duration::from_secs(10);

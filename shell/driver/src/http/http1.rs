@@ -17,9 +17,9 @@ use super::incoming::{Incoming, RequestSource as _, ServerRequest};
 use super::response::{BodyStream, DateCache, ServerResponse, StreamedBody, write_chunk_size};
 use super::stall::StallTimer;
 use super::{Server, Service, buffers};
+use crate::concurrency::timer::{DeadlineTimer, with_timeout};
 use crate::platform::{ConnectInfo, Platform};
 use crate::shutdown::Draining;
-use crate::timer::{DeadlineTimer, with_timeout};
 
 /// Chunks that are ready at the same time are sent as one batch of up to about this size.
 const MAX_BATCH_BYTES: usize = 64 * 1024;

@@ -32,8 +32,8 @@ use quorate_core::internal::{Handshake, WindowPermit};
 use tracing::debug;
 
 use super::{BodyError, ConnectionState, PortLimits, Server, Service};
+use crate::concurrency::timer::DeadlineTimer;
 use crate::platform::{ConnectInfo, Platform};
-use crate::timer::DeadlineTimer;
 use authority::AuthorityRewriter;
 #[cfg(feature = "fuzzing")]
 pub(crate) use authority::rewrite_authorities;

@@ -9,7 +9,7 @@ use std::time::Duration;
 use quorate_core::base::time::Instant;
 use quorate_core::base::tls::HandshakeError;
 
-use crate::sync::lock;
+use crate::concurrency::sync::lock;
 
 /// How long a repeated failure is suppressed.
 const LOG_INTERVAL: Duration = Duration::from_secs(60);

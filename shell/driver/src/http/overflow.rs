@@ -17,10 +17,10 @@ use tokio::sync::Semaphore;
 use tracing::{debug, warn};
 
 use super::PortLimits;
+use crate::concurrency::sync::lock;
+use crate::concurrency::timer::with_timeout;
 use crate::platform::{PendingConnection as _, Platform};
 use crate::shutdown::TaskGroup;
-use crate::sync::lock;
-use crate::timer::with_timeout;
 
 const MAX_CONCURRENT_REJECTS: usize = 32;
 /// Timeout for rejecting one connection.

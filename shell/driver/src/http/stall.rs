@@ -6,8 +6,8 @@ use std::time::Duration;
 use quorate_core::base::time::Instant;
 
 use super::{BodyError, BodyStream};
+use crate::concurrency::timer::DeadlineTimer;
 use crate::platform::Platform;
-use crate::timer::DeadlineTimer;
 
 /// Interval between the budget checks of a blocked response.
 const BUDGET_CHECK_INTERVAL: Duration = Duration::from_secs(1);

@@ -9,7 +9,7 @@ use quorate_core::internal::Output;
 use super::notices::log_notice;
 use super::repair::log_restart_request;
 use super::{note_with_names, view_changes};
-use crate::published::PublishedView;
+use crate::channels::published::PublishedView;
 use crate::shared::Shared;
 
 /// Looks up the names of this member and its peers.

@@ -11,8 +11,8 @@ use quorate_core::interface::View;
 use quorate_core::internal::Notice;
 
 use super::MetricFactory;
-use crate::published::PublishedView;
-use crate::sync::lock;
+use crate::channels::published::PublishedView;
+use crate::concurrency::sync::lock;
 
 pub(crate) struct CapacityMonitor {
     tracker: Mutex<CapacityTracker>,

@@ -12,7 +12,7 @@ use quorate_core::interface::View;
 use quorate_core::interface::condition::CertificateSummary;
 
 use super::{MetricFactory, ScrapeInput};
-use crate::sync::lock;
+use crate::concurrency::sync::lock;
 
 /// What the probe of a peer has measured.
 #[derive(Clone, Copy)]

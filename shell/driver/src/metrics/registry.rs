@@ -25,7 +25,7 @@ use super::server::{ServerCounters, ServerGauges};
 use super::store::StoreMetrics;
 use super::transfer::TransferMetrics;
 use super::{MetricFactory, ScrapeInput, doubling_buckets, set_counter};
-use crate::sync::lock;
+use crate::concurrency::sync::lock;
 
 /// All metrics of one node.
 pub(crate) struct MetricsRegistry {

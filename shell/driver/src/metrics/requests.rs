@@ -22,7 +22,7 @@ use quorate_core::config::Monitoring;
 use tracing::warn;
 
 use super::MetricFactory;
-use crate::sync::lock;
+use crate::concurrency::sync::lock;
 use limiter::LineLimiter;
 
 /// How long a slow request stays on the status page.

@@ -15,11 +15,11 @@ use quorate_core::base::url::Scheme;
 use quorate_core::internal::CallError;
 
 use super::{PendingResponse, RequestTarget, build_request, is_keep_alive, no_response};
+use crate::concurrency::sync::lock;
+use crate::concurrency::timer::with_timeout;
 use crate::http::{ClientBody, ClientConnection, HttpClientError};
 use crate::platform::{Endpoint, Platform};
 use crate::shutdown::{ShutdownHandle, TaskGroup};
-use crate::sync::lock;
-use crate::timer::with_timeout;
 
 /// A connection that was idle for longer is not used again: its server may have vanished silently.
 const MAX_IDLE_TIME: Duration = Duration::from_secs(1);

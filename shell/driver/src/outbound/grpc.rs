@@ -6,10 +6,10 @@ use quorate_core::base::url::Scheme;
 use quorate_core::internal::{CallError, PREFER_NO_WAIT};
 use quorate_core::proto::call::{GrpcCall, GrpcFailure, encode_result};
 
+use crate::concurrency::timer::with_timeout;
 use crate::grpc_client::{ChannelOptions, GrpcChannel, GrpcError};
 use crate::http::error_kind;
 use crate::platform::{Endpoint, Platform};
-use crate::timer::with_timeout;
 
 /// Makes a call over a new connection.
 pub(super) async fn call<P: Platform>(

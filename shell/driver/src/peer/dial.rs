@@ -21,10 +21,10 @@ use super::codec::{StreamDecoder, read_intro, removal_event};
 use super::handle::{LinkHandle, OpenStream, UrlPicker, build_request};
 use super::probe::start_probe;
 use super::{REDIAL_DELAY, REMOVED_REDIAL_DELAY};
+use crate::concurrency::timer::{DeadlineTimer, with_timeout};
 use crate::http::checksum::{report_mismatch, verify_response};
 use crate::http::{ClientBody, CollectedBody, Download, HttpClientError, HttpError, collect_body};
 use crate::platform::{Endpoint, Platform};
-use crate::timer::{DeadlineTimer, with_timeout};
 
 /// How an attempt to open and read a stream ended.
 enum DialOutcome {

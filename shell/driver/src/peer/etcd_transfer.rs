@@ -17,10 +17,10 @@ use quorate_core::state::cluster::identity::Introduction;
 
 use super::codec::removal_event;
 use super::handle::{LinkHandle, PeerContext, UrlPicker, build_request};
+use crate::channels::read_ahead::ReadAhead;
+use crate::concurrency::timer::with_timeout;
 use crate::http::{BodyError, BodySender, ClientBody, CollectedBody, collect_body};
 use crate::platform::Platform;
-use crate::read_ahead::ReadAhead;
-use crate::timer::with_timeout;
 
 /// The bytes that are received before they are written, with one sync.
 const SPOOL_CHUNK_BYTES: usize = 4 << 20;

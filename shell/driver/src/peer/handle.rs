@@ -12,6 +12,7 @@ use quorate_core::internal::{Input, StreamDirection};
 use quorate_core::peer::headers::StreamKind;
 use tokio::sync::mpsc;
 
+use crate::concurrency::watch_channel::WatchReceiver;
 use crate::http::checksum::seal_request;
 use crate::http::{ClientBody, ClientConnection, HttpError, authority};
 use crate::log::MemberNames;
@@ -19,7 +20,6 @@ use crate::outbound::HttpClient;
 use crate::platform::{Endpoint, Platform};
 use crate::shared::Shared;
 use crate::shutdown::TaskGroup;
-use crate::watch_channel::WatchReceiver;
 
 /// The state that the peer port and all link tasks share.
 #[derive(Clone)]

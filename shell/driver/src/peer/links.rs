@@ -17,11 +17,11 @@ use super::handle::{LinkHandle, PeerContext};
 use super::registry::{SendResult, StreamRegistry, StreamSlots};
 use super::snapshot::QueuedSnapshot;
 use super::{PIPELINE_WORKERS, PeerPort, dial, pipeline, snapshot};
+use crate::concurrency::watch_channel::{WatchSender, watch_channel};
 use crate::outbound::HttpClient;
 use crate::platform::Platform;
 use crate::shared::Shared;
 use crate::shutdown::TaskGroup;
-use crate::watch_channel::{WatchSender, watch_channel};
 
 /// A snapshot is sent to a peer only after the previous one was delivered or has failed.
 const SNAPSHOT_QUEUE_LEN: usize = 1;

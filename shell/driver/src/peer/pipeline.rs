@@ -13,10 +13,10 @@ use tracing::debug;
 
 use super::codec::removal_event;
 use super::handle::{LinkHandle, UrlPicker, build_request};
+use crate::concurrency::timer::with_timeout;
 use crate::http::checksum::{report_mismatch, verify_response};
 use crate::http::{ClientBody, ClientConnection, CollectedBody, HttpError, collect_body};
 use crate::platform::Platform;
-use crate::timer::with_timeout;
 
 /// How much of a response body is read so that the connection can be reused.
 const MAX_RESPONSE_BYTES: usize = 64 << 10;

@@ -30,10 +30,10 @@ use super::promotion;
 use super::registry::StreamRegistry;
 use super::replies::not_found;
 use super::stream::StreamBody;
+use crate::concurrency::join::join_all;
 use crate::http::{
     CollectedBody, Incoming, ServerRequest, ServerResponse, Service, TimeoutBody, collect_body,
 };
-use crate::join::join_all;
 use crate::platform::{ConnectInfo, Platform};
 use crate::shared::Shared;
 

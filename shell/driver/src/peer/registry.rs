@@ -10,7 +10,7 @@ use quorate_core::raft::Message;
 use tokio::sync::mpsc;
 use tokio::sync::mpsc::error::TrySendError;
 
-use crate::sync::lock;
+use crate::concurrency::sync::lock;
 
 /// The streams of known peers, and the URLs of unknown peers that wait for responses.
 #[derive(Debug, Default)]

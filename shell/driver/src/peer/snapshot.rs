@@ -16,9 +16,9 @@ use tracing::warn;
 use super::etcd_transfer;
 use super::handle::{LinkHandle, UrlPicker, build_request};
 use super::pipeline::read_outcome;
+use crate::concurrency::timer::with_timeout;
 use crate::http::{self, HttpError};
 use crate::platform::Platform;
-use crate::timer::with_timeout;
 
 /// A snapshot's timeout is this base, plus its transfer time at the minimum rate.
 const TIMEOUT_BASE: Duration = Duration::from_secs(30);

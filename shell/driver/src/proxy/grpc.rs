@@ -26,10 +26,10 @@ use tracing::debug;
 
 use super::replay::Replay;
 use super::{Forwarder, forwarded_headers, report_failure, upstream_headers};
+use crate::channels::mailbox::Mailbox;
 use crate::grpc_client::call::is_unprocessed;
 use crate::grpc_client::{ChannelOptions, GrpcChannel};
 use crate::http::{BodyError, BodyStream, RequestBody, ResponseBody};
-use crate::mailbox::Mailbox;
 use crate::platform::{ConnectInfo, Endpoint, Platform};
 
 const STATUS_HEADER: &str = "grpc-status";

@@ -16,17 +16,17 @@ use quorate_core::tools::backup::continuous::internal::FeedLimits;
 
 use super::effects::Effects;
 use super::inbox::{self, Inbox, InputBatch};
-use crate::audit::AuditQueue;
+use crate::channels::audit::AuditQueue;
+use crate::channels::mailbox::Mailbox;
+use crate::channels::node_client::NodeClient;
+use crate::channels::published::PublishedView;
+use crate::concurrency::timer::DeadlineTimer;
+use crate::control::readiness::{ReadinessListener, ReadinessReporter, ServiceListener};
 use crate::control::{DamageReporter, LivenessProbe, Stopper};
-use crate::mailbox::Mailbox;
 use crate::metrics::NodeMetrics;
-use crate::node_client::NodeClient;
 use crate::platform::{Disk as _, DiskReporter, Platform};
-use crate::published::PublishedView;
-use crate::readiness::{ReadinessListener, ReadinessReporter, ServiceListener};
 use crate::shared::{DriverOptions, Shared};
 use crate::shutdown::TaskGroup;
-use crate::timer::DeadlineTimer;
 
 /// The state machine that the event loop drives: a [`Node`], or a wrapper that observes one.
 pub trait Machine: Send + 'static {

@@ -18,19 +18,19 @@ use super::peer_service::PeerService;
 use super::ports::Ports;
 use super::replies::ReplyRouter;
 use super::tasks::TaskRunner;
+use crate::channels::mailbox::ClientRequest;
 use crate::client::{self, Audience};
+use crate::concurrency::sync::lock;
+use crate::control::readiness::ReadinessReporter;
 use crate::discovery_service::{DiscoveryHandler, DiscoveryPort};
 use crate::http::Service;
 use crate::log::{self, MemberNames};
-use crate::mailbox::ClientRequest;
 use crate::metrics::NodeMetrics;
 use crate::outbound::HttpClient;
 use crate::peer::Links;
 use crate::platform::{Disk as _, Platform};
-use crate::readiness::ReadinessReporter;
 use crate::shared::Shared;
 use crate::shutdown::TaskGroup;
-use crate::sync::lock;
 
 /// The resources that the node's outputs act on.
 pub(super) struct Effects<P: Platform> {

@@ -9,8 +9,8 @@ use quorate_core::raft::Message;
 use quorate_core::state::cluster::identity::Introduction;
 use tokio::sync::{Notify, mpsc};
 
-use crate::mailbox::{ClientRequest, Mailbox};
-use crate::timer::yield_now;
+use crate::channels::mailbox::{ClientRequest, Mailbox};
+use crate::concurrency::timer::yield_now;
 
 pub(super) struct Inbox {
     control: mpsc::UnboundedReceiver<Input>,

@@ -15,7 +15,7 @@ use quorate_core::internal::{Input, Threshold, Thresholds};
 use quorate_core::state::v2::store::StoreEvent;
 use tokio::sync::{mpsc, oneshot};
 
-use crate::mailbox::{ReplyTo, StreamItem, StreamMessage};
+use crate::channels::mailbox::{ReplyTo, StreamItem, StreamMessage};
 
 /// The clients whose responses are outstanding.
 #[derive(Default)]

@@ -7,9 +7,9 @@ use std::time::Duration;
 use quorate_core::base::id::CallId;
 use quorate_core::internal::{Input, NodeTask};
 
+use crate::concurrency::sync::lock;
 use crate::metrics::NodeMetrics;
 use crate::platform::Platform;
-use crate::sync::lock;
 
 /// Turns tasks into futures of the inputs that report their results.
 #[derive(Clone)]

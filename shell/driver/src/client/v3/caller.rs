@@ -17,8 +17,8 @@ use quorate_core::state::v3::auth::jwt::{Claims, JwtCache, UnverifiedJwt};
 
 use super::CallMetadata;
 use crate::client::ClientPort;
+use crate::concurrency::sync::lock;
 use crate::platform::Platform;
-use crate::sync::lock;
 
 /// Delay after a failed session renewal.
 const RETRY_INTERVAL: Duration = Duration::from_secs(1);

@@ -13,10 +13,10 @@ use super::pull::Pull;
 use super::{CallMetadata, ResponseStream};
 use crate::client::ClientPort;
 use crate::client::pinned::HistoryPin;
+use crate::concurrency::timer::DeadlineTimer;
 use crate::http::BodyError;
 use crate::metrics::CallTracker;
 use crate::platform::Platform;
-use crate::timer::DeadlineTimer;
 
 /// Asks its stream for a message only when the last one is sent.
 pub(super) struct Outbox<P: Platform> {

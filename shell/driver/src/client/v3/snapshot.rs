@@ -10,10 +10,10 @@ use tokio::sync::OwnedSemaphorePermit;
 use tracing::info;
 
 use super::{CallMetadata, ResponseStream, StreamCloser};
+use crate::channels::read_ahead::ReadAhead;
 use crate::client::ClientPort;
 use crate::metrics::NodeMetrics;
 use crate::platform::Platform;
-use crate::read_ahead::ReadAhead;
 
 /// Maximum number of concurrent snapshots. Each pins the version of the keys that it started with.
 pub(in crate::client) const MAX_SNAPSHOTS: usize = 4;

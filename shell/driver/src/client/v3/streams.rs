@@ -14,9 +14,9 @@ use quorate_core::internal::{SlicedRead, serving_status};
 use quorate_core::proto::health::{HealthCheckResponse, ServingStatus};
 
 use super::{CallMetadata, ResponseStream};
+use crate::channels::published::{KeyListener, PublishedView};
 use crate::client::ClientPort;
 use crate::platform::Platform;
-use crate::published::{KeyListener, PublishedView};
 
 /// How long a new stream of renewals stays open in a drain. Go's `KeepAliveOnce` fails for good if its
 /// stream ends before it has sent the request.

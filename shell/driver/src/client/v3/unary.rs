@@ -15,13 +15,13 @@ use quorate_core::internal::{CallNeeds, DamagedValue, SlicedRead, is_defragmente
 use quorate_core::proto::watch::WatchCreateRequest;
 
 use super::CallMetadata;
-use crate::audit::AuditGuard;
+use crate::channels::audit::AuditGuard;
+use crate::channels::published::KeyListener;
 use crate::client::ClientPort;
 use crate::client::scans::damaged_value;
 use crate::client::trace::RequestTrace;
 use crate::client::turns::WriteDemand;
 use crate::platform::Platform;
-use crate::published::KeyListener;
 
 pub(super) enum UnaryResponse {
     Complete(RpcResponse),

@@ -15,9 +15,9 @@ use super::pull::Pull;
 use super::{CallMetadata, UnaryResponse};
 use crate::client::ClientPort;
 use crate::client::trace::RequestTrace;
+use crate::concurrency::timer::with_timeout;
 use crate::http::{BodyError, BodyStream};
 use crate::platform::Platform;
-use crate::timer::with_timeout;
 
 /// A response with keys is encoded at once up to this cost. It fits in the smallest usual window.
 const MAX_WHOLE_COST: usize = 64 << 10;

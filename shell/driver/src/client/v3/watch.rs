@@ -20,11 +20,11 @@ use quorate_core::state::v3::keyspace::watch::{DeferredEvents, WatchStream};
 use tokio::sync::OwnedSemaphorePermit;
 
 use super::{CallMetadata, RequestStream, ResponseStream, StreamCloser};
+use crate::channels::published::KeyListener;
 use crate::client::ClientPort;
+use crate::concurrency::timer::DeadlineTimer;
 use crate::metrics::GaugeShare;
 use crate::platform::Platform;
-use crate::published::KeyListener;
-use crate::timer::DeadlineTimer;
 
 /// This fraction of a connection's share, or else the minimum, holds several flow-control windows.
 const HEADROOM_DIVISOR: usize = 128;

@@ -17,8 +17,8 @@ use bytes::{Buf as _, BufMut as _, Bytes};
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 
 use super::frame::GOAWAY;
-use crate::sync::lock;
-use crate::watch_channel::{WatchSender, watch_channel};
+use crate::concurrency::sync::lock;
+use crate::concurrency::watch_channel::{WatchSender, watch_channel};
 
 /// The ID of an HTTP/2 stream. Later streams have higher IDs.
 pub(crate) type StreamId = u32;

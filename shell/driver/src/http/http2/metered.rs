@@ -10,7 +10,7 @@ use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use super::frame::{
     CONTINUATION, END_HEADERS, FRAME_HEADER_LEN, FrameHeader, HEADERS, PREFACE_LEN,
 };
-use crate::sync::lock;
+use crate::concurrency::sync::lock;
 
 /// Maximum bytes read before the connection yields to its streams. h2 buffers its input outside the
 /// budget until a stream consumes it.

@@ -7,9 +7,9 @@ use bytes::Bytes;
 use h2::RecvStream;
 use quorate_core::api::budget::{Account, BudgetExhausted, Reservation};
 
+use crate::concurrency::sync::lock;
+use crate::concurrency::timer::yield_now;
 use crate::http::BodyError;
-use crate::sync::lock;
-use crate::timer::yield_now;
 
 /// The body of a request. While the service reads it, the stream's task uses a clone to move unread
 /// data out of h2 and into the budget.

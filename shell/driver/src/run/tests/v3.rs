@@ -22,8 +22,8 @@ use quorate_core::proto::watch::{
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 
 use super::script::{InputLog, RunningNode, Script, ScriptedNode, client_port, start};
+use crate::channels::published::PublishedView;
 use crate::http::{ClientBody, Io};
-use crate::published::PublishedView;
 use crate::testing::Network;
 
 #[derive(Clone)]

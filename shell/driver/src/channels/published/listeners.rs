@@ -13,7 +13,7 @@ use quorate_core::state::v3::keyspace::KeyspaceImage;
 use quorate_core::state::v3::keyspace::watch_index::WatchIndex;
 use tokio::sync::Notify;
 
-use crate::sync::lock;
+use crate::concurrency::sync::lock;
 
 /// All listeners of a node.
 #[derive(Clone, Debug, Default)]

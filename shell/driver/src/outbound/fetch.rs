@@ -2,10 +2,10 @@
 
 use quorate_core::base::http::{Call, CallResponse};
 
+use crate::concurrency::timer::with_timeout;
 use crate::outbound::send;
 use crate::platform::Platform;
 use crate::shutdown::TaskGroup;
-use crate::timer::with_timeout;
 
 /// The result of [`fetch`].
 #[derive(Debug)]

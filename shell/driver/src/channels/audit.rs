@@ -7,8 +7,8 @@ use quorate_core::api::audit::{AuditOutcome, AuditedRequest};
 use quorate_core::base::time::Instant;
 use quorate_core::internal::{AuditClass, AuditQuota};
 
+use crate::concurrency::sync::lock;
 use crate::platform::Platform;
-use crate::sync::lock;
 
 /// The lines of the audit log that are not written yet. Adding one never waits for the writer.
 #[derive(Debug, Default)]

@@ -13,7 +13,7 @@ use quorate_core::internal::Input;
 use tokio::sync::mpsc::error::TrySendError;
 use tokio::sync::{mpsc, oneshot};
 
-use crate::mailbox::{ClientRequest, Mailbox, ReplyTo, StreamItem, StreamMessage};
+use crate::channels::mailbox::{ClientRequest, Mailbox, ReplyTo, StreamItem, StreamMessage};
 
 #[derive(Clone)]
 pub(crate) struct NodeClient {

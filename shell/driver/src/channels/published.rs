@@ -15,10 +15,10 @@ use quorate_core::interface::{Routes, Task, TaskResult, View};
 use quorate_core::internal::{CallNeeds, Phase, is_defragmented};
 use tokio::sync::Semaphore;
 
+use crate::concurrency::sync::lock;
+use crate::concurrency::timer::{with_timeout, yield_now};
+use crate::concurrency::watch_channel::{WatchSender, watch_channel};
 use crate::platform::Platform;
-use crate::sync::lock;
-use crate::timer::{with_timeout, yield_now};
-use crate::watch_channel::{WatchSender, watch_channel};
 pub(crate) use listeners::{KeyListener, KeyListeners};
 
 /// Each hash takes a thread, and reads all values.

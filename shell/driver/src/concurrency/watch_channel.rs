@@ -10,7 +10,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex};
 use std::task::{Context, Poll, Waker};
 
-use crate::sync::lock;
+use crate::concurrency::sync::lock;
 
 #[derive(Debug)]
 pub(crate) struct WatchSender<T>(Arc<Channel<T>>);

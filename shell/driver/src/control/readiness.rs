@@ -4,8 +4,8 @@ use quorate_core::base::note::{Note, Readiness};
 use quorate_core::interface::View;
 use quorate_core::internal::{LastReport, Notice, Phase, has_started, not_serving_cause};
 
+use crate::channels::published::PublishedView;
 use crate::log;
-use crate::published::PublishedView;
 
 /// A callback that gets the node's readiness and a status text whenever a note (a log event)
 /// reports them. It runs in the driver loop, so it must not block.

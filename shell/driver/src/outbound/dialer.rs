@@ -16,9 +16,9 @@ use std::time::Duration;
 use quorate_core::base::happy_eyeballs::{AddressCache, ConnectRace};
 use quorate_core::base::time::Instant;
 
+use crate::concurrency::sync::lock;
+use crate::concurrency::timer::with_timeout;
 use crate::platform::Platform;
-use crate::sync::lock;
-use crate::timer::with_timeout;
 
 /// Far more than a member has peers. Beyond that, the addresses of all servers are forgotten.
 const MAX_SERVERS: usize = 1024;

@@ -9,8 +9,8 @@ use std::task::{Context, Poll, ready};
 use std::time::Duration;
 use std::vec;
 
+use crate::channels::published::PublishedView;
 use crate::platform::Platform;
-use crate::published::PublishedView;
 
 /// Chunks per batch. With chunks of 32 or 64 KiB, this amortizes the thread switch.
 const BATCH_CHUNKS: usize = 16;
