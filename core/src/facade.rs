@@ -6,7 +6,7 @@
 pub use crate::api::audit::quota::{AuditClass, AuditQuota};
 pub use crate::api::budget::windows::WindowPermit;
 pub use crate::api::diagnosis::relay::{
-    PeerReport, PeerSurvey, RELAY_PATH, report_reply, reported_paths,
+    PeerSurvey, RELAY_PATH, RelayedReport, report_reply, reported_paths,
 };
 pub use crate::api::diagnosis::remedy::{NamedMember, QuorumRemedy, Survivor};
 pub use crate::api::diagnosis::survey::{

@@ -34,7 +34,7 @@ pub use crate::compat::node::*;
 pub use copy::MemberCopy;
 pub use inspect::Inspection;
 
-use self::boot::Boot;
+use self::boot::BootSequence;
 use crate::base::disk::{DiskOps, Ticket};
 use crate::base::failure::FailureKind;
 use crate::base::id::LogOwner;
@@ -62,7 +62,7 @@ pub struct Node {
 
 #[derive(Debug)]
 enum NodePhase {
-    Booting(Box<Boot>, Box<EarlyRequests>),
+    Booting(Box<BootSequence>, Box<EarlyRequests>),
     Running(Box<Replica>),
     Proxying(Box<Proxy>),
     /// The node has halted. Its replica is kept for [`Node::inspect`].
@@ -74,7 +74,7 @@ impl Node {
     /// for secrets. Each restart needs a new seed.
     pub fn new(config: Config, seed: [u8; 32], now: Now) -> Self {
         let config = Arc::new(config);
-        let boot = Box::new(Boot::new(config.clone(), seed));
+        let boot = Box::new(BootSequence::new(config.clone(), seed));
         let phase = NodePhase::Booting(boot, Box::new(EarlyRequests::new(&config, now.mono)));
         Self {
             config,

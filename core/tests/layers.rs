@@ -109,7 +109,10 @@ fn only_the_parser_reads_the_bootstrap_headers_of_peers() {
                 let names =
                     [format!("x-quorate-{header}"), format!("{}_header", header.replace('-', "_"))];
                 let is_named = names.iter().any(|name| words.contains(name));
-                assert!(is_sender || !is_named, "{path} names the header {header}; use PeerReport");
+                assert!(
+                    is_sender || !is_named,
+                    "{path} names the header {header}; use MembersReport"
+                );
             }
             if root == "src" && (path.starts_with("node/boot") || path.starts_with("tools/explain"))
             {

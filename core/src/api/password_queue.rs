@@ -27,13 +27,13 @@ pub struct PasswordQueue<W> {
     is_abandoned: fn(&W) -> bool,
     /// The ID of the job that started last. Jobs are numbered from 1, in the order of their start.
     last_job_id: u64,
-    addresses: BTreeMap<Option<IpAddr>, Backlog>,
-    users: BTreeMap<Requester, Backlog>,
+    addresses: BTreeMap<Option<IpAddr>, QueuedJobs>,
+    users: BTreeMap<Requester, QueuedJobs>,
 }
 
 /// The queued jobs of one address, or of one user at an address.
 #[derive(Clone, Copy, Debug)]
-struct Backlog {
+struct QueuedJobs {
     /// The ID of this backlog's last started job; before that, the queue's last ID on arrival.
     since: u64,
     waiting: usize,
@@ -97,7 +97,7 @@ impl<W> PasswordQueue<W> {
         {
             return [client].into();
         }
-        let new = Backlog { since: self.last_job_id, waiting: 0 };
+        let new = QueuedJobs { since: self.last_job_id, waiting: 0 };
         self.addresses.entry(source.address).or_insert(new).waiting += 1;
         self.users.entry(source.clone()).or_insert(new).waiting += 1;
         self.waiting.push(HashJob { id: 0, source, task, clients: [client].into() });
@@ -141,13 +141,13 @@ impl<W> PasswordQueue<W> {
     }
 
     /// Returns the backlogs of the requester's address and user.
-    fn backlogs(&self, source: &Requester) -> [Backlog; 2] {
+    fn backlogs(&self, source: &Requester) -> [QueuedJobs; 2] {
         [self.addresses[&source.address], self.users[source]]
     }
 
     fn remove(&mut self, at: usize) -> HashJob<W> {
         let job = self.waiting.remove(at);
-        let decrement = |backlog: &mut Backlog| {
+        let decrement = |backlog: &mut QueuedJobs| {
             backlog.waiting -= 1;
             backlog.waiting > 0
         };

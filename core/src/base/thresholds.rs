@@ -175,11 +175,11 @@ thresholds! {
 pub struct Thresholds(Option<Arc<Table>>);
 
 struct Table {
-    slots: [Slot; Threshold::ALL.len()],
+    slots: [ThresholdSlot; Threshold::ALL.len()],
     work: AtomicU64,
 }
 
-struct Slot {
+struct ThresholdSlot {
     value: usize,
     is_marked: AtomicBool,
 }
@@ -190,12 +190,13 @@ impl Thresholds {
 
     /// Creates a table with other values. It keeps marks.
     pub fn new(mut value: impl FnMut(Threshold) -> usize) -> Self {
-        let slot = |at: usize| Slot { value: value(Threshold::ALL[at]), is_marked: false.into() };
+        let slot =
+            |at: usize| ThresholdSlot { value: value(Threshold::ALL[at]), is_marked: false.into() };
         Self(Some(Arc::new(Table { slots: core::array::from_fn(slot), work: 0.into() })))
     }
 
     #[inline]
-    fn slot(&self, threshold: Threshold) -> Option<&Slot> {
+    fn slot(&self, threshold: Threshold) -> Option<&ThresholdSlot> {
         Some(&self.0.as_ref()?.slots[threshold as usize])
     }
 

@@ -50,12 +50,12 @@ enum YamlValue<'a> {
 }
 
 #[derive(Debug)]
-struct ParseError {
+struct FileSyntaxError {
     cause: String,
     line: usize,
 }
 
-impl ParseError {
+impl FileSyntaxError {
     fn into_refusal(self, path: &str, text: &str) -> Refusal {
         let Self { cause, line } = self;
         let mut lines = (1..).zip(text.lines()).skip(line.saturating_sub(1));
@@ -120,7 +120,7 @@ struct ConfigFile {
 }
 
 impl ConfigFile {
-    fn from_entries(entries: &[YamlEntry<'_>]) -> Result<Self, ParseError> {
+    fn from_entries(entries: &[YamlEntry<'_>]) -> Result<Self, FileSyntaxError> {
         let mut contents = Self::default();
         for entry in entries {
             let section = SECTIONS.iter().find(|(name, _)| entry.key.eq_ignore_ascii_case(name));
@@ -133,7 +133,7 @@ impl ConfigFile {
                 (Some(_), YamlValue::Text(text, ScalarStyle::Plain)) if is_null(text) => {}
                 (Some((name, _)), _) => {
                     let cause = format!("{name} must be a mapping");
-                    return Err(ParseError { cause, line: entry.line });
+                    return Err(FileSyntaxError { cause, line: entry.line });
                 }
                 (None, _) if entry.key.eq_ignore_ascii_case(discovery::SECTION) => {
                     contents.add_discovery(discovery::SECTION, entry)?;
@@ -144,7 +144,7 @@ impl ConfigFile {
         Ok(contents)
     }
 
-    fn add(&mut self, entry: &YamlEntry<'_>, flag: Option<&Flag>) -> Result<(), ParseError> {
+    fn add(&mut self, entry: &YamlEntry<'_>, flag: Option<&Flag>) -> Result<(), FileSyntaxError> {
         let YamlEntry { key, line, .. } = entry;
         let Some(flag) = flag else {
             let names = flags::all().filter(|flag| is_key(flag)).map(|flag| flag.name);
@@ -167,7 +167,7 @@ impl ConfigFile {
             YamlValue::Section(_) => Err(format!("{key} takes a single value, not a mapping")),
         };
         let line = *line;
-        let text = text.map_err(|cause| ParseError { cause, line })?;
+        let text = text.map_err(|cause| FileSyntaxError { cause, line })?;
         // A key without a value, or with an empty one, is ignored.
         if let Some(text) = text.filter(|text| !text.is_empty()) {
             self.settings.set(flag.name, GivenValue { text, source: ValueSource::File { line } });
@@ -257,7 +257,7 @@ fn read_error(path: &str, cause: &str) -> Refusal {
 }
 
 /// Parses the first YAML document. As in etcd, later ones are ignored.
-fn entries(text: &str) -> Result<Vec<YamlEntry<'_>>, ParseError> {
+fn entries(text: &str) -> Result<Vec<YamlEntry<'_>>, FileSyntaxError> {
     let mut parser = Events::new(text);
     loop {
         let (event, at) = next(&mut parser)?;
@@ -271,7 +271,7 @@ fn entries(text: &str) -> Result<Vec<YamlEntry<'_>>, ParseError> {
     }
 }
 
-fn next<'a>(parser: &mut Events<'a>) -> Result<(Event<'a>, Marker), ParseError> {
+fn next<'a>(parser: &mut Events<'a>) -> Result<(Event<'a>, Marker), FileSyntaxError> {
     parser.next_event().map_err(|error| error_at(error.info(), *error.marker()))
 }
 
@@ -280,7 +280,7 @@ fn mapping<'a>(
     parser: &mut Events<'a>,
     depth: u8,
     max_depth: u8,
-) -> Result<Vec<YamlEntry<'a>>, ParseError> {
+) -> Result<Vec<YamlEntry<'a>>, FileSyntaxError> {
     let (mut entries, mut inherited) = (Vec::new(), Vec::new());
     loop {
         let (key, line) = match next(parser)? {
@@ -311,7 +311,7 @@ fn merged_mappings<'a>(
     parser: &mut Events<'a>,
     depth: u8,
     max_depth: u8,
-) -> Result<Vec<Vec<YamlEntry<'a>>>, ParseError> {
+) -> Result<Vec<Vec<YamlEntry<'a>>>, FileSyntaxError> {
     let (mut mappings, mut is_list) = (Vec::new(), false);
     while is_list || mappings.is_empty() {
         match next(parser)? {
@@ -331,7 +331,7 @@ fn inherit<'a>(own: Vec<YamlEntry<'a>>, mut merged: Vec<YamlEntry<'a>>) -> Vec<Y
     merged
 }
 
-fn sequence<'a>(parser: &mut Events<'a>) -> Result<Vec<Cow<'a, str>>, ParseError> {
+fn sequence<'a>(parser: &mut Events<'a>) -> Result<Vec<Cow<'a, str>>, FileSyntaxError> {
     let mut items = Vec::new();
     loop {
         match next(parser)? {
@@ -342,8 +342,8 @@ fn sequence<'a>(parser: &mut Events<'a>) -> Result<Vec<Cow<'a, str>>, ParseError
     }
 }
 
-fn error_at(cause: &str, at: Marker) -> ParseError {
-    ParseError { cause: cause.to_owned(), line: at.line() }
+fn error_at(cause: &str, at: Marker) -> FileSyntaxError {
+    FileSyntaxError { cause: cause.to_owned(), line: at.line() }
 }
 
 #[cfg(test)]

@@ -51,11 +51,11 @@ impl Container {
         });
         let environment: Vec<(String, String)> = environment.collect();
         let command = container.get("command").items();
-        let program = command.first().and_then(Node::text).unwrap_or_default();
+        let program = command.first().and_then(YamlNode::text).unwrap_or_default();
         if !matches!(program.rsplit('/').next(), Some("etcd" | "quorate")) {
             return Err(refuse("the command of its container is neither etcd nor quorate"));
         }
-        let words = command.iter().chain(container.get("args").items()).filter_map(Node::text);
+        let words = command.iter().chain(container.get("args").items()).filter_map(YamlNode::text);
         let words = words.map(|word| expand(word, &environment)).collect();
         let memory_limit = container.get("resources").get("limits").get("memory").text();
         let contexts = [container, pod.get("spec")].map(|owner| owner.get("securityContext"));
@@ -64,7 +64,7 @@ impl Container {
             words,
             environment,
             memory_limit: memory_limit.and_then(quantity),
-            has_security_context: matches!(contexts[0], Node::Map(_)),
+            has_security_context: matches!(contexts[0], YamlNode::Map(_)),
             has_user: contexts.iter().any(|context| context.get("runAsUser").text().is_some()),
         })
     }
@@ -92,7 +92,7 @@ fn quantity(text: &str) -> Option<u64> {
 }
 
 #[derive(Debug)]
-enum Node<'a> {
+enum YamlNode<'a> {
     Absent,
     Text(Cow<'a, str>),
     List(Vec<Self>),
@@ -100,7 +100,7 @@ enum Node<'a> {
     Map(Vec<Self>),
 }
 
-impl Node<'_> {
+impl YamlNode<'_> {
     fn get(&self, key: &str) -> &Self {
         let Self::Map(items) = self else { return &Self::Absent };
         let found = items.chunks_exact(2).find(|pair| pair[0].text() == Some(key));
@@ -117,9 +117,9 @@ impl Node<'_> {
 }
 
 /// Parses the first YAML document. An error never quotes the file, which may hold passwords.
-fn parse(text: &str) -> Result<Node<'_>, String> {
+fn parse(text: &str) -> Result<YamlNode<'_>, String> {
     let mut parser = Events::new(text);
-    let mut open: Vec<Vec<Node<'_>>> = Vec::new();
+    let mut open: Vec<Vec<YamlNode<'_>>> = Vec::new();
     loop {
         let (event, _) = parser
             .next_event()
@@ -132,9 +132,9 @@ fn parse(text: &str) -> Result<Node<'_>, String> {
                 open.push(Vec::new());
                 continue;
             }
-            Event::SequenceEnd => Node::List(open.pop().unwrap_or_default()),
-            Event::MappingEnd => Node::Map(open.pop().unwrap_or_default()),
-            Event::Scalar(text, ..) => Node::Text(text),
+            Event::SequenceEnd => YamlNode::List(open.pop().unwrap_or_default()),
+            Event::MappingEnd => YamlNode::Map(open.pop().unwrap_or_default()),
+            Event::Scalar(text, ..) => YamlNode::Text(text),
             Event::StreamEnd => break,
             _ => continue,
         };
@@ -143,7 +143,7 @@ fn parse(text: &str) -> Result<Node<'_>, String> {
             None => return Ok(node),
         }
     }
-    Ok(Node::Absent)
+    Ok(YamlNode::Absent)
 }
 
 #[cfg(test)]

@@ -14,7 +14,7 @@ use alloc::format;
 use alloc::string::{String, ToString as _};
 use alloc::vec::Vec;
 
-use super::query::{Outcome, Query};
+use super::query::{Query, QueryOutcome};
 use super::registered::evaluate;
 use super::registration::Registrant;
 use super::v2::V2Session;
@@ -66,7 +66,7 @@ impl NextCall {
 
 /// The protocol of the service, with its state.
 #[derive(Debug)]
-enum Session {
+enum ServiceProtocol {
     V2(V2Session),
     V3(V3Session),
 }
@@ -75,7 +75,7 @@ enum Session {
 #[derive(Debug)]
 pub struct DiscoveryClient {
     token: DiscoveryToken,
-    session: Session,
+    session: ServiceProtocol,
     /// The index of the endpoint in use.
     endpoint: usize,
     local: Option<Registrant>,
@@ -108,8 +108,8 @@ impl DiscoveryClient {
         now: Instant,
     ) -> Self {
         let session = match token.v3_options() {
-            None => Session::V2(V2Session::new(via)),
-            Some(options) => Session::V3(V3Session::new(options.clone())),
+            None => ServiceProtocol::V2(V2Session::new(via)),
+            Some(options) => ServiceProtocol::V3(V3Session::new(options.clone())),
         };
         Self {
             token,
@@ -241,8 +241,10 @@ impl DiscoveryClient {
         let query = self.step.query(self.local.as_ref())?;
         let token = &self.token;
         Some(match &self.session {
-            Session::V2(session) => session.call(token, query),
-            Session::V3(session) => session.call(token, &token.servers()[self.endpoint], query),
+            ServiceProtocol::V2(session) => session.call(token, query),
+            ServiceProtocol::V3(session) => {
+                session.call(token, &token.servers()[self.endpoint], query)
+            }
         })
     }
 
@@ -256,31 +258,33 @@ impl DiscoveryClient {
         };
         let token = &self.token;
         let outcome = match &mut self.session {
-            Session::V2(session) => session.handle_result(token, query, result)?,
-            Session::V3(session) => {
+            ServiceProtocol::V2(session) => session.handle_result(token, query, result)?,
+            ServiceProtocol::V3(session) => {
                 session.handle_result(token, &token.servers()[self.endpoint], query, result)?
             }
         };
         match (outcome, self.step) {
-            (Outcome::Size(size), _) => {
+            (QueryOutcome::Size(size), _) => {
                 // The service is up. If it has just lost a registration, the backoff continues.
                 if !self.just_created {
                     self.failures = 0;
                 }
                 self.schedule(NextCall::List { size }, now);
             }
-            (Outcome::Listing(listing), NextCall::List { size }) => {
+            (QueryOutcome::Listing(listing), NextCall::List { size }) => {
                 return self.handle_listing(now, &listing, size);
             }
-            (Outcome::Created, _) => {
+            (QueryOutcome::Created, _) => {
                 self.just_created = true;
                 self.mark_key_possibly_created();
                 self.schedule(NextCall::Size, now);
             }
-            (Outcome::Changed | Outcome::Listing(_), _) => self.schedule(NextCall::Size, now),
-            (Outcome::WatchLost, _) => self.schedule(NextCall::Size, now + RETRY_DELAY),
-            (Outcome::Repeat, step) => self.schedule(step, now),
-            (Outcome::Failed(cause), _) => return Ok(self.handle_failure(now, cause)),
+            (QueryOutcome::Changed | QueryOutcome::Listing(_), _) => {
+                self.schedule(NextCall::Size, now)
+            }
+            (QueryOutcome::WatchLost, _) => self.schedule(NextCall::Size, now + RETRY_DELAY),
+            (QueryOutcome::Repeat, step) => self.schedule(step, now),
+            (QueryOutcome::Failed(cause), _) => return Ok(self.handle_failure(now, cause)),
         }
         Ok(DiscoveryStatus::Wait)
     }

@@ -23,7 +23,7 @@ pub(super) enum Query<'a> {
 
 /// The result of a [`Query`].
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) enum Outcome {
+pub(super) enum QueryOutcome {
     Size(usize),
     Listing(TokenListing),
     Created,

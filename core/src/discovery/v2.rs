@@ -5,7 +5,7 @@ use alloc::string::{String, ToString as _};
 
 use bytes::Bytes;
 
-use super::query::{Outcome, Query, WATCH_TIMEOUT, parse_size};
+use super::query::{Query, QueryOutcome, WATCH_TIMEOUT, parse_size};
 use super::response::{ServiceError, ServiceResponse};
 use super::{DiscoveryToken, Registration, TokenListing, refusals};
 use crate::base::error::Refusal;
@@ -80,24 +80,24 @@ impl V2Session {
         token: &DiscoveryToken,
         query: Query<'_>,
         result: Result<CallResponse, String>,
-    ) -> Result<Outcome, Refusal> {
+    ) -> Result<QueryOutcome, Refusal> {
         let url = self.call(token, query).url;
         let redirects = self.redirected.take().map_or(0, |(_, redirects)| redirects);
         let response = match result {
             Ok(response) => response,
-            Err(cause) => return Ok(Outcome::Failed(cause)),
+            Err(cause) => return Ok(QueryOutcome::Failed(cause)),
         };
         if let Some(target) = redirect_target(&url, &response).filter(|_| redirects < MAX_REDIRECTS)
         {
             self.redirected = Some((target, redirects + 1));
-            return Ok(Outcome::Repeat);
+            return Ok(QueryOutcome::Repeat);
         }
         let parsed = match ServiceResponse::parse(&response) {
             Ok(parsed) => parsed,
-            Err(ServiceError::Transient(cause)) => return Ok(Outcome::Failed(cause)),
+            Err(ServiceError::Transient(cause)) => return Ok(QueryOutcome::Failed(cause)),
             // The server has responded correctly before, so treat this as a temporary outage.
             Err(ServiceError::NotDiscovery(cause)) if self.verified => {
-                return Ok(Outcome::Failed(cause));
+                return Ok(QueryOutcome::Failed(cause));
             }
             Err(ServiceError::NotDiscovery(cause)) => {
                 return Err(refusals::bad_endpoint(token, &url, &cause));
@@ -107,20 +107,20 @@ impl V2Session {
         self.verified = true;
         match (query, parsed) {
             (Query::Size, ServiceResponse::Node { entry, .. }) => parse_size(&entry.value)
-                .map(Outcome::Size)
+                .map(QueryOutcome::Size)
                 .ok_or_else(|| refusals::bad_size(token, &entry.value)),
             (
                 Query::Size | Query::List,
                 ServiceResponse::Error { code: KEY_NOT_FOUND, cause, .. },
             ) => Err(refusals::no_size(token, &cause)),
             (Query::List, ServiceResponse::Node { children, index, .. }) => {
-                Ok(Outcome::Listing(TokenListing::new(children, index)))
+                Ok(QueryOutcome::Listing(TokenListing::new(children, index)))
             }
-            (Query::Create(_), ServiceResponse::Node { .. }) => Ok(Outcome::Created),
+            (Query::Create(_), ServiceResponse::Node { .. }) => Ok(QueryOutcome::Created),
             (Query::Create(_), ServiceResponse::Error { code: NODE_EXIST, .. })
-            | (Query::Watch { .. }, ServiceResponse::Node { .. }) => Ok(Outcome::Changed),
+            | (Query::Watch { .. }, ServiceResponse::Node { .. }) => Ok(QueryOutcome::Changed),
             (Query::Watch { .. }, ServiceResponse::Error { code: EVENT_INDEX_CLEARED, .. }) => {
-                Ok(Outcome::WatchLost)
+                Ok(QueryOutcome::WatchLost)
             }
             (_, ServiceResponse::Error { code, message, cause }) => {
                 Err(refusals::bad_request(&url, &format!("error {code}: {message} ({cause})")))

@@ -13,7 +13,7 @@ use alloc::vec::Vec;
 use bytes::Bytes;
 use prost::Message;
 
-use super::query::{Outcome, Query, parse_size};
+use super::query::{Query, QueryOutcome, parse_size};
 use super::token::V3Options;
 use super::{DiscoveryEntry, DiscoveryToken, TokenListing, refusals};
 use crate::base::error::Refusal;
@@ -85,15 +85,15 @@ impl V3Session {
         server: &ServerUrl,
         query: Query<'_>,
         result: Result<CallResponse, String>,
-    ) -> Result<Outcome, Refusal> {
+    ) -> Result<QueryOutcome, Refusal> {
         let response = match result {
             Ok(response) => response,
-            Err(cause) => return Ok(Outcome::Failed(cause)),
+            Err(cause) => return Ok(QueryOutcome::Failed(cause)),
         };
         let message = match call::decode_result(&response) {
             Some(Ok(message)) => message,
             Some(Err(failure)) => return self.handle_failure(token, server, failure),
-            None => return Ok(Outcome::Failed(format!("it sent {}", response.summary()))),
+            None => return Ok(QueryOutcome::Failed(format!("it sent {}", response.summary()))),
         };
         if self.must_log_in {
             return Ok(self.handle_login(message));
@@ -106,7 +106,7 @@ impl V3Session {
         outcome
     }
 
-    fn handle_login(&mut self, message: Bytes) -> Outcome {
+    fn handle_login(&mut self, message: Bytes) -> QueryOutcome {
         let auth_token = AuthenticateResponse::decode(message).map(|response| response.token);
         // The token must fit into a header.
         match auth_token.ok().filter(|token| token.bytes().all(|byte| byte.is_ascii_graphic())) {
@@ -115,11 +115,11 @@ impl V3Session {
         }
     }
 
-    fn finish_login(&mut self, auth_token: Option<Secret>) -> Outcome {
+    fn finish_login(&mut self, auth_token: Option<Secret>) -> QueryOutcome {
         self.auth_token = auth_token;
         self.must_log_in = false;
         self.is_login_unproven = true;
-        Outcome::Repeat
+        QueryOutcome::Repeat
     }
 
     fn handle_failure(
@@ -127,18 +127,22 @@ impl V3Session {
         token: &DiscoveryToken,
         server: &ServerUrl,
         failure: GrpcFailure,
-    ) -> Result<Outcome, Refusal> {
+    ) -> Result<QueryOutcome, Refusal> {
         let user = self.options.credentials.as_ref().map(|(name, _)| name.as_str());
         let kind = ErrorKind::of(&failure);
         let cause = failure.message;
         match (kind, user) {
             (ErrorKind::AuthDisabled, _) if self.must_log_in => Ok(self.finish_login(None)),
             (ErrorKind::NoUser | ErrorKind::StaleToken, Some(_)) if !self.must_log_in => {
-                plant!(KeepExpiredToken, return Ok(Outcome::Failed(cause)));
+                plant!(KeepExpiredToken, return Ok(QueryOutcome::Failed(cause)));
                 self.auth_token = None;
                 self.must_log_in = true;
                 // If even a new token is rejected, further logins need a backoff.
-                Ok(if self.is_login_unproven { Outcome::Failed(cause) } else { Outcome::Repeat })
+                Ok(if self.is_login_unproven {
+                    QueryOutcome::Failed(cause)
+                } else {
+                    QueryOutcome::Repeat
+                })
             }
             (ErrorKind::NoUser, None) => Err(errors::no_user(server, &cause)),
             (ErrorKind::WrongPassword, Some(user)) => {
@@ -152,7 +156,7 @@ impl V3Session {
             (ErrorKind::BadRequest, _) => {
                 Err(refusals::bad_request(&format!("{} at {server}", token.key("")), &cause))
             }
-            _ => Ok(Outcome::Failed(cause)),
+            _ => Ok(QueryOutcome::Failed(cause)),
         }
     }
 
@@ -168,8 +172,8 @@ impl V3Session {
     }
 }
 
-fn malformed() -> Outcome {
-    Outcome::Failed("its response is malformed".into())
+fn malformed() -> QueryOutcome {
+    QueryOutcome::Failed("its response is malformed".into())
 }
 
 /// The range of the registrations. As in etcd, the prefix does not end in a slash.
@@ -219,25 +223,28 @@ fn parse_response(
     token: &DiscoveryToken,
     query: Query<'_>,
     message: Bytes,
-) -> Option<(ResponseHeader, Result<Outcome, Refusal>)> {
+) -> Option<(ResponseHeader, Result<QueryOutcome, Refusal>)> {
     Some(match query {
         Query::Size => {
             let RangeResponse { header, kvs, .. } = Message::decode(message).ok()?;
-            (header?, read_size(token, kvs.first()).map(Outcome::Size))
+            (header?, read_size(token, kvs.first()).map(QueryOutcome::Size))
         }
         Query::List => {
             let RangeResponse { header, kvs, .. } = Message::decode(message).ok()?;
             let entries = kvs.iter().filter_map(|kv| read_entry(token, kv)).collect();
             let revision = u64::try_from(header?.revision).ok()?;
-            (header?, Ok(Outcome::Listing(TokenListing::sorted(entries, revision))))
+            (header?, Ok(QueryOutcome::Listing(TokenListing::sorted(entries, revision))))
         }
         Query::Create(_) => {
             let TxnResponse { header, succeeded, .. } = Message::decode(message).ok()?;
-            (header?, Ok(if succeeded { Outcome::Created } else { Outcome::Changed }))
+            (header?, Ok(if succeeded { QueryOutcome::Created } else { QueryOutcome::Changed }))
         }
         Query::Watch { .. } => {
             let WatchResponse { header, events, .. } = Message::decode(message).ok()?;
-            (header?, Ok(if events.is_empty() { Outcome::WatchLost } else { Outcome::Changed }))
+            (
+                header?,
+                Ok(if events.is_empty() { QueryOutcome::WatchLost } else { QueryOutcome::Changed }),
+            )
         }
     })
 }

@@ -60,18 +60,18 @@ use crate::internal::Effects;
 use crate::state::cluster::identity::{Identity, Incarnation};
 use crate::state::cluster::version::Version;
 use crate::storage::checkpoint::StoredFile;
-use crate::storage::origin::{self, MemberFlags, Origin};
+use crate::storage::origin::{self, ClusterOrigin, MemberFlags};
 use decision::outcome::WaitCause;
 use directory::earlier_start::FlagRecord;
 pub(crate) use outcome::{BootOutcome, BootRepairs, BootResult, RestoredSnapshot};
 use sources::srv::SrvRefresh;
 use stage::BootStage;
 pub(crate) use survey::BootWait;
-use survey::{Role, Survey};
+use survey::{BootSurvey, Role};
 
 /// The state machine of a booting node. If a handler returns a [`Failure`], the node exits.
 #[derive(Debug)]
-pub(crate) struct Boot {
+pub(crate) struct BootSequence {
     config: Arc<Config>,
     seed: [u8; 32],
     stage: BootStage,
@@ -82,7 +82,7 @@ pub(crate) struct Boot {
     /// Set if the member list comes from DNS.
     srv_refresh: Option<Box<SrvRefresh>>,
     /// Set from the first question to a peer until the decision. It keeps its calls across stages.
-    survey: Option<Box<Survey>>,
+    survey: Option<Box<BootSurvey>>,
     /// Why the files in the data directory are useless, until they are set aside.
     rejoin: Option<RejoinCause>,
     /// Empty WAL segments left by an earlier start. They are removed only once this start writes
@@ -93,13 +93,13 @@ pub(crate) struct Boot {
     /// See [`BootOutcome::is_marked_migrating`].
     is_marked_migrating: bool,
     /// The origin file that a restart has read.
-    origin: Option<Origin>,
+    origin: Option<ClusterOrigin>,
     is_origin_damaged: bool,
     has_lost_identity: bool,
     result: Option<BootResult>,
 }
 
-impl Boot {
+impl BootSequence {
     /// Creates the state machine. `seed` is used for retry jitter.
     pub(crate) const fn new(config: Arc<Config>, seed: [u8; 32]) -> Self {
         Self {
@@ -159,7 +159,7 @@ impl Boot {
         Ok(())
     }
 
-    /// When to call [`Boot::wake`] next.
+    /// When to call [`BootSequence::wake`] next.
     pub(crate) fn deadline(&self) -> Option<Instant> {
         let srv_refresh = match (&self.stage, &self.srv_refresh) {
             (BootStage::Forming(..), Some(srv_refresh)) => srv_refresh.deadline(),
@@ -287,11 +287,11 @@ impl Boot {
         let survey = self.survey.as_deref();
         match &self.stage {
             BootStage::Forming(..) => matches!(
-                survey.and_then(Survey::wait_cause),
+                survey.and_then(BootSurvey::wait_cause),
                 Some(WaitCause::FoundersMissing | WaitCause::Listening)
             ),
             BootStage::Discovering(_) | BootStage::SearchingSrv(..) => {
-                survey.and_then(Survey::applicant).is_none_or(|it| !it.has_seen_data())
+                survey.and_then(BootSurvey::applicant).is_none_or(|it| !it.has_seen_data())
             }
             _ => false,
         }

@@ -5,7 +5,7 @@ use crate::base::phase::{OutageEvidence, StallTimer};
 use crate::base::time::Instant;
 use crate::config::{ClusterState, Config, MemberSource};
 use crate::internal::{Input, Output};
-use crate::node::boot::Boot;
+use crate::node::boot::BootSequence;
 use crate::node::peer_activity::AskedPeers;
 
 #[derive(Debug)]
@@ -43,7 +43,7 @@ impl BootProgress {
 
     /// Follows each input. Work on the files is progress, and so is the founders' listening time, which
     /// ends by itself. Polling other servers is not.
-    pub(super) fn advance(&mut self, now: Instant, boot: &Boot, outputs: &[Output]) {
+    pub(super) fn advance(&mut self, now: Instant, boot: &BootSequence, outputs: &[Output]) {
         self.peers.record_calls(outputs);
         let awaits_other_starts = self.awaits_other_starts(boot);
         self.timer.advance(now, self.is_working || boot.is_about_to_form(), awaits_other_starts);
@@ -51,7 +51,7 @@ impl BootProgress {
     }
 
     /// Whether the peers, or the discovery service, have shown that no other member can be serving.
-    fn are_peers_idle(&self, boot: &Boot) -> bool {
+    fn are_peers_idle(&self, boot: &BootSequence) -> bool {
         boot.is_about_to_form()
             || boot.awaits_registrations()
             || self.peers.are_all_idle() && boot.unlisted_contacts().is_empty()
@@ -63,7 +63,7 @@ impl BootProgress {
     /// behind a firewall, a running cluster looks like founders whose machines are still off. So
     /// silence counts only if an operator has declared the cluster new, and a peer that rejects this
     /// member's certificate overrules that.
-    fn awaits_other_starts(&self, boot: &Boot) -> bool {
+    fn awaits_other_starts(&self, boot: &BootSequence) -> bool {
         if boot.awaits_founders() {
             self.are_peers_idle(boot)
                 || is_declared_new(boot.config()) && !self.peers.has_failed_handshake()
@@ -73,7 +73,7 @@ impl BootProgress {
         }
     }
 
-    pub(super) fn fitness(&self, boot: &Boot) -> Fitness {
+    pub(super) fn fitness(&self, boot: &BootSequence) -> Fitness {
         Fitness::default()
             .with(Impairment::StartStalled, self.timer.is_stalled())
             .with(Impairment::NoPeerServes, self.outage.holds())

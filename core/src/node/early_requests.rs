@@ -15,7 +15,7 @@ use crate::base::time::{Duration, Instant};
 use crate::config::Config;
 use crate::interface::{Request, RequestFailure, Response, View};
 use crate::internal::{Effects, Output};
-use crate::node::boot::{Boot, BootWait};
+use crate::node::boot::{BootSequence, BootWait};
 use crate::node::replica;
 use crate::state::cluster::identity::{Incarnation, Introduction};
 use crate::state::v3::auth::Users;
@@ -109,7 +109,7 @@ impl EarlyRequests {
 
     /// Publishes a new view if the boot state has changed. The readers include peers that poll this
     /// member during cluster formation.
-    pub(super) fn publish(&mut self, boot: &Boot, fx: &mut Effects<'_>) {
+    pub(super) fn publish(&mut self, boot: &BootSequence, fx: &mut Effects<'_>) {
         let fitness = self.progress.fitness(boot);
         let published = Some(PublishedState {
             owner: boot.local_ids(),
@@ -130,7 +130,7 @@ impl EarlyRequests {
 }
 
 /// The view of a member that is still booting.
-fn view_before_start(boot: &Boot, fitness: Fitness) -> View {
+fn view_before_start(boot: &BootSequence, fitness: Fitness) -> View {
     let owner = boot.local_ids();
     let is_provisional = !boot.is_forming();
     plant!(ServeBeforeLoading, let is_provisional = false);

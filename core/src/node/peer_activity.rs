@@ -13,7 +13,7 @@ use crate::base::http::CallResponse;
 use crate::base::id::CallId;
 use crate::internal::{CallError, CallErrorKind, Output};
 use crate::peer::members::OWN_URL_QUERY;
-use crate::peer::members::report::PeerReport;
+use crate::peer::members::report::MembersReport;
 use crate::raft::quorum::majority;
 
 /// What a call has shown about a peer. Among the URLs of one peer, the greatest value counts.
@@ -29,19 +29,19 @@ pub(crate) enum PeerActivity {
 }
 
 impl PeerActivity {
-    pub(crate) fn update(&mut self, report: &PeerReport) {
+    pub(crate) fn update(&mut self, report: &MembersReport) {
         *self = match report {
             // A peer that was down may load its data for a long time. But a proxy in front of a running
             // peer can give the same response, so that is no evidence by itself.
-            PeerReport::Starting | PeerReport::Forcing(_) => (*self).min(Self::MayServe),
-            PeerReport::Silent(CallError { kind: CallErrorKind::Certificate, .. }) => {
+            MembersReport::Starting | MembersReport::Forcing(_) => (*self).min(Self::MayServe),
+            MembersReport::Silent(CallError { kind: CallErrorKind::Certificate, .. }) => {
                 Self::HandshakeFailed
             }
-            PeerReport::Silent(CallError { kind: CallErrorKind::Refused, .. })
-            | PeerReport::Empty(_)
-            | PeerReport::NoMembers(_)
-            | PeerReport::Repairing { .. } => Self::Idle,
-            PeerReport::Running(info)
+            MembersReport::Silent(CallError { kind: CallErrorKind::Refused, .. })
+            | MembersReport::Empty(_)
+            | MembersReport::NoMembers(_)
+            | MembersReport::Repairing { .. } => Self::Idle,
+            MembersReport::Running(info)
                 if info.log.as_ref().is_some_and(|it| !it.is_ready && !it.is_leader) =>
             {
                 Self::Idle
@@ -85,7 +85,7 @@ impl AskedPeers {
 
     pub(crate) fn record_result(&mut self, call: CallId, result: &Result<CallResponse, CallError>) {
         let Some(url) = self.calls.remove(&call) else { return };
-        self.by_url.entry(url).or_default().update(&PeerReport::of(result));
+        self.by_url.entry(url).or_default().update(&MembersReport::of(result));
     }
 
     /// Whether a peer runs, but cannot be asked because of a certificate.

@@ -17,7 +17,7 @@ use crate::base::tls::TlsRole;
 use crate::internal::Effects;
 use crate::peer::members::CONFIRM_QUERY;
 use crate::peer::members::report::{
-    ClusterInfo, ClusterKey, ClusterMatch, ConfirmedBy, PeerReport,
+    ClusterInfo, ClusterKey, ClusterMatch, ConfirmedBy, MembersReport,
 };
 use crate::peer::poll::PeerPoll;
 use crate::peer::{records, transfer};
@@ -168,13 +168,13 @@ impl QuorumPoll {
     ) -> Option<ClusterInfo> {
         let (url, ()) = self.poll.finish(call)?;
         self.confirmed.remove(&url);
-        let report = PeerReport::of(result);
+        let report = MembersReport::of(result);
         if matches!(
             report,
-            PeerReport::Running(_)
-                | PeerReport::Empty(_)
-                | PeerReport::NoMembers(_)
-                | PeerReport::Repairing { .. }
+            MembersReport::Running(_)
+                | MembersReport::Empty(_)
+                | MembersReport::NoMembers(_)
+                | MembersReport::Repairing { .. }
         ) {
             self.responded.extend(self.poll.peers().get(&url));
         }

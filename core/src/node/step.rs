@@ -3,7 +3,7 @@
 use alloc::boxed::Box;
 use alloc::vec::Vec;
 
-use super::boot::{self, Boot, BootResult};
+use super::boot::{self, BootResult, BootSequence};
 use super::early_requests::{self, EarlyRequests};
 use super::proxy::Proxy;
 use super::replica::Replica;
@@ -123,7 +123,7 @@ enum Transition {
 }
 
 fn handle_booting(
-    boot: &mut Boot,
+    boot: &mut BootSequence,
     early: &mut EarlyRequests,
     seed: [u8; 32],
     now: Now,

@@ -4,7 +4,7 @@ use alloc::collections::BTreeSet;
 
 use serde::{Deserialize, Serialize};
 
-use super::progress::Progress;
+use super::progress::FollowerProgress;
 use super::{ConfState, Raft, RaftRole};
 use crate::base::id::MemberId;
 
@@ -97,7 +97,8 @@ impl Raft {
                 // Otherwise the quorum check could fail before the member can respond.
                 let next = self.log.last().index.max(1);
                 let interval = self.settings.heartbeat_interval;
-                let fresh = Progress { active: true, ..Progress::new(next, interval) };
+                let fresh =
+                    FollowerProgress { active: true, ..FollowerProgress::new(next, interval) };
                 leader.progress.entry(id).or_insert(fresh);
             }
             MemberChange::AddVoter(_) | MemberChange::AddLearner(_) => {}

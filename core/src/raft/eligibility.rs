@@ -5,7 +5,7 @@
 
 use alloc::collections::BTreeSet;
 
-use super::progress::{Progress, ProgressState};
+use super::progress::{FollowerProgress, ProgressState};
 use super::quorum::majority;
 use super::{Raft, RaftRole};
 use crate::base::id::MemberId;
@@ -29,7 +29,7 @@ impl Raft {
     pub(crate) fn resign_if_replaceable(&mut self, now: Instant) {
         let RaftRole::Leader(leader) = &mut self.role else { return };
         let unsynced = self.log.last().index.min(self.log.durable() + 1);
-        let is_working = |progress: &&Progress| {
+        let is_working = |progress: &&FollowerProgress| {
             // A follower that needs a snapshot may be waiting for this member's disk.
             let needs_snapshot = matches!(progress.state, ProgressState::Snapshot { .. });
             (progress.matched >= unsynced || needs_snapshot)

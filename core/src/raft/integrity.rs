@@ -17,7 +17,7 @@ use core::mem;
 
 use serde::{Deserialize, Serialize};
 
-use super::progress::Progress;
+use super::progress::FollowerProgress;
 use super::{Body, Gate, Raft, RaftRole};
 use crate::base::id::{LogId, MemberId};
 use crate::base::time::Instant;
@@ -116,7 +116,8 @@ impl Raft {
         }
         let Some(progress) = leader.progress.get_mut(&from) else { return };
         if progress.in_quorum {
-            *progress = Progress { in_quorum: false, ..Progress::new(index + 1, interval) };
+            *progress =
+                FollowerProgress { in_quorum: false, ..FollowerProgress::new(index + 1, interval) };
         }
         progress.active = true;
         progress.handle_ack(self.now, index);

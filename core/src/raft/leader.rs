@@ -6,7 +6,7 @@ use alloc::vec::Vec;
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
-use super::progress::{Progress, ProgressState};
+use super::progress::{FollowerProgress, ProgressState};
 use super::read_index::ReadIndexQueue;
 use super::{Body, Entry, EntryKind, Gate, Raft, RaftRole, quorum};
 use crate::base::id::{LogId, MemberId};
@@ -20,7 +20,7 @@ const MAX_QUEUED_CHANGES: usize = 64;
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub(super) struct Leader {
     /// The replication progress of every other member.
-    pub(super) progress: BTreeMap<MemberId, Progress>,
+    pub(super) progress: BTreeMap<MemberId, FollowerProgress>,
     pub(super) heartbeat_at: Instant,
     pub(super) check_quorum_at: Instant,
     /// The last index of the log at the latest quorum check, or at the election.
@@ -73,7 +73,7 @@ impl Raft {
     pub(super) fn become_leader(&mut self, now: Instant) {
         let last = self.log.last();
         self.notes.push(Note::BecameLeader { term: self.term, last });
-        let fresh = Progress::new(last.index + 1, self.settings.heartbeat_interval);
+        let fresh = FollowerProgress::new(last.index + 1, self.settings.heartbeat_interval);
         let members = self.conf.voters.iter().chain(&self.conf.learners);
         let peers = members.filter(|id| **id != self.settings.id);
         self.role = RaftRole::Leader(Leader {

@@ -9,7 +9,7 @@ use super::inflight::Inflight;
 use crate::base::time::{Duration, Instant};
 
 #[derive(Clone, Debug, Hash, Serialize, Deserialize)]
-pub(super) struct Progress {
+pub(super) struct FollowerProgress {
     /// The last index that the follower is known to hold durably.
     pub(super) matched: u64,
     /// The next index to send.
@@ -48,7 +48,7 @@ pub(super) enum ProgressState {
     },
 }
 
-impl Progress {
+impl FollowerProgress {
     /// Creates the progress of an unknown follower, which is probed at `next`.
     pub(super) fn new(next: u64, heartbeat_interval: Duration) -> Self {
         Self {

@@ -4,7 +4,7 @@ use alloc::vec::Vec;
 
 use bytes::Bytes;
 
-use super::progress::{Progress, ProgressState};
+use super::progress::{FollowerProgress, ProgressState};
 use super::{Body, Gate, Raft, RaftRole, Snapshot};
 use crate::base::id::{LogId, MemberId};
 
@@ -213,7 +213,7 @@ impl Raft {
 }
 
 impl RaftRole {
-    fn progress_mut(&mut self, id: MemberId) -> Option<&mut Progress> {
+    fn progress_mut(&mut self, id: MemberId) -> Option<&mut FollowerProgress> {
         let Self::Leader(leader) = self else { return None };
         leader.progress.get_mut(&id)
     }

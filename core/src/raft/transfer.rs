@@ -4,7 +4,7 @@ use alloc::collections::BTreeMap;
 use core::cmp::Reverse;
 
 use super::leader::LeaderTransfer;
-use super::progress::Progress;
+use super::progress::FollowerProgress;
 use super::{Body, Gate, Raft, RaftRole};
 use crate::base::id::MemberId;
 use crate::base::note::Note;
@@ -42,7 +42,7 @@ impl Raft {
         if !self.release.has_leader_transfer() {
             return false;
         }
-        let can_lead = |(id, progress): &(&MemberId, &Progress)| {
+        let can_lead = |(id, progress): &(&MemberId, &FollowerProgress)| {
             self.conf.is_voter(**id)
                 && self.is_eligible(**id)
                 && progress.is_heard()

@@ -57,11 +57,11 @@ pub(crate) struct StateHasher {
     keys: KeyspaceImage,
     users: UsersImage,
     /// `None` before the first step.
-    progress: Option<Progress>,
+    progress: Option<PartialDigest>,
 }
 
 #[derive(Clone, Debug)]
-struct Progress {
+struct PartialDigest {
     keys: Digest,
     leases: Digest,
     users: Digest,
@@ -86,7 +86,7 @@ impl StateHasher {
     /// step also hashes everything else, which is all in memory.
     pub(crate) fn step(&mut self, mut bytes: usize) -> Option<StateDigest> {
         let progress = self.progress.take().unwrap_or_else(|| self.hash_memory());
-        let Progress { keys, leases, users, rows } = self.progress.insert(progress);
+        let PartialDigest { keys, leases, users, rows } = self.progress.insert(progress);
         for row in rows {
             bytes = bytes.saturating_sub(RECORD_COST + row.add_to_digest(keys));
             if bytes == 0 {
@@ -96,7 +96,7 @@ impl StateHasher {
         Some(StateDigest { keys: keys.value(), leases: leases.value(), users: users.value() })
     }
 
-    fn hash_memory(&self) -> Progress {
+    fn hash_memory(&self) -> PartialDigest {
         let [mut keys, mut leases, mut users] = [Digest::default(); 3];
         self.store.visit_nodes(|path, value, expires| {
             let digest = match path.get(..3) {
@@ -109,10 +109,10 @@ impl StateHasher {
             digest.add_bytes(&as_in_etcd_snapshot(value.unwrap_or_default()));
         });
         self.keys.add_index_to_digest(&mut keys);
-        plant!(HashOnlyKeys, return Progress { keys, leases, users, rows: self.keys.rows() });
+        plant!(HashOnlyKeys, return PartialDigest { keys, leases, users, rows: self.keys.rows() });
         self.keys.add_leases_to_digest(&mut leases);
         self.users.add_to_digest(&mut users);
-        Progress { keys, leases, users, rows: self.keys.rows() }
+        PartialDigest { keys, leases, users, rows: self.keys.rows() }
     }
 }
 

@@ -15,27 +15,27 @@ pub(crate) trait Shareable: Send + Sync + RefUnwindSafe + UnwindSafe + 'static {
 impl<T: Send + Sync + RefUnwindSafe + UnwindSafe + 'static> Shareable for T {}
 
 /// A shared, copy-on-write value, which may be built at its first use.
-pub(super) struct LazyArc<T>(Arc<Content<T>>);
+pub(super) struct LazyArc<T>(Arc<LazyContent<T>>);
 
-enum Content<T> {
+enum LazyContent<T> {
     Ready(T),
     Lazy(OnceBox<T>, Box<dyn Fn() -> T + Send + Sync + RefUnwindSafe + UnwindSafe>),
 }
 
 impl<T: Clone> LazyArc<T> {
     pub(super) fn new(value: T) -> Self {
-        Self(Arc::new(Content::Ready(value)))
+        Self(Arc::new(LazyContent::Ready(value)))
     }
 
     /// `build` must be pure: threads that race each call it, so that none waits for another. What it
     /// has captured is freed only by a write.
     pub(super) fn lazy(build: impl Fn() -> T + Shareable) -> Self {
-        Self(Arc::new(Content::Lazy(OnceBox::new(), Box::new(build))))
+        Self(Arc::new(LazyContent::Lazy(OnceBox::new(), Box::new(build))))
     }
 
     /// Whether this came from [`lazy`](Self::lazy), and was not written since.
     pub(super) fn is_lazy(&self) -> bool {
-        matches!(*self.0, Content::Lazy(..))
+        matches!(*self.0, LazyContent::Lazy(..))
     }
 
     /// Returns the value for writing. It is copied first if it is shared or lazy.
@@ -43,7 +43,7 @@ impl<T: Clone> LazyArc<T> {
         if self.is_lazy() || !self.0.is_unique() {
             *self = Self::new(T::clone(self));
         }
-        let Some(Content::Ready(value)) = Arc::get_mut(&mut self.0) else {
+        let Some(LazyContent::Ready(value)) = Arc::get_mut(&mut self.0) else {
             unreachable!("a copy is neither shared nor lazy")
         };
         value
@@ -66,8 +66,8 @@ impl<T> Deref for LazyArc<T> {
 
     fn deref(&self) -> &T {
         match &*self.0 {
-            Content::Ready(value) => value,
-            Content::Lazy(value, build) => value.get_or_init(|| Box::new(build())),
+            LazyContent::Ready(value) => value,
+            LazyContent::Lazy(value, build) => value.get_or_init(|| Box::new(build())),
         }
     }
 }

@@ -72,7 +72,12 @@ pub(crate) enum Applied {
     /// A v2 command has a method that this release does not know.
     UnknownMethod { id: u64 },
     /// A v2 command was executed. A `SYNC` command carries the leader's clock.
-    V2 { id: u64, outcome: CommandResult, clock: Option<ClockUpdate>, record: Option<Record> },
+    V2 {
+        id: u64,
+        outcome: CommandResult,
+        clock: Option<ClockUpdate>,
+        record: Option<ClusterRecord>,
+    },
     /// A v3 request was executed or rejected. Without `has_response`, the result lacks its values.
     V3 { id: u64, result: Result<V3Change, Rejection>, has_response: bool },
     /// The remaining TTLs of leases were recorded.
@@ -101,7 +106,7 @@ fn changes_auth(changes: &[StoreChange]) -> bool {
 
 /// A record about the cluster itself that a v2 command has written.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) enum Record {
+pub(crate) enum ClusterRecord {
     /// The name and client URLs of a member.
     Attributes(MemberId),
     ClusterVersion(String),
@@ -253,7 +258,7 @@ impl State {
             _ if !matches!(outcome.result, Some(Ok(_))) => None,
             WriteEffect::Published(member) => {
                 Arc::make_mut(&mut self.cluster).publish(member, &command.value);
-                Some(Record::Attributes(member))
+                Some(ClusterRecord::Attributes(member))
             }
             WriteEffect::Version => {
                 if begins_migration(&command.value) {
@@ -261,7 +266,7 @@ impl State {
                 }
                 let version = String::from_utf8_lossy(&command.value).into_owned();
                 Arc::make_mut(&mut self.cluster).version = Some(version.clone());
-                Some(Record::ClusterVersion(version))
+                Some(ClusterRecord::ClusterVersion(version))
             }
             WriteEffect::Stale | WriteEffect::None => None,
         };

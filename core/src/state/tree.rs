@@ -14,7 +14,7 @@ use alloc::vec::Vec;
 use core::mem;
 
 use super::lazy::LazyArc;
-use bounds::Bounds;
+use bounds::PackedKeys;
 use leaf::Leaf;
 pub(crate) use leaf::common_prefix_len;
 pub(crate) use walk::{Direction, SubtreeStats};
@@ -54,18 +54,18 @@ pub(crate) struct Tree<E> {
 /// A node, with the statistics of its subtree.
 #[derive(Clone)]
 struct Child<E> {
-    node: LazyArc<TreeNode<E>>,
+    node: LazyArc<BTreeNode<E>>,
     /// The number of live entries.
     live: usize,
     /// An upper bound on the revisions of the entries.
     max_rev: i64,
 }
 
-enum TreeNode<E> {
+enum BTreeNode<E> {
     Leaf(Leaf<E>),
     Inner {
         /// The separator keys. A child includes the separator before it, but not the one after it.
-        bounds: Bounds,
+        bounds: PackedKeys,
         children: Vec<Child<E>>,
     },
 }
@@ -75,7 +75,7 @@ type Split<E> = (Box<[u8]>, Child<E>);
 
 impl<E: TreeEntry> Tree<E> {
     pub(crate) fn new() -> Self {
-        Self { root: Child::new(TreeNode::Leaf(Leaf::new([]))) }
+        Self { root: Child::new(BTreeNode::Leaf(Leaf::new([]))) }
     }
 
     /// Builds a tree from entries in strictly ascending order.
@@ -87,15 +87,15 @@ impl<E: TreeEntry> Tree<E> {
         let bounds = leaves.windows(2).filter_map(|pair| bound_between(&pair[0], &pair[1]));
         let mut bounds: Vec<Box<[u8]>> = bounds.collect();
         let mut children: Vec<Child<E>> =
-            leaves.into_iter().map(|leaf| Child::new(TreeNode::Leaf(leaf))).collect();
+            leaves.into_iter().map(|leaf| Child::new(BTreeNode::Leaf(leaf))).collect();
         while children.len() > 1 {
             let sizes = node_sizes(children.len());
             let mut below = mem::take(&mut children).into_iter();
             let mut between = mem::take(&mut bounds).into_iter();
             for size in sizes {
                 let keys: Vec<Box<[u8]>> = between.by_ref().take(size - 1).collect();
-                children.push(Child::new(TreeNode::Inner {
-                    bounds: Bounds::new(keys.iter().map(|key| &**key)),
+                children.push(Child::new(BTreeNode::Inner {
+                    bounds: PackedKeys::new(keys.iter().map(|key| &**key)),
                     children: below.by_ref().take(size).collect(),
                 }));
                 bounds.extend(between.next());
@@ -112,9 +112,9 @@ impl<E: TreeEntry> Tree<E> {
     pub(crate) fn insert(&mut self, entry: E) -> Option<E> {
         let (replaced, split) = self.root.insert(entry);
         if let Some((bound, right)) = split {
-            let bounds = Bounds::new([&*bound].into_iter());
+            let bounds = PackedKeys::new([&*bound].into_iter());
             let children = vec![self.root.clone(), right];
-            self.root = Child::new(TreeNode::Inner { bounds, children });
+            self.root = Child::new(BTreeNode::Inner { bounds, children });
         }
         replaced
     }
@@ -124,8 +124,8 @@ impl<E: TreeEntry> Tree<E> {
         let mut child = &mut self.root;
         loop {
             match child.node.make_mut() {
-                TreeNode::Leaf(entries) => return entries.get_mut(key),
-                TreeNode::Inner { bounds, children } => {
+                BTreeNode::Leaf(entries) => return entries.get_mut(key),
+                BTreeNode::Inner { bounds, children } => {
                     child = &mut children[bounds.partition_point(|bound| bound <= key)];
                 }
             }
@@ -136,7 +136,7 @@ impl<E: TreeEntry> Tree<E> {
     pub(crate) fn remove(&mut self, key: &[u8]) -> Option<E> {
         self.get(key)?;
         let removed = self.root.remove(key);
-        while let TreeNode::Inner { children, .. } = &*self.root.node
+        while let BTreeNode::Inner { children, .. } = &*self.root.node
             && let [only] = &children[..]
         {
             self.root = only.clone();
@@ -146,7 +146,7 @@ impl<E: TreeEntry> Tree<E> {
 }
 
 impl<E: TreeEntry> Child<E> {
-    fn new(node: TreeNode<E>) -> Self {
+    fn new(node: BTreeNode<E>) -> Self {
         let mut child = Self { node: LazyArc::new(node), live: 0, max_rev: 0 };
         child.recount();
         child
@@ -155,10 +155,10 @@ impl<E: TreeEntry> Child<E> {
     /// Recomputes the statistics from the node's items.
     fn recount(&mut self) {
         (self.live, self.max_rev) = match &*self.node {
-            TreeNode::Leaf(entries) => entries.iter().fold((0, 0), |(live, max_rev), entry| {
+            BTreeNode::Leaf(entries) => entries.iter().fold((0, 0), |(live, max_rev), entry| {
                 (live + usize::from(entry.is_live()), entry.revision().max(max_rev))
             }),
-            TreeNode::Inner { children, .. } => {
+            BTreeNode::Inner { children, .. } => {
                 children.iter().fold((0, 0), |(live, max_rev), child| {
                     (live + child.live, child.max_rev.max(max_rev))
                 })
@@ -170,18 +170,19 @@ impl<E: TreeEntry> Child<E> {
         let live = entry.is_live();
         let revision = entry.revision();
         let (replaced, split) = match self.node.make_mut() {
-            TreeNode::Leaf(entries) => match entries.insert(entry) {
+            BTreeNode::Leaf(entries) => match entries.insert(entry) {
                 Ok(replaced) => (Some(replaced), None),
                 // Keys often arrive in ascending order. In that case, keep the left half full.
                 Err(at) if at + 1 == entries.len() => (None, split_leaf(entries, at)),
                 Err(_) => (None, split_leaf(entries, entries.len() / 2)),
             },
-            TreeNode::Inner { bounds, children } => {
+            BTreeNode::Inner { bounds, children } => {
                 let at = bounds.partition_point(|bound| bound <= entry.key());
                 let (replaced, split) = children[at].insert(entry);
                 let split = split.and_then(|(bound, child)| {
                     let before = bounds.iter().take(at);
-                    *bounds = Bounds::new(before.chain([&*bound]).chain(bounds.iter().skip(at)));
+                    *bounds =
+                        PackedKeys::new(before.chain([&*bound]).chain(bounds.iter().skip(at)));
                     children.insert(at + 1, child);
                     split_inner(bounds, children)
                 });
@@ -200,8 +201,8 @@ impl<E: TreeEntry> Child<E> {
 
     fn remove(&mut self, key: &[u8]) -> Option<E> {
         let removed = match self.node.make_mut() {
-            TreeNode::Leaf(entries) => entries.remove(key)?,
-            TreeNode::Inner { bounds, children } => {
+            BTreeNode::Leaf(entries) => entries.remove(key)?,
+            BTreeNode::Inner { bounds, children } => {
                 let at = bounds.partition_point(|bound| bound <= key);
                 let removed = children[at].remove(key)?;
                 if children[at].node.len() < MIN_ITEMS && children.len() > 1 {
@@ -211,7 +212,7 @@ impl<E: TreeEntry> Child<E> {
                     let split = children[at].append(between, right);
                     let new = split.iter().map(|(bound, _)| &**bound);
                     let before = bounds.iter().take(at);
-                    *bounds = Bounds::new(before.chain(new).chain(bounds.iter().skip(at + 1)));
+                    *bounds = PackedKeys::new(before.chain(new).chain(bounds.iter().skip(at + 1)));
                     if let Some((_, right)) = split {
                         children.insert(at + 1, right);
                     }
@@ -226,15 +227,15 @@ impl<E: TreeEntry> Child<E> {
     /// Merges the right neighbour into this node, and splits the result in half if it is too large.
     fn append(&mut self, bound: &[u8], mut right: Self) -> Option<Split<E>> {
         let split = match (self.node.make_mut(), right.node.make_mut()) {
-            (TreeNode::Leaf(entries), TreeNode::Leaf(more)) => {
+            (BTreeNode::Leaf(entries), BTreeNode::Leaf(more)) => {
                 entries.append(more);
                 split_leaf(entries, entries.len() / 2)
             }
             (
-                TreeNode::Inner { bounds, children },
-                TreeNode::Inner { bounds: between, children: more },
+                BTreeNode::Inner { bounds, children },
+                BTreeNode::Inner { bounds: between, children: more },
             ) => {
-                *bounds = Bounds::new(bounds.iter().chain([bound]).chain(between.iter()));
+                *bounds = PackedKeys::new(bounds.iter().chain([bound]).chain(between.iter()));
                 children.append(more);
                 split_inner(bounds, children)
             }
@@ -245,7 +246,7 @@ impl<E: TreeEntry> Child<E> {
     }
 }
 
-impl<E: TreeEntry> TreeNode<E> {
+impl<E: TreeEntry> BTreeNode<E> {
     fn len(&self) -> usize {
         match self {
             Self::Leaf(entries) => entries.len(),
@@ -254,7 +255,7 @@ impl<E: TreeEntry> TreeNode<E> {
     }
 }
 
-impl<E: TreeEntry> Clone for TreeNode<E> {
+impl<E: TreeEntry> Clone for BTreeNode<E> {
     fn clone(&self) -> Self {
         // Updates of reference counts take their cache misses one by one. Plain reads overlap them,
         // so they go first.
@@ -282,12 +283,12 @@ fn split_leaf<E: TreeEntry>(entries: &mut Leaf<E>, split_at: usize) -> Option<Sp
         return None;
     }
     let right = entries.split_off(split_at);
-    Some((bound_between(entries, &right)?, Child::new(TreeNode::Leaf(right))))
+    Some((bound_between(entries, &right)?, Child::new(BTreeNode::Leaf(right))))
 }
 
 /// Splits off half of the children, if there are too many.
 fn split_inner<E: TreeEntry>(
-    bounds: &mut Bounds,
+    bounds: &mut PackedKeys,
     children: &mut Vec<Child<E>>,
 ) -> Option<Split<E>> {
     if children.len() <= MAX_ITEMS {
@@ -296,9 +297,9 @@ fn split_inner<E: TreeEntry>(
     let half = children.len() / 2;
     let children = children.split_off(half);
     let between = bounds.iter().nth(half - 1)?.into();
-    let right = Bounds::new(bounds.iter().skip(half));
-    *bounds = Bounds::new(bounds.iter().take(half - 1));
-    Some((between, Child::new(TreeNode::Inner { bounds: right, children })))
+    let right = PackedKeys::new(bounds.iter().skip(half));
+    *bounds = PackedKeys::new(bounds.iter().take(half - 1));
+    Some((between, Child::new(BTreeNode::Inner { bounds: right, children })))
 }
 
 /// The shortest key that separates two neighbours. It is copied, because a slice would keep the

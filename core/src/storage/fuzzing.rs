@@ -8,7 +8,7 @@ use bytes::Bytes;
 
 use super::checkpoint::{LoadedSnapshot, listed_segments, load_with};
 use super::dump::StateSnapshot;
-use super::origin::Origin;
+use super::origin::ClusterOrigin;
 use super::wal::end_marker::EndMarker;
 use super::{join_members, wal};
 use crate::base::disk::DirEntry;
@@ -44,7 +44,7 @@ pub fn load_checkpoint(data: &Bytes, segments: &[Bytes]) -> Option<StateSnapshot
 pub fn decode_small_file(file: &[u8]) -> [Option<Refusal>; 4] {
     join_members::version(file);
     [
-        Origin::decode(file).err(),
+        ClusterOrigin::decode(file).err(),
         join_members::decode(file).err(),
         wal::location::decode(file).err(),
         new_root::decode(file).err(),

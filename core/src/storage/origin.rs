@@ -16,7 +16,7 @@ const FILE: SmallFile = SmallFile { path: PATH, magic: b"QUORORGN", version: 1 }
 
 /// The content of the file. The default stands for a missing file.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct Origin {
+pub(crate) struct ClusterOrigin {
     pub(crate) kind: OriginKind,
     /// The flags of the start that created the log.
     pub(crate) first_flags: Option<MemberFlags>,
@@ -51,7 +51,7 @@ pub(crate) struct DuplicateCluster {
     pub(crate) local_members: String,
 }
 
-impl Origin {
+impl ClusterOrigin {
     pub(crate) fn decode(file: &[u8]) -> Result<Self, Failure> {
         serde_json::from_slice(FILE.try_decode(file)?).map_err(|_| FILE.damage())
     }
@@ -71,8 +71,8 @@ mod tests {
             br#"{"kind":{"Formed":{"founders":1}},"first_flags":{"name":"a","peer_urls":"u"}}"#,
         );
         let first_flags = Some(MemberFlags { name: "a".into(), peer_urls: "u".into() });
-        let expected = Origin { kind: OriginKind::Formed { founders: 1 }, first_flags };
-        assert_eq!(Origin::decode(&file), Ok(expected));
-        assert!(Origin::decode(&file[1..]).unwrap_err().is_damage());
+        let expected = ClusterOrigin { kind: OriginKind::Formed { founders: 1 }, first_flags };
+        assert_eq!(ClusterOrigin::decode(&file), Ok(expected));
+        assert!(ClusterOrigin::decode(&file[1..]).unwrap_err().is_damage());
     }
 }

@@ -41,8 +41,8 @@ use crate::proto::call::GrpcCall;
 use crate::state::cluster::Cluster;
 use crate::storage::{disk_state, etcd_files};
 use findings::BootState;
-use progress::Progress;
-use survey::Survey;
+use progress::DryRunProgress;
+use survey::DryRunSurvey;
 
 pub use findings::{DnsLookup, Findings, PeerReport, StartDecision};
 
@@ -52,14 +52,14 @@ pub struct Explainer {
     node: Node,
     findings: Findings,
     config: Config,
-    progress: Progress,
+    progress: DryRunProgress,
     listings: Listings,
     lookups: BTreeMap<CallId, DnsQuery>,
     view: Option<Arc<View>>,
     /// The member and the cluster that a takeover would write. The node cannot load them, because
     /// a dry run writes nothing.
     restored: Option<(LogOwner, Cluster)>,
-    survey: Option<Survey>,
+    survey: Option<DryRunSurvey>,
     is_done: bool,
 }
 
@@ -77,7 +77,7 @@ impl Explainer {
         findings.observed.migrates = config.migrates_from_etcd();
         Self {
             node: Node::new(config.clone(), seed, now),
-            progress: Progress::new(now.mono, config.peer_slack()),
+            progress: DryRunProgress::new(now.mono, config.peer_slack()),
             config,
             findings,
             listings: Listings::default(),
@@ -323,7 +323,7 @@ impl Explainer {
         }
     }
 
-    fn start_survey(&mut self, now: Instant, out: &mut Vec<Output>) -> Survey {
+    fn start_survey(&mut self, now: Instant, out: &mut Vec<Output>) -> DryRunSurvey {
         // A restarted member publishes its IDs only after it has read more files.
         let view = self.view.as_ref();
         let published = view
@@ -344,7 +344,7 @@ impl Explainer {
             Some(StartDecision::Wait) => survey::TIMEOUT_AFTER_WAIT,
             _ => progress::RESPONSE_TIMEOUT,
         };
-        let (survey, peers) = Survey::begin(others, owner, now, timeout, out);
+        let (survey, peers) = DryRunSurvey::begin(others, owner, now, timeout, out);
         self.findings.peers = peers;
         survey
     }

@@ -66,7 +66,7 @@ impl Assessment {
             None => reported.collect(),
         };
         let sizing = Sizing::of(observation);
-        let route = plan::Route::of(observation, &members);
+        let route = plan::MigrationRoute::of(observation, &members);
         let mut findings = checks::cluster(observation, &members, route);
         let mut differences = Vec::new();
         if route.has_etcd() {

@@ -48,7 +48,7 @@ use quorate_core::base::id::ClusterId;
 use quorate_core::base::time::{Instant, WallTime};
 use quorate_core::config::{ClientLimits, Resources};
 use quorate_core::interface::{self, Request, Task, TaskResult, View};
-use quorate_core::internal::{Handshake, PeerReport, RELAY_PATH, Threshold, Thresholds};
+use quorate_core::internal::{Handshake, RELAY_PATH, RelayedReport, Threshold, Thresholds};
 use quorate_core::tools::backup::continuous::ChangesRequest;
 use tokio::sync::{Semaphore, oneshot};
 
@@ -294,7 +294,7 @@ impl<P: Platform> ClientPort<P> {
             Route::LogLevel => Box::pin(self.handle_log_level(head, caller, body)),
             Route::Reply(_) if requests_usage(head) => Box::pin(self.handle_usage(head, caller)),
             Route::Reply(_) if head.method == Method::Get && head.path == RELAY_PATH => {
-                Box::pin(async { Ok(PeerReport::reply(&self.peer_reports().await)) })
+                Box::pin(async { Ok(RelayedReport::reply(&self.peer_reports().await)) })
             }
             Route::Reply(_) if is_finish_request(head) => {
                 Box::pin(self.handle_finish(head, caller, body))

@@ -52,7 +52,7 @@ struct Lane {
 }
 
 /// A place in the queue. Dropping it gives up the place, or the memory that it was granted.
-struct Place<'a> {
+struct QueuePlace<'a> {
     account: &'a Account,
     number: u64,
 }
@@ -65,7 +65,7 @@ impl Account {
         if self.pools().waiters.len.load(Relaxed) == 0 && self.fits(bytes) {
             return self.charge(bytes);
         }
-        let place = Place::new(self, bytes);
+        let place = QueuePlace::new(self, bytes);
         poll_fn(|cx| place.poll(cx.waker())).await
     }
 
@@ -143,7 +143,7 @@ impl Queue {
     }
 }
 
-impl<'a> Place<'a> {
+impl<'a> QueuePlace<'a> {
     fn new(account: &'a Account, bytes: usize) -> Self {
         let (waiters, key, mut number) = (&account.pools().waiters, account.lane_key(), 0);
         waiters.len.fetch_add(1, Relaxed);
@@ -174,7 +174,7 @@ impl<'a> Place<'a> {
     }
 }
 
-impl Drop for Place<'_> {
+impl Drop for QueuePlace<'_> {
     fn drop(&mut self) {
         let (waiters, key) = (&self.account.pools().waiters, self.account.lane_key());
         // Releasing this takes the lock, so it must outlive the update.
@@ -219,7 +219,7 @@ mod tests {
             let _held = account.charge(bytes);
             assert_eq!(own.large_request_window(), None);
         }
-        let _waiter = Place::new(&other, budget.limit());
+        let _waiter = QueuePlace::new(&other, budget.limit());
         assert_eq!(own.large_request_window(), None);
     }
 

@@ -35,14 +35,14 @@ struct RelayedResponse {
 
 /// The result of asking one peer URL.
 #[derive(Clone, Debug, Serialize, Deserialize)]
-pub struct PeerReport {
+pub struct RelayedReport {
     /// The peer URL.
     pub url: String,
     /// Empty if no report has come, as from etcd and earlier releases.
     results: Vec<Result<RelayedResponse, String>>,
 }
 
-impl PeerReport {
+impl RelayedReport {
     /// Parses the response of [`RELAY_PATH`]. Any other response has no reports.
     pub fn parse_all(response: &CallResponse) -> Vec<Self> {
         serde_json::from_slice(&response.body).unwrap_or_default()
@@ -94,7 +94,7 @@ pub struct PeerSurvey {
     cluster_id: String,
     known: BTreeSet<String>,
     next: Vec<String>,
-    reports: Vec<PeerReport>,
+    reports: Vec<RelayedReport>,
 }
 
 impl PeerSurvey {
@@ -121,7 +121,7 @@ impl PeerSurvey {
     /// Records the response at a peer URL, if there was one.
     pub fn record(&mut self, url: String, response: Option<&CallResponse>) {
         let results = response.and_then(|it| serde_json::from_slice(&it.body).ok());
-        let mut report = PeerReport { url, results: results.unwrap_or_default() };
+        let mut report = RelayedReport { url, results: results.unwrap_or_default() };
         match report.responses() {
             Some(responses) if responses.cluster_id == self.cluster_id => {
                 for url in responses.members.into_iter().flat_map(|member| member.peer_urls) {
@@ -139,7 +139,7 @@ impl PeerSurvey {
     }
 
     /// The result at each URL.
-    pub fn into_reports(self) -> Vec<PeerReport> {
+    pub fn into_reports(self) -> Vec<RelayedReport> {
         self.reports
     }
 }

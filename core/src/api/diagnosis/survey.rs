@@ -10,7 +10,7 @@ use super::checks::{self, FindingList};
 use super::leadership::{self, Witness};
 use super::migration::MigrationProgress;
 use super::placement::placements;
-use super::relay::PeerReport;
+use super::relay::RelayedReport;
 use super::remedy::QuorumRemedy;
 use super::report::{ClusterReport, MemberReport, MemberRole, Severity, UnavailableUrl};
 use super::responses::{EndpointResult, FollowerStatus, ListedMember, Responses};
@@ -52,7 +52,7 @@ pub fn take_relay_urls(survey: &mut Survey) -> Vec<String> {
 }
 
 /// Records a report that a member has relayed. Returns whether it has added a process to the survey.
-pub fn record_peer_report(survey: &mut Survey, report: &PeerReport) -> bool {
+pub fn record_peer_report(survey: &mut Survey, report: &RelayedReport) -> bool {
     let Some(responses) = report.responses() else { return false };
     let Ok(responses) = survey.admit(&report.url, responses) else { return false };
     let is_known = successes(&survey.results).any(|(url, known)| {

@@ -44,12 +44,12 @@ use crate::proto::log::Proposal;
 use crate::proto::maintenance::{HeaderResponse, SnapshotResponse};
 pub use crate::state::v2::auth::PasswordClaim;
 use crate::state::v3::auth::AuthError;
-use cluster::MemberChange;
+use cluster::AwaitedChange;
 use concurrency::{Contender, ContenderKind, ContenderStage};
 use maintenance::HashKind;
 pub use range_stream::RangeStream;
 use read::ViewRead;
-use write::{WriteKind, retry_write, write};
+use write::{WriteResponseKind, retry_write, write};
 
 /// The inputs to a call besides its request.
 #[derive(Clone, Copy, Debug)]
@@ -118,7 +118,7 @@ enum Awaiting {
     /// The hash of the password for this proposal.
     Hashed(Box<Proposal>),
     /// The outcome of a write.
-    Written(WriteKind),
+    Written(WriteResponseKind),
     /// The outcome of a write whose reads follow.
     WrittenWithoutReads(Box<WriteReads>),
     /// The outcome of a write in a migrating cluster, and the state in which it continues.
@@ -134,7 +134,7 @@ enum Awaiting {
     /// An up-to-date view, to check that this member is a learner.
     Promotion(MemberId),
     /// A membership change.
-    Members(MemberChange),
+    Members(AwaitedChange),
     /// A checksum, and the revision for the response header.
     Hash(HashKind, i64),
     /// The next stage of acquiring a lock or winning an election.
@@ -174,25 +174,25 @@ fn dispatch(request: RpcRequest, context: CallContext<'_>) -> Result<CallStep, S
         RpcRequest::Txn(request) => match read::serializable_if_read_only(&request) {
             Some(true) => ViewRead::Txn(request).step(context),
             Some(false) => Ok(linearizable(ViewRead::Txn(request))),
-            None => propose(Proposal::Txn(request), WriteKind::Outcome),
+            None => propose(Proposal::Txn(request), WriteResponseKind::Outcome),
         },
-        RpcRequest::Put(request) => propose(Proposal::Put(request), WriteKind::Outcome),
+        RpcRequest::Put(request) => propose(Proposal::Put(request), WriteResponseKind::Outcome),
         RpcRequest::DeleteRange(request) if request.prev_kv && !request.range_end.is_empty() => {
             let (key, range_end) = (request.key.clone(), request.range_end.clone());
             let range = Box::new(RangeRequest { key, range_end, ..RangeRequest::default() });
             write(Proposal::DeleteRange(request), Awaiting::Deleted(range), context)
         }
         RpcRequest::DeleteRange(request) => {
-            propose(Proposal::DeleteRange(request), WriteKind::Outcome)
+            propose(Proposal::DeleteRange(request), WriteResponseKind::Outcome)
         }
         RpcRequest::Compact(request) => {
-            propose(Proposal::Compaction(request), WriteKind::Compaction)
+            propose(Proposal::Compaction(request), WriteResponseKind::Compaction)
         }
         RpcRequest::LeaseGrant(request) => {
-            lease::grant(request, Awaiting::Written(WriteKind::Outcome), context)
+            lease::grant(request, Awaiting::Written(WriteResponseKind::Outcome), context)
         }
         RpcRequest::LeaseRevoke(request) => {
-            propose(Proposal::LeaseRevoke(request), WriteKind::Revocation)
+            propose(Proposal::LeaseRevoke(request), WriteResponseKind::Revocation)
         }
         RpcRequest::LeaseKeepAlive(LeaseKeepAliveRequest { id }) => {
             let revision = context.view.keys.revision();
@@ -210,7 +210,7 @@ fn dispatch(request: RpcRequest, context: CallContext<'_>) -> Result<CallStep, S
         RpcRequest::MemberPromote(request) => {
             Ok(ask_node(NodeRequest::Latest, Awaiting::Promotion(MemberId(request.id))))
         }
-        RpcRequest::Alarm(request) => propose(Proposal::Alarm(request), WriteKind::Outcome),
+        RpcRequest::Alarm(request) => propose(Proposal::Alarm(request), WriteResponseKind::Outcome),
         RpcRequest::Status(_) => Ok(done(maintenance::status(context))),
         // There is nothing to defragment: unused space is freed continuously.
         RpcRequest::Defragment(_) => Ok(done(HeaderResponse::default())),
@@ -319,7 +319,7 @@ impl Continuation {
                 {
                     return Ok(CallStep::List(Box::new(listing)));
                 }
-                WriteKind::Outcome.response(outcome, header).map(done)
+                WriteResponseKind::Outcome.response(outcome, header).map(done)
             }
             (Awaiting::WrittenWithoutReads(reads), NodeResponse::Written { outcome, revision }) => {
                 let keys = view.keys.with_prefetch(context.caller.prefetch);

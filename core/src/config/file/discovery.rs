@@ -5,7 +5,7 @@ use alloc::format;
 
 use saphyr_parser::ScalarStyle;
 
-use super::{ConfigFile, ParseError, YamlEntry, YamlValue, is_null};
+use super::{ConfigFile, FileSyntaxError, YamlEntry, YamlValue, is_null};
 use crate::config::flags;
 
 /// The key of the section.
@@ -34,7 +34,7 @@ impl ConfigFile {
         &mut self,
         path: &str,
         entry: &YamlEntry<'_>,
-    ) -> Result<(), ParseError> {
+    ) -> Result<(), FileSyntaxError> {
         let keys_of = |path| MAPPINGS.iter().find(|(name, _)| *name == path).map(|(_, keys)| keys);
         let (parent, key) = path.rsplit_once('.').unwrap_or_default();
         if keys_of(parent).is_some_and(|keys| keys.contains(&key)) {
@@ -52,7 +52,7 @@ impl ConfigFile {
             (Some(_), YamlValue::Text(text, ScalarStyle::Plain)) if is_null(text) => {}
             (Some(_), _) => {
                 let cause = format!("{path} must be a mapping");
-                return Err(ParseError { cause, line: entry.line });
+                return Err(FileSyntaxError { cause, line: entry.line });
             }
         }
         Ok(())

@@ -16,8 +16,8 @@ use super::steps::force::ForceNewCluster;
 use super::survey::founder::{Founder, OtherList};
 use super::survey::joiner::{Joiner, Locator};
 use super::survey::restart::{Forcer, Restarter};
-use super::survey::{Role, Survey, SurveySettings};
-use super::{Boot, BootResult, changed_peer_urls, refusals};
+use super::survey::{BootSurvey, Role, SurveySettings};
+use super::{BootResult, BootSequence, changed_peer_urls, refusals};
 use crate::base::failure::{Failure, FailureKind};
 use crate::base::time::Instant;
 use crate::config::FormPolicy;
@@ -28,7 +28,7 @@ use crate::state::cluster::list::InitialCluster;
 use crate::storage::origin::OriginKind;
 use crate::storage::peers::write_initial;
 
-impl Boot {
+impl BootSequence {
     pub(super) fn begin_survey(&mut self, now: Instant, role: Role) {
         let settings = SurveySettings {
             data_dir: self.config.data_dir.clone(),
@@ -36,7 +36,7 @@ impl Boot {
             slack: self.config.peer_slack(),
             election_timeout: self.config.election_timeout,
         };
-        self.survey = Some(Box::new(Survey::new(role, settings, now)));
+        self.survey = Some(Box::new(BootSurvey::new(role, settings, now)));
     }
 
     pub(super) fn role_mut(&mut self) -> Option<&mut Role> {
@@ -226,7 +226,7 @@ impl Boot {
         &mut self,
         now: Instant,
         decision: Decision,
-        survey: Survey,
+        survey: BootSurvey,
         fx: &mut Effects<'_>,
     ) -> Result<(), Failure> {
         self.stage = match (decision, mem::replace(&mut self.stage, BootStage::Finished)) {
@@ -290,7 +290,7 @@ impl Boot {
 
     fn begin_first_log(
         &self,
-        survey: &Survey,
+        survey: &BootSurvey,
         cluster: NewCluster,
         identity: Identity,
         fx: &mut Effects<'_>,
@@ -310,7 +310,7 @@ impl Boot {
     }
 }
 
-fn failure_of(survey: &Survey, cause: RefusalCause) -> Failure {
+fn failure_of(survey: &BootSurvey, cause: RefusalCause) -> Failure {
     let refusal = survey.describe_refusal(cause);
     let has_list =
         matches!(&survey.role, Role::Joiner(it) if matches!(it.locator, Locator::Listed(_)));

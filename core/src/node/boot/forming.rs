@@ -10,7 +10,7 @@ use super::decision::decide;
 use super::decision::outcome::Decision;
 use super::survey::founder::{Founder, OtherList};
 use super::survey::listing::JoinInfo;
-use super::survey::{Role, Survey, SurveySettings};
+use super::survey::{BootSurvey, Role, SurveySettings};
 use crate::base::disk::DiskOps;
 use crate::base::error::Refusal;
 use crate::base::http::{Call, CallResponse};
@@ -19,7 +19,7 @@ use crate::base::member::Member;
 use crate::base::note::Note;
 use crate::base::time::{Duration, Instant};
 use crate::internal::{Effects, Output};
-use crate::peer::members::report::PeerReport;
+use crate::peer::members::report::MembersReport;
 use crate::state::cluster::identity::Incarnation;
 use crate::state::cluster::list::InitialCluster;
 
@@ -27,7 +27,7 @@ use crate::state::cluster::list::InitialCluster;
 #[derive(Debug)]
 pub struct ClusterFormation {
     owner: LogOwner,
-    survey: Survey,
+    survey: BootSurvey,
 }
 
 /// The next step after a response from a peer.
@@ -70,7 +70,10 @@ impl ClusterFormation {
             srv_token: None,
         };
         let settings = SurveySettings { data_dir, ..SurveySettings::default() };
-        Self { owner: founder.owner(), survey: Survey::new(Role::Founder(founder), settings, now) }
+        Self {
+            owner: founder.owner(),
+            survey: BootSurvey::new(Role::Founder(founder), settings, now),
+        }
     }
 
     /// Lets this member join a running cluster to which it was added.
@@ -149,8 +152,8 @@ impl ClusterFormation {
         if !self.survey.has_sent(call) {
             return FormDecision::Wait;
         }
-        let report =
-            result.map_or_else(|it| PeerReport::Silent(it.into()), |it| PeerReport::parse(&it));
+        let report = result
+            .map_or_else(|it| MembersReport::Silent(it.into()), |it| MembersReport::parse(&it));
         // A response to a founder has no effects.
         let (mut ops, mut last_call, mut out) = (DiskOps::default(), 0, Vec::new());
         self.survey.handle_report(

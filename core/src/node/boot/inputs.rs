@@ -13,7 +13,7 @@ use super::stage::{BootPath, BootStage};
 use super::steps::first_log::InitialWal;
 use super::survey::Role;
 use super::table::BootPlan;
-use super::{Boot, BootResult, optional_file, refusals, table};
+use super::{BootResult, BootSequence, optional_file, refusals, table};
 use crate::base::disk::{DiskError, Op, OpOutput, OpResult, Ticket};
 use crate::base::dns;
 use crate::base::error::Refusal;
@@ -27,12 +27,12 @@ use crate::config::{Config, MemberSource};
 use crate::interface::ListenError;
 use crate::internal::{DecisionEvent, Effects, ListSource, NodeTaskResult};
 use crate::node::join_versions::VersionStatus;
-use crate::peer::members::report::PeerReport;
+use crate::peer::members::report::MembersReport;
 use crate::state::cluster::identity::Identity;
 use crate::storage::checkpoint::Completion;
-use crate::storage::origin::{Origin, OriginKind};
+use crate::storage::origin::{ClusterOrigin, OriginKind};
 
-impl Boot {
+impl BootSequence {
     /// Handles the result of a disk operation.
     pub(crate) fn handle_disk(
         &mut self,
@@ -408,7 +408,7 @@ impl Boot {
         fx: &mut Effects<'_>,
     ) -> Result<(), Failure> {
         if let Some(survey) = self.survey.as_mut().filter(|survey| survey.has_sent(call)) {
-            survey.handle_report(now, call, PeerReport::of(&outcome), fx);
+            survey.handle_report(now, call, MembersReport::of(&outcome), fx);
             return Ok(());
         }
         // Only a takeover depends on the kind of an error. The other stages print its message.
@@ -461,9 +461,11 @@ impl Boot {
 fn check_origin(
     config: &Config,
     result: Result<OpOutput, DiskError>,
-) -> Result<Option<Origin>, Failure> {
-    let Some(file) = optional_file(config, result)? else { return Ok(Some(Origin::default())) };
-    let origin = match Origin::decode(&file) {
+) -> Result<Option<ClusterOrigin>, Failure> {
+    let Some(file) = optional_file(config, result)? else {
+        return Ok(Some(ClusterOrigin::default()));
+    };
+    let origin = match ClusterOrigin::decode(&file) {
         // Only this file knows whether the flag is left over. The data is intact, so this must not count
         // as damage: that would make `-auto-join` replace the member.
         Err(failure) if failure.is_damage() && config.force_new_cluster => {

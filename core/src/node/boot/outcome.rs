@@ -11,7 +11,7 @@ use crate::state::cluster::list::InitialCluster;
 use crate::state::cluster::version::Version;
 use crate::state::entry::command::ClockUpdate;
 use crate::storage::checkpoint::{self, SegmentFiles};
-use crate::storage::origin::Origin;
+use crate::storage::origin::ClusterOrigin;
 use crate::storage::roster::Roster;
 use crate::storage::snap::SnapshotDir;
 use crate::storage::wal::Wal;
@@ -22,7 +22,7 @@ pub(crate) struct BootOutcome {
     pub(crate) owner: LogOwner,
     pub(crate) identity: Identity,
     /// The origin file, as it is on disk.
-    pub(crate) origin: Origin,
+    pub(crate) origin: ClusterOrigin,
     /// Whether the identity file says that this directory has been part of a migration from etcd.
     pub(crate) is_marked_migrating: bool,
     /// Whether this start created the log, so no data can have been lost.

@@ -32,14 +32,14 @@ use crate::base::id::{CallId, MemberId};
 use crate::base::time::{Duration, Instant};
 use crate::base::url::Url;
 use crate::internal::Effects;
-use crate::peer::members::report::PeerReport;
+use crate::peer::members::report::MembersReport;
 use crate::peer::poll::PeerPoll;
 use crate::state::cluster::identity::Incarnation;
-use applicant::{Admission, Applicant};
+use applicant::{Applicant, ApplicationStage};
 use founder::{Founder, OtherList};
 use joiner::Joiner;
 use listing::JoinInfo;
-use observations::{MAX_CALLERS, Observations, Query, Target};
+use observations::{MAX_CALLERS, Observations, BootQuery, Target};
 use restart::{Forcer, Restarter};
 pub(crate) use wait_text::BootWait;
 
@@ -80,13 +80,13 @@ pub(super) struct SurveySettings {
 }
 
 #[derive(Debug)]
-pub(super) struct Survey {
+pub(super) struct BootSurvey {
     pub(super) role: Role,
     settings: SurveySettings,
     seen: Observations,
     poll: PeerPoll<Target, ()>,
     /// The reports whose host names are being resolved.
-    resolving: Vec<(Target, PeerReport, HostLookups)>,
+    resolving: Vec<(Target, MembersReport, HostLookups)>,
     /// The time of the last [`Self::advance`].
     now: Instant,
     ticks: u32,
@@ -95,7 +95,7 @@ pub(super) struct Survey {
     logged: Option<(BootWait, Instant)>,
 }
 
-impl Survey {
+impl BootSurvey {
     pub(super) fn new(role: Role, settings: SurveySettings, now: Instant) -> Self {
         let mut poll = PeerPoll::new(TICK, []);
         poll.schedule_round(now);
@@ -122,7 +122,7 @@ impl Survey {
         if let Role::Applicant(_, slot) = &mut self.role {
             *slot = Some(founder);
             let lists =
-                self.seen.reports.iter_mut().filter(|((query, _), _)| *query == Query::Members);
+                self.seen.reports.iter_mut().filter(|((query, _), _)| *query == BootQuery::Members);
             lists.for_each(|(_, report)| *report = None);
         }
     }
@@ -178,7 +178,7 @@ impl Survey {
         &mut self,
         now: Instant,
         call: CallId,
-        report: PeerReport,
+        report: MembersReport,
         fx: &mut Effects<'_>,
     ) {
         let Some((target, ())) = self.poll.finish(call) else { return };
@@ -208,7 +208,7 @@ impl Survey {
         }
     }
 
-    fn record(&mut self, now: Instant, target: Target, report: PeerReport) {
+    fn record(&mut self, now: Instant, target: Target, report: MembersReport) {
         if !self.seen.reports.contains_key(&target) {
             return;
         }
@@ -216,18 +216,18 @@ impl Survey {
             self.poll.retry_at(target.clone(), now + pause);
         }
         let (query, url) = &target;
-        let founding = if *query == Query::Place { self.founding(now) } else { None };
+        let founding = if *query == BootQuery::Place { self.founding(now) } else { None };
         match (&mut self.role, query) {
             (Role::Joiner(joiner), _) => joiner.remember(url, &report),
-            (Role::Forcer(forcer), Query::Members | Query::Confirmed) => {
+            (Role::Forcer(forcer), BootQuery::Members | BootQuery::Confirmed) => {
                 forcer.remember(url, &report);
             }
             // The peers get their whole time after this.
-            (Role::Forcer(_), Query::Identity) => {
+            (Role::Forcer(_), BootQuery::Identity) => {
                 self.ticks = 0;
                 self.poll.schedule_round(now);
             }
-            (Role::Applicant(applicant, _), Query::Place) => {
+            (Role::Applicant(applicant, _), BootQuery::Place) => {
                 applicant.remember(now, url, &report);
                 if let Some(info) = report.running().filter(|_| !applicant.is_own(url)) {
                     let search = applicant.search(now, &self.seen, founding.as_ref());
@@ -316,7 +316,7 @@ impl Survey {
     /// The list that a founder has decided to adopt from this peer.
     pub(super) fn other_list(&self, peer: usize) -> OtherList {
         let found =
-            self.founder().and_then(|it| it.find_in(self.seen.evidence(Query::Members, peer)));
+            self.founder().and_then(|it| it.find_in(self.seen.evidence(BootQuery::Members, peer)));
         found.and_then(|(_, list)| list).expect("the peer has this founder in another list")
     }
 
@@ -331,7 +331,7 @@ impl Survey {
         let Role::Applicant(applicant, _) = self.role else {
             unreachable!("no other role applies")
         };
-        let Admission::Granted(joined) = applicant.admission else {
+        let ApplicationStage::Granted(joined) = applicant.admission else {
             unreachable!("it was admitted")
         };
         joined

@@ -1,4 +1,4 @@
-//! The transitions of the boot sequence. [`Boot`] passes each event to the current stage, and the
+//! The transitions of the boot sequence. [`BootSequence`] passes each event to the current stage, and the
 //! functions here choose the next stage.
 
 use alloc::boxed::Box;
@@ -21,7 +21,7 @@ use super::steps::set_aside::{SET_ASIDE, SetAside};
 use super::survey::Role;
 use super::survey::applicant::Applicant;
 use super::table::{self, BootPlan};
-use super::{Boot, BootResult, optional_file, read_file, refusals};
+use super::{BootResult, BootSequence, optional_file, read_file, refusals};
 use crate::base::disk::{DiskOps, Op, OpResult};
 use crate::base::failure::{Failure, FailureKind};
 use crate::base::id::LogOwner;
@@ -38,7 +38,7 @@ use crate::storage::roster::{self, Roster};
 use crate::storage::wal::location::LOCATION_FILE;
 use crate::storage::{join_members, origin, sync_dir};
 
-impl Boot {
+impl BootSequence {
     pub(super) fn begin(&mut self, now: Instant, fx: &mut Effects<'_>) -> Result<(), Failure> {
         self.rejoin = self.config.rejoin_cause();
         if self.is_removed() {

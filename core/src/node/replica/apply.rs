@@ -27,7 +27,7 @@ use crate::raft::Entry;
 use crate::state::entry::command::ClockUpdate;
 use crate::state::entry::request::EntryRequest;
 use crate::state::machine::{
-    Applied, KeyWrites, MalformedEntry, Record, Rejection, State, V3Change,
+    Applied, ClusterRecord, KeyWrites, MalformedEntry, Rejection, State, V3Change,
 };
 use crate::state::v3::auth::login_index;
 use crate::state::v3::keyspace::{KeyspaceImage, WorkLimit};
@@ -140,7 +140,7 @@ impl Replica {
                     self.expiry.handle_clock_update(cx, update);
                 }
                 clients.watches.notify(&outcome.changes, &mut cx.replies);
-                if let Some(Record::Attributes(member)) = record {
+                if let Some(ClusterRecord::Attributes(member)) = record {
                     self.corruption.schedule.record_start(member, cx.raft.applied_index());
                 }
                 let integrity = self.data_loss.integrity();

@@ -41,7 +41,7 @@ use crate::state::v2::store::{Command, Store, Verb};
 use crate::state::v3::auth::{Users, internal_header};
 use crate::state::v3::keyspace::Keyspace;
 use crate::storage::dump::{StateSnapshot, V3State};
-use crate::storage::origin::Origin;
+use crate::storage::origin::ClusterOrigin;
 use leadership::Leadership;
 use migration::MigrationContext;
 
@@ -57,7 +57,7 @@ pub(crate) struct Context {
     #[serde(skip)]
     pub(super) flags: RuntimeFlags,
     pub(crate) owner: LogOwner,
-    pub(super) origin: Origin,
+    pub(super) origin: ClusterOrigin,
     /// The time of the input that is being handled.
     pub(super) now: Instant,
     pub(crate) raft: Raft,
@@ -152,7 +152,7 @@ impl Context {
             flags: RuntimeFlags::of(&config),
             config,
             owner,
-            origin: Origin::default(),
+            origin: ClusterOrigin::default(),
             now: now.mono,
             raft,
             state,

@@ -26,7 +26,7 @@ use crate::state::cluster::json;
 
 /// What one call has shown about a peer.
 #[derive(Clone, Debug)]
-pub(crate) enum PeerReport {
+pub(crate) enum MembersReport {
     /// No process has responded.
     Silent(CallError),
     /// The URL leads to the process that has asked.
@@ -135,7 +135,7 @@ impl ClusterKey {
     }
 }
 
-impl PeerReport {
+impl MembersReport {
     /// Parses the result of a call.
     pub(crate) fn of(result: &Result<CallResponse, impl Clone + Into<CallError>>) -> Self {
         match result {

@@ -115,7 +115,7 @@ fn each_kind_of_v2_entry_reports_its_effect() {
     let applied = apply(&mut state, v2(Verb::Sync, "", ""));
     assert!(matches!(applied, Applied::V2 { clock: Some(ClockUpdate::Time(_)), .. }));
     let applied = apply(&mut state, v2(Verb::Put, VERSION_KEY, "3.4.0"));
-    assert!(matches!(applied, Applied::V2 { record: Some(Record::ClusterVersion(_)), .. }));
+    assert!(matches!(applied, Applied::V2 { record: Some(ClusterRecord::ClusterVersion(_)), .. }));
     assert_eq!(state.cluster.version.as_deref(), Some("3.4.0"));
     let nonce = v2(Verb::Quorate, NONCE_PATH, &alloc::format!("{}", Nonce::new(&[1; 32])));
     assert!(matches!(apply(&mut state, nonce.clone()), Applied::NonceAdopted));

@@ -8,12 +8,12 @@ const OFFSET_LEN: usize = 4;
 /// Sorted keys in a single allocation, to save cache misses during a search: first the end offsets
 /// of the keys, then the keys. A split or merge of nodes rebuilds the whole allocation.
 #[derive(Clone)]
-pub(super) struct Bounds {
+pub(super) struct PackedKeys {
     len: usize,
     bytes: Arc<[u8]>,
 }
 
-impl Bounds {
+impl PackedKeys {
     pub(super) fn new<'a>(keys: impl Iterator<Item = &'a [u8]> + Clone) -> Self {
         let len = keys.clone().count();
         let size: usize = keys.clone().map(<[u8]>::len).sum();

@@ -2,7 +2,7 @@
 
 use core::ops::Range;
 
-use super::{Child, Tree, TreeEntry, TreeNode};
+use super::{BTreeNode, Child, Tree, TreeEntry};
 use crate::state::lazy::{LazyArc, Shareable};
 
 /// The most tombstones in a lazy subtree. Its first user inserts them all.
@@ -43,10 +43,10 @@ impl<E: TreeEntry + Shareable> Child<E> {
                     new.insert(tombstone(at));
                 }
                 assert_eq!(new.live, remaining, "each tombstone replaces a live entry");
-                TreeNode::clone(&new.node)
+                BTreeNode::clone(&new.node)
             });
         } else {
-            let TreeNode::Inner { bounds, children } = self.node.make_mut() else {
+            let BTreeNode::Inner { bounds, children } = self.node.make_mut() else {
                 unreachable!("a leaf has fewer entries")
             };
             while let entries @ [first, ..] = &live[within.clone()] {

@@ -39,7 +39,7 @@ fn check<E: TreeEntry>(child: &Child<E>, root: bool) -> usize {
     assert_eq!(counted.live, child.live);
     assert!(counted.max_rev <= child.max_rev);
     assert!(child.node.len() <= MAX_ITEMS);
-    let TreeNode::Inner { bounds, children } = &*child.node else { return 0 };
+    let BTreeNode::Inner { bounds, children } = &*child.node else { return 0 };
     assert_eq!(bounds.iter().count() + 1, children.len());
     assert!(children.len() > 1, "an inner node has at least two children");
     assert!(root || children.len() >= MIN_ITEMS);

@@ -5,7 +5,7 @@ use core::ops::{Bound, ControlFlow, RangeInclusive};
 use core::slice;
 
 use super::leaf::Slot;
-use super::{Bounds, Child, Tree, TreeEntry, TreeNode};
+use super::{BTreeNode, Child, PackedKeys, Tree, TreeEntry};
 use crate::state::span::KeySpan;
 
 /// The statistics by which a traversal can skip a subtree.
@@ -29,8 +29,8 @@ impl<E: TreeEntry> Tree<E> {
         let mut node = &*self.root.node;
         loop {
             match node {
-                TreeNode::Leaf(entries) => return entries.get(key),
-                TreeNode::Inner { bounds, children } => {
+                BTreeNode::Leaf(entries) => return entries.get(key),
+                BTreeNode::Inner { bounds, children } => {
                     let at = bounds.partition_point(|bound| bound <= key);
                     node = &children.get(at)?.node;
                 }
@@ -48,10 +48,10 @@ impl<E: TreeEntry> Tree<E> {
         let mut node = &*self.root.node;
         loop {
             match node {
-                TreeNode::Leaf(entries) => {
+                BTreeNode::Leaf(entries) => {
                     return entries.iter().filter(|entry| entry.is_live()).nth(rank);
                 }
-                TreeNode::Inner { children, .. } => {
+                BTreeNode::Inner { children, .. } => {
                     let mut children = children.iter();
                     node = loop {
                         let child = children.next()?;
@@ -76,8 +76,8 @@ impl<E: TreeEntry> Tree<E> {
         let mut stack = Vec::new();
         loop {
             match node {
-                TreeNode::Leaf(entries) => return Iter { leaf: entries.slots_after(key), stack },
-                TreeNode::Inner { bounds, children } => {
+                BTreeNode::Leaf(entries) => return Iter { leaf: entries.slots_after(key), stack },
+                BTreeNode::Inner { bounds, children } => {
                     let at = bounds.partition_point(|bound| bound <= key);
                     stack.push(children[at + 1..].iter());
                     node = &children[at].node;
@@ -119,8 +119,8 @@ impl<'a, E: TreeEntry> Iterator for Iter<'a, E> {
                 return Some(entry);
             }
             match self.stack.last_mut()?.next().map(|child| &*child.node) {
-                Some(TreeNode::Leaf(entries)) => self.leaf = entries.slots(),
-                Some(TreeNode::Inner { children, .. }) => self.stack.push(children.iter()),
+                Some(BTreeNode::Leaf(entries)) => self.leaf = entries.slots(),
+                Some(BTreeNode::Inner { children, .. }) => self.stack.push(children.iter()),
                 None => _ = self.stack.pop(),
             }
         }
@@ -132,8 +132,8 @@ fn count<E: TreeEntry>(child: &Child<E>, span: KeySpan<'_>) -> usize {
         return child.live;
     }
     match &*child.node {
-        TreeNode::Leaf(entries) => entries.within(span).filter(|entry| entry.is_live()).count(),
-        TreeNode::Inner { bounds, children } => {
+        BTreeNode::Leaf(entries) => entries.within(span).filter(|entry| entry.is_live()).count(),
+        BTreeNode::Inner { bounds, children } => {
             let overlap = overlap(bounds, span);
             overlap.clone().map(|at| count(&children[at], clamp_span(span, &overlap, at))).sum()
         }
@@ -152,9 +152,9 @@ fn walk<'a, E: TreeEntry>(
     }
     let backwards = direction == Direction::Backward;
     match &*child.node {
-        TreeNode::Leaf(entries) if backwards => entries.within(span).rev().try_for_each(visit),
-        TreeNode::Leaf(entries) => entries.within(span).try_for_each(visit),
-        TreeNode::Inner { bounds, children } => {
+        BTreeNode::Leaf(entries) if backwards => entries.within(span).rev().try_for_each(visit),
+        BTreeNode::Leaf(entries) => entries.within(span).try_for_each(visit),
+        BTreeNode::Inner { bounds, children } => {
             let overlap = overlap(bounds, span);
             let mut left = overlap.clone();
             while let Some(at) = if backwards { left.next_back() } else { left.next() } {
@@ -166,7 +166,7 @@ fn walk<'a, E: TreeEntry>(
 }
 
 /// The indexes of the children that may hold keys in the span.
-fn overlap(bounds: &Bounds, span: KeySpan<'_>) -> RangeInclusive<usize> {
+fn overlap(bounds: &PackedKeys, span: KeySpan<'_>) -> RangeInclusive<usize> {
     let first = bounds.partition_point(|bound| bound <= span.from);
     first..=bounds.partition_point(|bound| span.is_before_end(bound))
 }

@@ -56,12 +56,12 @@ struct ReplayedLog {
     entries: Vec<Entry>,
     segments: VecDeque<WalSegment>,
     latest: LastSegment,
-    gap: Option<Gap>,
+    gap: Option<SkippedDamage>,
 }
 
 /// Skipped damage in the latest segment, and what the records since have not made up for.
 #[derive(Clone, Copy, Debug)]
-struct Gap {
+struct SkippedDamage {
     lacks_position: bool,
     lacks_hard_state: bool,
 }
@@ -187,7 +187,7 @@ impl WalReader {
             && let Some(next) = segment::skip_damage(bytes, salt, scan)
         {
             self.damage.push((path.clone(), corrupt(path, scan.end, scan.durable)));
-            log.gap = Some(Gap { lacks_position: true, lacks_hard_state: true });
+            log.gap = Some(SkippedDamage { lacks_position: true, lacks_hard_state: true });
             scan = segment::resume(bytes, salt, next, |at, it| log.apply_batch(path, at, it))?;
         }
         log.segments.push_back(WalSegment {

@@ -25,7 +25,7 @@ use crate::node::boot::decision::facts::{Facts, Founding, Peer, PeerState};
 use crate::node::boot::decision::outcome::Decision;
 use crate::peer::headers::{CLUSTER_ID, NO_RECEIVER, PEER_URLS, RAFT_TO, STREAM_PREFIX};
 use crate::peer::members::CONFIRM_QUERY;
-use crate::peer::members::report::{ConfirmedBy, EmptyPeer, PeerReport};
+use crate::peer::members::report::{ConfirmedBy, EmptyPeer, MembersReport};
 use crate::state::cluster::list::InitialCluster;
 use crate::storage::disk_state::{DiskState, ROOT, classify_dir, find_file};
 use crate::storage::wal::location::LOCATION_FILE;
@@ -196,7 +196,9 @@ impl Seed {
         let mut has_quorum_and_lists_us = |url: &Url| {
             let request =
                 Call::get(format!("{url}/members?{CONFIRM_QUERY}"), TlsRole::Peer, TIMEOUT);
-            let PeerReport::Running(info) = PeerReport::of(&call(&request)) else { return false };
+            let MembersReport::Running(info) = MembersReport::of(&call(&request)) else {
+                return false;
+            };
             info.confirmed_by == ConfirmedBy::Quorum && info.member_at(own).is_some()
         };
         self.list.iter().count() == 1 && caller.peer_urls.iter().any(&mut has_quorum_and_lists_us)
@@ -218,14 +220,14 @@ impl Seed {
             founding.others.push(id);
             for url in urls {
                 let request = Call::get(format!("{url}/members"), TlsRole::Peer, TIMEOUT);
-                match PeerReport::of(&call(&request)) {
-                    PeerReport::Running(info) => {
+                match MembersReport::of(&call(&request)) {
+                    MembersReport::Running(info) => {
                         return SeedStep::Skip(format!(
                             "{name} has data of cluster {}",
                             info.cluster
                         ));
                     }
-                    PeerReport::Empty(EmptyPeer { callers, .. }) => {
+                    MembersReport::Empty(EmptyPeer { callers, .. }) => {
                         let state =
                             PeerState::Empty { is_listening: false, is_dialled: callers.is_some() };
                         founding.peers.push(Peer { id: Some(id), state });

@@ -30,7 +30,7 @@ enum Question {
 
 /// The work and the questions of a dry run.
 #[derive(Debug)]
-pub(super) struct Progress {
+pub(super) struct DryRunProgress {
     settle_time: Duration,
     last_progress: Instant,
     /// The number of reads, tasks and port checks in flight.
@@ -42,7 +42,7 @@ pub(super) struct Progress {
     awaited: BTreeMap<CallId, (Question, Instant)>,
 }
 
-impl Progress {
+impl DryRunProgress {
     /// `slack` is [`Config::peer_slack`](crate::Config::peer_slack).
     pub(super) fn new(now: Instant, slack: Duration) -> Self {
         let (asked, timed_out, awaited) = Default::default();

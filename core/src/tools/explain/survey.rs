@@ -28,7 +28,7 @@ enum SurveyQuery {
 }
 
 #[derive(Debug)]
-pub(super) struct Survey {
+pub(super) struct DryRunSurvey {
     /// The URL of each peer, by the index of its report.
     poll: PeerPoll<usize, String, SurveyQuery>,
     deadline: Instant,
@@ -42,7 +42,7 @@ pub(super) struct Survey {
     pub(super) silent: Vec<String>,
 }
 
-impl Survey {
+impl DryRunSurvey {
     /// Sends the requests, and returns an empty report for each peer.
     pub(super) fn begin<'a>(
         members: impl Iterator<Item = &'a Member>,
@@ -114,12 +114,12 @@ impl Survey {
         peer: &mut PeerReport,
         response: &CallResponse,
     ) -> Result<(), String> {
-        let (cluster, members) = match report::PeerReport::parse(response) {
-            report::PeerReport::Empty(empty) => {
+        let (cluster, members) = match report::MembersReport::parse(response) {
+            report::MembersReport::Empty(empty) => {
                 (peer.is_forming, peer.is_quorate) = (true, true);
                 (empty.cluster, empty.founders)
             }
-            report::PeerReport::Running(info) => {
+            report::MembersReport::Running(info) => {
                 peer.is_quorate = info.runs_quorate;
                 match self.local.filter(|local| local.cluster == info.cluster) {
                     Some(local) if info.member(local.member).is_some() => self.listed_by += 1,

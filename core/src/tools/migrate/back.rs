@@ -12,7 +12,7 @@ use serde_json::json;
 
 use super::checks::health;
 use super::observation::{Observation, ObservedMember};
-use super::plan::{KUBEADM_MANIFEST, Route};
+use super::plan::{KUBEADM_MANIFEST, MigrationRoute};
 use super::settings::EtcdSettings;
 use crate::api::migration::{NextStep, Software};
 use crate::base::command_line::{quote, words};
@@ -152,7 +152,8 @@ fn check_cluster(
     observation: &Observation,
     others: &[&ObservedMember],
 ) -> Result<(Version, u64), Refusal> {
-    if Route::of(observation, &observation.migrating_members()) == Route::Finished {
+    if MigrationRoute::of(observation, &observation.migrating_members()) == MigrationRoute::Finished
+    {
         return Err(Refusal::new("the way back to etcd is closed")
             .hint("save a snapshot with etcdctl, and restore it into a new cluster of etcd"));
     }

@@ -5,7 +5,7 @@ use alloc::string::String;
 use alloc::vec::Vec;
 
 use super::observation::{Observation, ObservedMember};
-use super::plan::Route;
+use super::plan::MigrationRoute;
 use super::settings::EtcdSettings;
 use super::sizing::Sizing;
 use crate::api::diagnosis::{Finding, Severity};
@@ -60,7 +60,7 @@ fn finding(severity: Severity, what: impl Into<String>, remedy: impl Into<String
 pub(super) fn cluster(
     observation: &Observation,
     members: &[MigratingMember],
-    route: Route,
+    route: MigrationRoute,
 ) -> Vec<Finding> {
     let mut found = Vec::new();
     found.extend(releases(observation, route));
@@ -89,7 +89,7 @@ pub(super) fn cluster(
             format!("run 'quorate member promote {id}', or 'quorate member remove {id}'"),
         ));
     }
-    if route == Route::Live {
+    if route == MigrationRoute::Live {
         found.extend(patch_releases(observation));
         if observation.members.iter().any(|member| member.has_v2_keys) {
             found.push(finding(
@@ -102,16 +102,16 @@ pub(super) fn cluster(
     found
 }
 
-fn releases(observation: &Observation, route: Route) -> Option<Finding> {
+fn releases(observation: &Observation, route: MigrationRoute) -> Option<Finding> {
     let minors = observation.members.iter().filter_map(ObservedMember::etcd_version);
     let minors = minors.map(Version::without_patch);
     match route {
-        Route::Unsupported(version) if version.minor < 5 => Some(finding(
+        MigrationRoute::Unsupported(version) if version.minor < 5 => Some(finding(
             Severity::Error,
             format!("Quorate cannot share v3 data with members of etcd {version}"),
             "upgrade all members to etcd 3.5 first, or stop them and import their data",
         )),
-        Route::Unsupported(version) => Some(finding(
+        MigrationRoute::Unsupported(version) => Some(finding(
             Severity::Error,
             format!("Quorate does not support peers with etcd {version}"),
             "stop all members and import their data",

@@ -72,7 +72,7 @@ pub struct CommandOptions {
 
 /// The kind of move that the members' versions allow.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Route {
+pub(super) enum MigrationRoute {
     /// Quorate runs beside etcd 3.5 to 3.7.
     Live,
     /// Quorate runs beside etcd 3.4, as long as there is no v3 data.
@@ -84,7 +84,7 @@ pub(super) enum Route {
     Finished,
 }
 
-impl Route {
+impl MigrationRoute {
     pub(super) fn of(observation: &Observation, members: &[MigratingMember]) -> Self {
         let versions = || observation.members.iter().filter_map(ObservedMember::etcd_version);
         let is_supported = |version: &Version| version.migration_incompatibility().is_none();
@@ -167,13 +167,17 @@ pub(super) struct Plan<'a> {
 }
 
 impl Plan<'_> {
-    pub(super) fn next_step(&self, route: Route, obstacle: Option<&Finding>) -> Option<NextStep> {
+    pub(super) fn next_step(
+        &self,
+        route: MigrationRoute,
+        obstacle: Option<&Finding>,
+    ) -> Option<NextStep> {
         let flags = words(&self.options.connection_flags);
         let given = self.settings.iter().find(|settings| settings.reporter.is_none());
         let stage = Stage::of(self.members, given.and_then(EtcdSettings::member));
         Some(match (route, obstacle, stage) {
-            (Route::Finished, ..) => return None,
-            (Route::Unsupported(_), Some(obstacle), _) => NextStep::new(
+            (MigrationRoute::Finished, ..) => return None,
+            (MigrationRoute::Unsupported(_), Some(obstacle), _) => NextStep::new(
                 format!("{}. To import, run this on each machine", obstacle.remedy),
                 "quorate import -from ETCD_DATA_DIR -data-dir NEW_DATA_DIR",
             ),
@@ -181,8 +185,8 @@ impl Plan<'_> {
                 "resolve the errors, then check again",
                 format!("quorate migrate check{flags}"),
             ),
-            (Route::V2Only, _, Stage::Remove(_)) => stage.next_step(&flags),
-            (Route::V2Only, ..) => NextStep::new(
+            (MigrationRoute::V2Only, _, Stage::Remove(_)) => stage.next_step(&flags),
+            (MigrationRoute::V2Only, ..) => NextStep::new(
                 "add a Quorate member, then remove an etcd member; etcd needs --enable-v2",
                 "quorate join -endpoints ETCD_URL -name NAME -listen-peer-urls PEER_URL \
                  -initial-advertise-peer-urls PEER_URL -listen-client-urls CLIENT_URL \

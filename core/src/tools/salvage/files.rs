@@ -19,7 +19,7 @@ use crate::state::v3::keyspace::segment::SegmentId;
 use crate::state::v3::keyspace::segment::salvage::CheckedSegment;
 use crate::storage::checkpoint::SEGMENT_DIR;
 use crate::storage::disk_state::{self, DiskState, IDENTITY, OUT_OF_SERVICE, PEERS, ROOT};
-use crate::storage::origin::{self, Origin};
+use crate::storage::origin::{self, ClusterOrigin};
 use crate::storage::snap::{self, SnapError};
 use crate::storage::wal::end_marker;
 use crate::storage::wal::salvage::{LogFile, SalvagedLog};
@@ -72,7 +72,7 @@ pub struct MemberFiles {
     pub(super) log: Vec<LogFile>,
     pub(super) image: DirImage,
     /// By the index and term of their last entry.
-    snapshots: BTreeMap<(u64, u64), SnapshotFile>,
+    snapshots: BTreeMap<(u64, u64), FoundSnapshot>,
     pub(super) segments: BTreeMap<SegmentId, CheckedSegment>,
 
     pub(super) is_out_of_service: bool,
@@ -80,7 +80,7 @@ pub struct MemberFiles {
     pub(super) damage: Vec<(String, String)>,
 }
 
-pub(super) struct SnapshotFile {
+pub(super) struct FoundSnapshot {
     pub(super) id: LogId,
     /// `None` if not even the header fits the file.
     pub(super) content: Option<(LogOwner, Snapshot)>,
@@ -106,7 +106,7 @@ impl FileKind {
                 Some(Self::Metadata(|it| Identity::try_next(Some(it), &[1; 32]).err()))
             }
             (_, PEERS) => Some(Self::Metadata(|it| peers::try_decode(it).err())),
-            (_, origin::PATH) => Some(Self::Metadata(|it| Origin::decode(it).err())),
+            (_, origin::PATH) => Some(Self::Metadata(|it| ClusterOrigin::decode(it).err())),
             (_, roster::PATH) => Some(Self::Metadata(|it| roster::FILE.try_decode(it).err())),
             (_, OUT_OF_SERVICE) => Some(Self::OutOfService),
             (ROOT, _) => file.ends_with(end_marker::EXTENSION).then_some(Self::Marker),
@@ -160,7 +160,8 @@ impl MemberFiles {
                 if !is_intact {
                     report(SnapError::Damaged.to_string());
                 }
-                self.snapshots.insert((id.index, id.term), SnapshotFile { id, content, is_intact });
+                self.snapshots
+                    .insert((id.index, id.term), FoundSnapshot { id, content, is_intact });
             }
             Some(FileKind::Segment(id)) => {
                 let segment = CheckedSegment::new(id, content);
@@ -184,7 +185,7 @@ impl MemberFiles {
     }
 
     /// Newest first.
-    pub(super) fn snapshots(&self) -> impl Iterator<Item = &SnapshotFile> {
+    pub(super) fn snapshots(&self) -> impl Iterator<Item = &FoundSnapshot> {
         self.snapshots.values().rev()
     }
 
@@ -216,7 +217,7 @@ impl MemberFiles {
     }
 }
 
-impl SnapshotFile {
+impl FoundSnapshot {
     /// Returns the snapshot, if it is intact and belongs to `owner`.
     pub(super) fn verified(&self, owner: Option<LogOwner>) -> Option<&Snapshot> {
         let (found, snapshot) = self.content.as_ref()?;

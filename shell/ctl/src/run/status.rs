@@ -11,7 +11,7 @@ use quorate_core::api::diagnosis::{ClusterStatus, STATUS_PATHS, Survey};
 use quorate_core::base::http::CallResponse;
 use quorate_core::base::time::rfc3339::Rfc3339;
 use quorate_core::internal::{
-    CallError, PeerReport, RELAY_PATH, record_peer_report, record_survey_results, take_relay_urls,
+    CallError, RelayedReport, RELAY_PATH, record_peer_report, record_survey_results, take_relay_urls,
 };
 use quorate_shell::Platform;
 use quorate_shell::join::join_all;
@@ -95,7 +95,7 @@ async fn add_peer_reports<P: Platform>(cluster: &ClusterClient<P>, survey: &mut 
     let request = Request { long_poll: true, ..Request::get(RELAY_PATH) };
     let urls = take_relay_urls(survey);
     let responses = join_all(urls.iter().map(|url| cluster.send_to(url, &request))).await;
-    for report in responses.iter().flatten().flat_map(PeerReport::parse_all) {
+    for report in responses.iter().flatten().flat_map(RelayedReport::parse_all) {
         record_peer_report(survey, &report);
     }
 }

@@ -6,7 +6,7 @@ use quorate_core::api::page::{self, SURVEY_TIMEOUT};
 use quorate_core::api::{Route, discovery_service, route, usage};
 use quorate_core::base::http::{Call, CallResponse, Method, Reply, RequestHead};
 use quorate_core::base::tls::TlsRole;
-use quorate_core::internal::{CallError, PeerReport, PeerSurvey, report_reply, reported_paths};
+use quorate_core::internal::{CallError, PeerSurvey, RelayedReport, report_reply, reported_paths};
 use tokio::sync::oneshot;
 
 use super::ClientPort;
@@ -35,7 +35,7 @@ impl<P: Platform> ClientPort<P> {
     }
 
     /// Asks all peers for their reports.
-    pub(super) async fn peer_reports(&self) -> Vec<PeerReport> {
+    pub(super) async fn peer_reports(&self) -> Vec<RelayedReport> {
         let _permit = self.peer_surveys.acquire().await;
         let Some(mut survey) = self.shared.published.with_view(PeerSurvey::new) else {
             return Vec::new();

@@ -11,7 +11,7 @@ use quorate_core::base::id::MemberId;
 use quorate_core::base::url::Url;
 use quorate_core::interface::View;
 use quorate_core::internal::{
-    CallError, PeerReport, record_peer_report, record_survey_results, take_relay_urls,
+    CallError, RelayedReport, record_peer_report, record_survey_results, take_relay_urls,
 };
 use quorate_core::state::cluster::Cluster;
 
@@ -140,7 +140,7 @@ impl StatusReading {
     /// Records the response of such a host.
     pub(crate) fn record_relay(&mut self, response: Option<&CallResponse>) {
         self.has_failed_relay |= response.is_none();
-        for report in response.into_iter().flat_map(PeerReport::parse_all) {
+        for report in response.into_iter().flat_map(RelayedReport::parse_all) {
             let is_recorded = record_peer_report(&mut self.survey, &report);
             self.relayed += u64::from(is_recorded);
             match self.host_of(&report.url).map(|host| &mut self.contacts[host]) {

@@ -14,7 +14,7 @@ use quorate_core::base::url::Url;
 use quorate_core::interface::condition::HostInfo;
 use quorate_core::interface::stats::MemberStats;
 use quorate_core::interface::{LinkEvent, Response};
-use quorate_core::internal::{Input, Output, PeerReport, PeerSurvey, report_reply};
+use quorate_core::internal::{Input, Output, RelayedReport, PeerSurvey, report_reply};
 
 use super::http::not_found;
 use super::{Event, MS, World};
@@ -64,7 +64,7 @@ impl World {
         loop {
             let urls = survey.take_urls();
             if urls.is_empty() {
-                return Some(to_response(PeerReport::reply(&survey.into_reports())));
+                return Some(to_response(RelayedReport::reply(&survey.into_reports())));
             }
             for (url, _) in urls {
                 let peer = Url::parse(&url).ok().and_then(|url| {

@@ -8,7 +8,7 @@ use alloc::boxed::Box;
 use alloc::string::String;
 
 use super::read::ViewRead;
-use super::write::{WriteKind, write};
+use super::write::{WriteResponseKind, write};
 use super::{
     Awaiting, CallContext, CallStep, Continuation, ask_node, done, header, linearizable, refuse,
     unexpected,
@@ -50,7 +50,7 @@ pub(super) fn begin(request: RpcRequest, context: CallContext<'_>) -> Result<Cal
         Some(password) => {
             Ok(CallStep::Hash(password, Continuation(Awaiting::Hashed(Box::new(proposal)))))
         }
-        None => write(proposal, Awaiting::Written(WriteKind::Header), context),
+        None => write(proposal, Awaiting::Written(WriteResponseKind::Header), context),
     }
 }
 
@@ -137,7 +137,8 @@ impl Continuation {
     pub fn hashed(self, hash: &str, context: CallContext<'_>) -> CallStep {
         let Awaiting::Hashed(mut proposal) = self.0 else { return refuse(unexpected()) };
         password::set_hash(&mut proposal, hash);
-        write(*proposal, Awaiting::Written(WriteKind::Header), context).unwrap_or_else(refuse)
+        write(*proposal, Awaiting::Written(WriteResponseKind::Header), context)
+            .unwrap_or_else(refuse)
     }
 }
 

@@ -21,7 +21,7 @@ const PROMOTION_NEEDS_TOKEN: &str = "etcdserver: during a migration from etcd, a
 
 /// The membership change that a call is waiting for.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum MemberChange {
+pub(super) enum AwaitedChange {
     Added,
     Updated,
     Removed(MemberId),
@@ -37,7 +37,7 @@ pub(super) fn add(request: &MemberAddRequest, view: &View) -> Result<CallStep, S
     } else {
         MembersRequest::Add { peer_urls }
     };
-    Ok(change_step(request, MemberChange::Added))
+    Ok(change_step(request, AwaitedChange::Added))
 }
 
 /// Promotes a learner. The view must include all acknowledged changes.
@@ -61,22 +61,22 @@ pub(super) fn promote(id: MemberId, context: CallContext<'_>) -> Result<CallStep
         }
         None => MembersRequest::Promote { id },
     };
-    Ok(change_step(request, MemberChange::Promoted(id)))
+    Ok(change_step(request, AwaitedChange::Promoted(id)))
 }
 
 pub(super) fn update(request: &MemberUpdateRequest, view: &View) -> Result<CallStep, Status> {
     let id = MemberId(request.id);
     let peer_urls = urls(&request.peer_ur_ls, view)?;
     check_update(id, view).map_err(|cause| Status::new(GrpcCode::FailedPrecondition, cause))?;
-    Ok(change_step(MembersRequest::Update { id, peer_urls }, MemberChange::Updated))
+    Ok(change_step(MembersRequest::Update { id, peer_urls }, AwaitedChange::Updated))
 }
 
 pub(super) fn remove(request: MemberRemoveRequest) -> CallStep {
     let id = MemberId(request.id);
-    change_step(MembersRequest::Remove { id }, MemberChange::Removed(id))
+    change_step(MembersRequest::Remove { id }, AwaitedChange::Removed(id))
 }
 
-const fn change_step(request: MembersRequest, change: MemberChange) -> CallStep {
+const fn change_step(request: MembersRequest, change: AwaitedChange) -> CallStep {
     CallStep::Change(request, Continuation(Awaiting::Members(change)))
 }
 
@@ -88,7 +88,7 @@ fn urls(texts: &[String], view: &View) -> Result<Vec<Url>, RpcError> {
 /// Builds the response to a membership change.
 pub(super) fn respond(
     result: Result<Option<member::Member>, MembersFailure>,
-    change: MemberChange,
+    change: AwaitedChange,
     view: &View,
 ) -> Result<CallStep, Status> {
     if result == Err(MembersFailure::NotEnoughStarted) && has_enough_started(change, view) {
@@ -96,15 +96,15 @@ pub(super) fn respond(
     }
     let MembersResponse { header, members } = members(view);
     match change {
-        MemberChange::Added => {
+        AwaitedChange::Added => {
             // Prefer the view's record: the member's role may differ from the proposed one.
             let member = result?
                 .map(|added| to_proto(view.cluster.members.get(&added.id).unwrap_or(&added)));
             return Ok(done(MemberAddResponse { header, member, members }));
         }
-        MemberChange::Updated | MemberChange::Removed(_) => drop(result?),
+        AwaitedChange::Updated | AwaitedChange::Removed(_) => drop(result?),
         // Only the outcome matters, because a concurrent promotion may have come first.
-        MemberChange::Promoted(id) => {
+        AwaitedChange::Promoted(id) => {
             if view.cluster.members.get(&id).ok_or(RpcError::MemberNotFound)?.learner {
                 return Err(RpcError::LearnerNotReady.into());
             }
@@ -114,9 +114,9 @@ pub(super) fn respond(
 }
 
 /// etcd has one error for voters that have never started, and another for those that are down.
-fn has_enough_started(change: MemberChange, view: &View) -> bool {
+fn has_enough_started(change: AwaitedChange, view: &View) -> bool {
     let (kind, node) = match change {
-        MemberChange::Removed(id) => (ConfChangeKind::RemoveNode, id),
+        AwaitedChange::Removed(id) => (ConfChangeKind::RemoveNode, id),
         _ => (ConfChangeKind::AddNode, MemberId(0)),
     };
     view.cluster.keeps_quorum(&ConfChange { id: 0, kind, node, context: bytes::Bytes::new() })

@@ -12,8 +12,8 @@ use alloc::format;
 use bytes::Bytes;
 
 use super::{
-    Awaiting, CallContext, CallStep, Continuation, WriteKind, contenders, done, header, lease,
-    unexpected, write,
+    Awaiting, CallContext, CallStep, Continuation, WriteResponseKind, contenders, done, header,
+    lease, unexpected, write,
 };
 use crate::api::v3::{RpcResponse, Status, check};
 use crate::interface::View;
@@ -254,7 +254,7 @@ impl Contender {
 /// Releases a lock.
 pub(super) fn unlock(request: UnlockRequest, context: CallContext<'_>) -> Result<CallStep, Status> {
     let request = DeleteRangeRequest { key: request.key, ..DeleteRangeRequest::default() };
-    write(Proposal::DeleteRange(request), Awaiting::Written(WriteKind::Header), context)
+    write(Proposal::DeleteRange(request), Awaiting::Written(WriteResponseKind::Header), context)
 }
 
 /// Changes the value that an election's leader publishes.
@@ -266,14 +266,14 @@ pub(super) fn proclaim(
     let put = PutRequest { key, value: request.value, lease, ..PutRequest::default() };
     let txn = if_created(&put.key.clone(), rev, Operation::Put(put), None);
     plant!(ProclaimAfterResigning, let txn = TxnRequest { compare: Vec::new(), ..txn });
-    write(Proposal::Txn(txn), Awaiting::Written(WriteKind::HeaderIfLeader), context)
+    write(Proposal::Txn(txn), Awaiting::Written(WriteResponseKind::HeaderIfLeader), context)
 }
 
 /// Gives up leadership. It is not an error if the client is no longer the leader.
 pub(super) fn resign(request: ResignRequest, context: CallContext<'_>) -> Result<CallStep, Status> {
     let LeaderKey { key, rev, .. } = leader_key(request.leader)?;
     let txn = if_created(&key, rev, delete(&key), None);
-    write(Proposal::Txn(txn), Awaiting::Written(WriteKind::Header), context)
+    write(Proposal::Txn(txn), Awaiting::Written(WriteResponseKind::Header), context)
 }
 
 fn leader_key(leader: Option<LeaderKey>) -> Result<LeaderKey, Status> {

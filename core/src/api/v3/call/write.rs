@@ -21,7 +21,7 @@ const HEADER_BYTES: usize = 13;
 
 /// The kind of response that a write gets.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum WriteKind {
+pub(super) enum WriteResponseKind {
     /// The response that applying the write has produced.
     Outcome,
     Compaction,
@@ -71,7 +71,7 @@ fn propose(
     // Auth may be on by the time that the entry is applied. An entry without a user then fails.
     let has_auth = context.view.users.enabled() || !caller.username.is_empty();
     if context.caller.pulls
-        && matches!(awaiting, Awaiting::Written(WriteKind::Outcome) | Awaiting::Deleted(_))
+        && matches!(awaiting, Awaiting::Written(WriteResponseKind::Outcome) | Awaiting::Deleted(_))
         && let Some(reads) = WriteReads::take(&mut proposal, has_auth)
     {
         awaiting = Awaiting::WrittenWithoutReads(Box::new(reads));
@@ -87,7 +87,7 @@ fn propose(
     Ok(ask_node(NodeRequest::Write(write), awaiting))
 }
 
-impl WriteKind {
+impl WriteResponseKind {
     pub(super) fn response(
         self,
         outcome: WriteOutcome,

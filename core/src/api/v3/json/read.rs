@@ -54,7 +54,7 @@ impl<'de> DeserializeSeed<'de> for Slot<'_> {
             Self::U64(to) => *to = number(from, &[])?,
             Self::U32(to) => *to = number(from, &[])?,
             Self::Enum(to, names) => *to = number(from, names)?,
-            Self::Object(object) => from.deserialize_map(ObjectVisitor(object))?,
+            Self::Object(object) => from.deserialize_map(MessageVisitor(object))?,
             Self::List(list, names) => from.deserialize_seq(ListVisitor(list, names))?,
         }
         Ok(())
@@ -100,9 +100,9 @@ impl<'de> Visitor<'de> for Nullable<'_> {
     }
 }
 
-struct ObjectVisitor<'a>(&'a mut dyn Object);
+struct MessageVisitor<'a>(&'a mut dyn Object);
 
-impl<'de> Visitor<'de> for ObjectVisitor<'_> {
+impl<'de> Visitor<'de> for MessageVisitor<'_> {
     type Value = ();
 
     fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {

@@ -33,7 +33,7 @@ pub(super) struct Encoder {
     text: Vec<u8>,
     /// How much of `text` was pulled.
     pulled: usize,
-    gaps: VecDeque<Gap>,
+    gaps: VecDeque<LongField>,
     /// The unpulled length of the gaps, as they are encoded.
     gap_bytes: usize,
     /// The memory of the keys in `gaps`.
@@ -51,7 +51,7 @@ struct JsonObject {
 }
 
 /// A long key or value.
-struct Gap {
+struct LongField {
     /// Its offset in the text.
     at: usize,
     len: usize,
@@ -77,7 +77,7 @@ impl Encoder {
     }
 
     pub(super) fn memory_bytes(&self) -> usize {
-        self.text.capacity() + self.gaps.capacity() * size_of::<Gap>() + self.key_bytes
+        self.text.capacity() + self.gaps.capacity() * size_of::<LongField>() + self.key_bytes
     }
 
     pub(super) fn write_raw(&mut self, bytes: &[u8]) {
@@ -167,7 +167,7 @@ impl Encoder {
         if bytes.len() >= SHARED_LEN {
             self.gap_bytes += if self.is_json { bytes.len().div_ceil(3) * 4 } else { bytes.len() };
             self.key_bytes += kv.key.len().min(SHARED_LEN);
-            self.gaps.push_back(Gap {
+            self.gaps.push_back(LongField {
                 at: self.text.len(),
                 len: bytes.len(),
                 pulled: 0,

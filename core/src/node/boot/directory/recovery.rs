@@ -23,7 +23,7 @@ use alloc::vec::Vec;
 use core::mem;
 
 use super::restore::{LoadResult, LoadedMember, MemberLoader, RebuiltSegments};
-use super::stored_member::{Divergence, StoredMember};
+use super::stored_member::{StateDivergence, StoredMember};
 use crate::base::disk::{DiskErrorKind, OpResult};
 use crate::base::failure::{Failure, Text};
 use crate::base::http::CallResponse;
@@ -40,7 +40,9 @@ use crate::state::cluster::json;
 use crate::storage::checkpoint::{self, Completion};
 use crate::storage::disk_state::{DIVERGED, WAL};
 use crate::storage::roster::Roster;
-use decision::{DeadEnd, Evidence, Log, Peers, RecoveryDecision, RecoveryFacts, State};
+use decision::{
+    DeadEnd, Evidence, LogCondition, Peers, RecoveryDecision, RecoveryFacts, SnapshotCondition,
+};
 use inventory::Inventory;
 use peers::PeerRepair;
 use reset::LogReset;
@@ -171,14 +173,14 @@ impl Recovery {
 
     /// Whether the member waits for a reset because of its divergence, and not because a load has failed.
     fn has_diverged(&self) -> bool {
-        self.stored.divergence == Divergence::First && self.usable_roster().is_some()
+        self.stored.divergence == StateDivergence::First && self.usable_roster().is_some()
     }
 
     fn load(&mut self, fx: &mut Effects<'_>) {
         let mut loader = MemberLoader::begin(&self.config, fx.ops);
         loader.rebuilt = self.rebuilt.clone();
         if self.has_diverged() {
-            self.stored.divergence = Divergence::Lasting;
+            self.stored.divergence = StateDivergence::Lasting;
         }
         self.step = RecoveryStep::Loading(Box::new(loader));
     }
@@ -285,7 +287,7 @@ impl Recovery {
         inventory.damaged.retain(|id| !self.rebuilt.segments.contains_key(id));
         let roster = self.usable_roster();
         let poll = roster.map(|it| QuorumPoll::new(it.owner, it.nonce, &it.members(), now));
-        let may_serve = poll.is_some() && self.stored.divergence == Divergence::None;
+        let may_serve = poll.is_some() && self.stored.divergence == StateDivergence::None;
         let copies = mem::take(&mut inventory.entries);
         let last = inventory.log.as_ref().map(|log| log.last).unwrap_or_default();
         let offer =
@@ -312,7 +314,8 @@ impl Recovery {
         let facts = self.facts(now, &repair);
         // Each of these counts for one decision.
         let (evidence, members) = mem::replace(&mut repair.evidence, (Evidence::None, Vec::new()));
-        self.may_load &= !matches!(facts.state, State::Untried | State::Tried);
+        self.may_load &=
+            !matches!(facts.state, SnapshotCondition::Untried | SnapshotCondition::Tried);
 
         match decision::decide(facts) {
             RecoveryDecision::Load => self.load(fx),
@@ -363,22 +366,22 @@ impl Recovery {
         let Inventory { log, damaged, .. } = &repair.inventory;
         let is_log_damaged = log.as_ref().is_some_and(|log| !log.damaged.is_empty());
         let state = match damaged.is_empty() {
-            _ if self.has_diverged() => State::Diverged,
-            false if repair.has_fetches_left() => State::Fetching,
-            false => State::Incomplete,
+            _ if self.has_diverged() => SnapshotCondition::Diverged,
+            false if repair.has_fetches_left() => SnapshotCondition::Fetching,
+            false => SnapshotCondition::Incomplete,
             // The state of a peer gets only one attempt, so a damaged log is rewritten first.
-            true if is_log_damaged && self.rebuilt.adopted.is_some() => State::Tried,
-            true if self.may_load => State::Untried,
-            true => State::Tried,
+            true if is_log_damaged && self.rebuilt.adopted.is_some() => SnapshotCondition::Tried,
+            true if self.may_load => SnapshotCondition::Untried,
+            true => SnapshotCondition::Tried,
         };
         // Without any snapshot, the loader may have skipped intact files that it needs.
         let may_help =
             self.rewrite == RewriteAttempt::None && (is_log_damaged || repair.base.index == 0);
         let log = match log {
-            None => Log::Gone,
-            Some(_) if !may_help || repair.missing_entry().is_some() => Log::Unrepairable,
-            Some(log) if log.has_lost_end => Log::EndLost,
-            Some(_) => Log::Complete,
+            None => LogCondition::Gone,
+            Some(_) if !may_help || repair.missing_entry().is_some() => LogCondition::Unrepairable,
+            Some(log) if log.has_lost_end => LogCondition::EndLost,
+            Some(_) => LogCondition::Complete,
         };
         let peers =
             self.roster().zip(repair.poll.as_ref()).map_or(Peers::None, |(roster, poll)| {
@@ -448,7 +451,7 @@ impl Recovery {
             cause: self.config.layout().render(&self.cause.message),
         });
         let (identity, keeps_evidence) =
-            ((*identity, *is_marked_migrating), *divergence == Divergence::First);
+            ((*identity, *is_marked_migrating), *divergence == StateDivergence::First);
         let mut reset =
             LogReset::begin(inventory, roster.clone(), identity, keeps_evidence, fx.ops);
         reset.rewrite = rewrite;

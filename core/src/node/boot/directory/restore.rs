@@ -29,7 +29,7 @@ use crate::storage::checkpoint::{
 };
 use crate::storage::disk_state::{JOIN_MEMBERS, ROOT};
 use crate::storage::join_members;
-use crate::storage::origin::Origin;
+use crate::storage::origin::ClusterOrigin;
 use crate::storage::snap::{self, SnapshotCandidate, SnapshotDir};
 use crate::storage::wal::{self, RecoveredWal, Wal, WalReader};
 
@@ -132,7 +132,7 @@ impl LoadedMember {
         BootOutcome {
             owner: self.owner,
             identity,
-            origin: Origin::default(),
+            origin: ClusterOrigin::default(),
             is_marked_migrating: false,
             is_first_start: false,
             wal: self.wal,

@@ -20,12 +20,12 @@ pub(crate) struct StoredMember {
     pub(crate) roster: Option<Roster>,
     /// The owner of the files in a dry run, which has no roster so that no peer is asked.
     pub(crate) known_owner: Option<LogOwner>,
-    pub(crate) divergence: Divergence,
+    pub(crate) divergence: StateDivergence,
 }
 
 /// Whether the member's state differs from the majority's.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Divergence {
+pub(crate) enum StateDivergence {
     None,
     /// For the first time, so a reset may repair it.
     First,
@@ -43,7 +43,7 @@ impl StoredMember {
             is_forced: false,
             roster: None,
             known_owner: None,
-            divergence: Divergence::None,
+            divergence: StateDivergence::None,
         }
     }
 
@@ -70,7 +70,7 @@ impl StoredMember {
 
     /// Whether an ordinary start would begin or continue a repair.
     pub(crate) fn needs_peers(&self) -> bool {
-        self.roster_after_reset().is_some() || self.divergence == Divergence::First
+        self.roster_after_reset().is_some() || self.divergence == StateDivergence::First
     }
 }
 
@@ -100,11 +100,11 @@ impl StoredMemberReader {
     }
 }
 
-fn divergence(config: &Config, root: &[DirEntry]) -> Divergence {
+fn divergence(config: &Config, root: &[DirEntry]) -> StateDivergence {
     let is_checked = RuntimeFlags::of(config).corruption_checks.is_enabled();
     match (find_file(root, OUT_OF_SERVICE).filter(|_| is_checked), find_file(root, DIVERGED)) {
-        (None, _) => Divergence::None,
-        (Some(_), None) => Divergence::First,
-        (Some(_), Some(_)) => Divergence::Lasting,
+        (None, _) => StateDivergence::None,
+        (Some(_), None) => StateDivergence::First,
+        (Some(_), Some(_)) => StateDivergence::Lasting,
     }
 }

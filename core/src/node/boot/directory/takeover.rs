@@ -51,12 +51,12 @@ const GUARD_TEXT: &str = "Quorate has taken over this member of etcd (-migrate-f
 /// A takeover in progress, in a locked data directory.
 #[derive(Debug)]
 pub(crate) struct Takeover {
-    step: Step,
+    step: TakeoverStep,
     plan: Box<TakeoverPlan>,
 }
 
 #[derive(Debug)]
-enum Step {
+enum TakeoverStep {
     WritingGuard(AtomicWrite),
     CreatingInterimGuard(Ticket),
     RenamingMember(Ticket),
@@ -76,10 +76,10 @@ impl Takeover {
                 fx.ops.push(Op::Remove { path: INTERIM_GUARD.into() });
             }
             fx.ops.push(Op::MakeDir { path: INTERIM_GUARD.into() });
-            Step::CreatingInterimGuard(sync_dir("", fx.ops))
+            TakeoverStep::CreatingInterimGuard(sync_dir("", fx.ops))
         } else if plan.is_migration {
             let text = Bytes::from_static(GUARD_TEXT.as_bytes());
-            Step::WritingGuard(AtomicWrite::begin(GUARD, text, fx.ops))
+            TakeoverStep::WritingGuard(AtomicWrite::begin(GUARD, text, fx.ops))
         } else {
             plan.rename_member(fx.ops)
         };
@@ -101,39 +101,39 @@ impl Takeover {
         let is_legacy = config.layout() == DirLayout::Legacy;
         let output = match (&step, &done.result) {
             // The writer tolerates some errors.
-            (Step::Writing(_), _) => &OpOutput::Nothing,
+            (TakeoverStep::Writing(_), _) => &OpOutput::Nothing,
             (_, result) => result.as_ref().map_err(|error| refusals::disk(dir, error))?,
         };
         let step = match (step, output) {
-            (Step::WritingGuard(mut file), _) => match file.done(done.ticket, ops) {
+            (TakeoverStep::WritingGuard(mut file), _) => match file.done(done.ticket, ops) {
                 true => plan.rename_member(ops),
-                false => Step::WritingGuard(file),
+                false => TakeoverStep::WritingGuard(file),
             },
-            (Step::CreatingInterimGuard(ticket), _) if ticket == done.ticket => {
+            (TakeoverStep::CreatingInterimGuard(ticket), _) if ticket == done.ticket => {
                 plan.rename_member(ops)
             }
             // The lock has moved with etcd's files.
-            (Step::RenamingMember(ticket), _) if ticket == done.ticket && !is_legacy => {
+            (TakeoverStep::RenamingMember(ticket), _) if ticket == done.ticket && !is_legacy => {
                 let ticket = ops.ticket();
                 ops.push(Op::Lock { ticket });
-                Step::Locking(ticket)
+                TakeoverStep::Locking(ticket)
             }
-            (Step::Locking(ticket), _) if ticket == done.ticket => {
-                Step::ListingWal(list_dir(WAL, ops).0)
+            (TakeoverStep::Locking(ticket), _) if ticket == done.ticket => {
+                TakeoverStep::ListingWal(list_dir(WAL, ops).0)
             }
-            (Step::RenamingMember(ticket), _) if ticket == done.ticket => {
+            (TakeoverStep::RenamingMember(ticket), _) if ticket == done.ticket => {
                 // Otherwise Quorate's log needs that name, and the guard keeps its first.
                 if plan.is_migration && !config.has_wal_dir_below(MEMBER) {
                     ops.push(Op::Rename { from: GUARD.into(), to: MEMBER.into() });
                     sync_dir("", ops);
                 }
-                Step::ListingWal(list_dir(WAL, ops).0)
+                TakeoverStep::ListingWal(list_dir(WAL, ops).0)
             }
-            (Step::ListingWal(ticket), OpOutput::Entries(wal)) if ticket == done.ticket => {
-                Step::Writing(Box::new(plan.write(config, wal, ops)))
+            (TakeoverStep::ListingWal(ticket), OpOutput::Entries(wal)) if ticket == done.ticket => {
+                TakeoverStep::Writing(Box::new(plan.write(config, wal, ops)))
             }
-            (Step::Writing(mut writer), _) => match writer.handle(done, ops) {
-                Ok(false) => Step::Writing(writer),
+            (TakeoverStep::Writing(mut writer), _) => match writer.handle(done, ops) {
+                Ok(false) => TakeoverStep::Writing(writer),
                 Ok(true) => {
                     if !is_legacy {
                         ops.push(Op::Remove { path: INTERIM_GUARD.into() });
@@ -141,11 +141,11 @@ impl Takeover {
                     }
                     let to = plan.source.imported_name.as_str().into();
                     ops.push(Op::Rename { from: IMPORTING.into(), to });
-                    Step::Finishing(sync_dir("", ops))
+                    TakeoverStep::Finishing(sync_dir("", ops))
                 }
                 Err(cause) => return Err(refusals::interrupted_takeover(dir, cause)),
             },
-            (Step::Finishing(ticket), _) if ticket == done.ticket => return Ok(None),
+            (TakeoverStep::Finishing(ticket), _) if ticket == done.ticket => return Ok(None),
             (step, _) => step,
         };
         Ok(Some(Self { step, plan }))
@@ -165,11 +165,11 @@ impl TakeoverPlan {
         }
     }
 
-    fn rename_member(&self, ops: &mut DiskOps) -> Step {
+    fn rename_member(&self, ops: &mut DiskOps) -> TakeoverStep {
         if self.source.dir != IMPORTING {
             ops.push(Op::Rename { from: self.source.dir.into(), to: IMPORTING.into() });
         }
-        Step::RenamingMember(sync_dir("", ops))
+        TakeoverStep::RenamingMember(sync_dir("", ops))
     }
 
     /// Clears the directory of Quorate's log, which `wal` lists, and starts writing.

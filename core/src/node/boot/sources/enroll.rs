@@ -39,7 +39,7 @@ use crate::base::url::Url;
 use crate::internal::Effects;
 use crate::state::cluster::list::InitialCluster;
 use crate::state::cluster::version::{FIRST_UNSUPPORTED, Version};
-use api::{ApiError, ListedMember, MembersApi, Rejection};
+use api::{ApiError, EnrollRejection, ListedMember, MembersApi};
 
 const ETCD_3_5: Version = Version::new(3, 5, 0);
 const ETCD_3_6: Version = Version::new(3, 6, 0);
@@ -211,7 +211,7 @@ impl Enrollment {
                 Err(cause) => self.try_next_endpoint(&cause, fx)?,
             },
             EnrollStep::Removing(old) => match self.api.body(result, 204) {
-                Ok(_) | Err(ApiError::Rejected(Rejection::NotFound, _)) => {
+                Ok(_) | Err(ApiError::Rejected(EnrollRejection::NotFound, _)) => {
                     self.attempts = 0;
                     self.list_members(fx);
                 }
@@ -283,9 +283,10 @@ impl Enrollment {
         fx: &mut Effects<'_>,
     ) -> Result<(), Failure> {
         match (failure, &self.api) {
-            (ApiError::Rejected(kind @ Rejection::Unauthorized, cause), MembersApi::V3(_)) => {
-                Err(self.request_refusal(action, kind, &cause))
-            }
+            (
+                ApiError::Rejected(kind @ EnrollRejection::Unauthorized, cause),
+                MembersApi::V3(_),
+            ) => Err(self.request_refusal(action, kind, &cause)),
             (ApiError::Rejected(_, cause), _) => {
                 self.try_next_endpoint(&format!("unexpected response: {cause}"), fx)
             }
@@ -506,14 +507,14 @@ impl Enrollment {
             .with_kind(FailureKind::AlreadyBootstrapped)
     }
 
-    fn request_refusal(&self, action: &str, rejection: Rejection, cause: &str) -> Failure {
+    fn request_refusal(&self, action: &str, rejection: EnrollRejection, cause: &str) -> Failure {
         let refusal = Refusal::new(format!(
             "{} refused to {action}: {cause}",
             self.endpoint.without_userinfo()
         ))
         .with_kind(FailureKind::Enrollment);
         match rejection {
-            Rejection::Unauthorized => refusal
+            EnrollRejection::Unauthorized => refusal
                 .hint(
                     "only root may change the member list: put its name and password into each URL \
                      of -endpoints, before the host, or into -user",
@@ -522,11 +523,11 @@ impl Enrollment {
                     "with client certificates, set root's certificate in -client-cert-file and \
                      -client-key-file",
                 ),
-            Rejection::UrlTaken => refusal.hint(format!(
+            EnrollRejection::UrlTaken => refusal.hint(format!(
                 "another member already has one of {}; the member list shows which one",
                 self.urls.iter().map(ToString::to_string).collect::<Vec<_>>().join(", ")
             )),
-            Rejection::NotFound | Rejection::Other => match &self.replacement {
+            EnrollRejection::NotFound | EnrollRejection::Other => match &self.replacement {
                 Replacement::Removed(id) => refusal.hint(format!(
                     "member {id} is removed; fix the cause and start this member without -replace"
                 )),

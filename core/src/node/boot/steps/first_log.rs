@@ -16,14 +16,14 @@ use crate::raft::{Entry, HardState, Log};
 use crate::state::cluster::identity::Identity;
 use crate::state::cluster::version::Version;
 use crate::storage::checkpoint::SegmentFiles;
-use crate::storage::origin::{Origin, OriginKind};
+use crate::storage::origin::{ClusterOrigin, OriginKind};
 use crate::storage::snap::SnapshotDir;
 use crate::storage::wal::{self, Wal};
 
 /// The initial log of a member, while it is being made durable.
 #[derive(Debug)]
 pub(crate) struct InitialWal {
-    origin: Origin,
+    origin: ClusterOrigin,
     origin_file: AtomicWrite,
     /// The log and its first write, once the origin is durable.
     wal: Option<(Wal, Ticket)>,
@@ -74,7 +74,7 @@ impl InitialWal {
         kind: OriginKind,
         ops: &mut DiskOps,
     ) -> Self {
-        let origin = Origin { kind, first_flags: Some(member_flags(config)) };
+        let origin = ClusterOrigin { kind, first_flags: Some(member_flags(config)) };
         Self {
             origin_file: origin.write(ops),
             origin,

@@ -30,14 +30,14 @@ use crate::storage::wal;
 #[derive(Debug)]
 pub(crate) struct ForceNewCluster {
     pub(crate) loaded: LoadedMember,
-    pub(crate) rewrite: LogRewrite,
+    pub(crate) rewrite: ForcedLogRewrite,
     /// The nonce of the cluster, and all members that it may have.
     pub(crate) nonce: Option<Nonce>,
     pub(crate) peers: Vec<Member>,
 }
 
 #[derive(Debug)]
-pub(crate) struct LogRewrite {
+pub(crate) struct ForcedLogRewrite {
     /// The new entries, from the first one that differs.
     tail: Vec<Entry>,
     pub(crate) removed: Vec<MemberId>,
@@ -49,7 +49,7 @@ pub(crate) struct LogRewrite {
     next: LogId,
 }
 
-impl LogRewrite {
+impl ForcedLogRewrite {
     fn push(&mut self, change: &ConfChange) {
         let LogId { term, index } = self.next;
         self.tail.push(Entry { term, index, kind: EntryKind::ConfChange, data: change.encode() });
@@ -108,7 +108,7 @@ impl ForceNewCluster {
     }
 
     pub(crate) fn write_log(&mut self, ops: &mut DiskOps) -> Ticket {
-        let Self { loaded, rewrite: LogRewrite { tail, removed, .. }, .. } = self;
+        let Self { loaded, rewrite: ForcedLogRewrite { tail, removed, .. }, .. } = self;
         let base = loaded.log.base();
         let first = tail.first().map(|entry| entry.index);
         let retained = (base.index + 1..=loaded.log.last().index)
@@ -163,7 +163,7 @@ fn rewrite_log(
     image: Option<&StoreImage>,
     hard: HardState,
     log: &Log,
-) -> Result<LogRewrite, Cluster> {
+) -> Result<ForcedLogRewrite, Cluster> {
     let mut store = image.map_or_else(Store::new, |image| Store::from_image(image.clone()));
     let mut cluster = Cluster::from_image(store.as_image());
     let mut tail: Vec<Entry> = Vec::new();
@@ -187,7 +187,8 @@ fn rewrite_log(
         cluster.members.keys().copied().filter(|id| *id != local).collect();
     let promotion = member.learner.then(|| promotion(member));
     let next = LogId { term: hard.term.max(log.last().term).max(1), index: log.last().index + 1 };
-    let mut rewrite = LogRewrite { tail, removed: Vec::new(), cluster, committed_nonce, next };
+    let mut rewrite =
+        ForcedLogRewrite { tail, removed: Vec::new(), cluster, committed_nonce, next };
     if let Some(promotion) = promotion {
         rewrite.push(&promotion);
     }

@@ -9,7 +9,7 @@ use alloc::vec::Vec;
 use core::slice;
 
 use super::listing::{JoinInfo, listed_in};
-use super::observations::{MAX_CALLERS, Observations, Query, Target};
+use super::observations::{MAX_CALLERS, Observations, BootQuery, Target};
 use crate::base::id::{CallId, ClusterId, MemberId};
 use crate::base::time::{Duration, Instant};
 use crate::base::url::Url;
@@ -21,7 +21,7 @@ use crate::node::boot::decision::facts::{
 };
 use crate::peer::join::{JoinRequest, process_id};
 use crate::peer::members::report::{
-    ClusterInfo, ClusterKey, ClusterMatch, ConfirmedBy, PeerReport,
+    ClusterInfo, ClusterKey, ClusterMatch, ConfirmedBy, MembersReport,
 };
 
 /// How long a founder that has never started tries to do so under its first ID.
@@ -43,7 +43,7 @@ pub(crate) struct Applicant {
     /// Whether some SRV records are still being resolved.
     pub(crate) is_list_partial: bool,
     pub(super) contacts: BTreeMap<Url, Contact>,
-    pub(super) admission: Admission,
+    pub(super) admission: ApplicationStage,
     /// See [`Config::peer_slack`].
     slack: Duration,
     started: Instant,
@@ -73,7 +73,7 @@ pub(super) enum Reason {
 
 /// The progress of the [`Application`].
 #[derive(Debug)]
-pub(super) enum Admission {
+pub(super) enum ApplicationStage {
     None,
     Pending(CallId, ClusterKey),
     Failed,
@@ -91,7 +91,7 @@ impl Applicant {
             founders: Vec::new(),
             is_list_partial: false,
             contacts: BTreeMap::new(),
-            admission: Admission::None,
+            admission: ApplicationStage::None,
             slack: config.peer_slack(),
             started: now,
             last_report: now,
@@ -145,18 +145,18 @@ impl Applicant {
     }
 
     pub(super) fn targets(&self) -> Vec<Target> {
-        self.contacts.keys().map(|url| (Query::Place, url.clone())).collect()
+        self.contacts.keys().map(|url| (BootQuery::Place, url.clone())).collect()
     }
 
-    pub(super) fn remember(&mut self, now: Instant, url: &Url, report: &PeerReport) {
+    pub(super) fn remember(&mut self, now: Instant, url: &Url, report: &MembersReport) {
         self.last_report = now;
         let has_founder = report.running().is_some_and(|info| {
             self.has_other_founder(info) || info.member_at(&self.request.urls).is_some()
         });
         let Some(Contact { reason, has_data }) = self.contacts.get_mut(url) else { return };
         let sign = match report {
-            PeerReport::Silent(_) => DataSign::Silence,
-            PeerReport::Denied { has_other_token: true, .. } => DataSign::OtherToken,
+            MembersReport::Silent(_) => DataSign::Silence,
+            MembersReport::Denied { has_other_token: true, .. } => DataSign::OtherToken,
             _ if report.shows_data() => DataSign::Data,
             _ => DataSign::NoData,
         };
@@ -171,8 +171,8 @@ impl Applicant {
     }
 
     /// Ends the application, if this is its response.
-    pub(super) fn finish_application(&mut self, call: CallId, report: &PeerReport) {
-        let Admission::Pending(pending, cluster) = self.admission else { return };
+    pub(super) fn finish_application(&mut self, call: CallId, report: &MembersReport) {
+        let ApplicationStage::Pending(pending, cluster) = self.admission else { return };
         if pending != call {
             return;
         }
@@ -181,7 +181,7 @@ impl Applicant {
         plant!(JoinAfterRefusal, let granted = report.running());
         let joined =
             granted.and_then(|it| Some(JoinInfo::new(it, it.member_at(&self.request.urls)?.id)));
-        self.admission = joined.map_or(Admission::Failed, Admission::Granted);
+        self.admission = joined.map_or(ApplicationStage::Failed, ApplicationStage::Granted);
     }
 
     /// Whether the caller at `urls` has said that it has another token.
@@ -227,11 +227,11 @@ impl Applicant {
         seen: &Observations,
         founding: Option<&Founding>,
     ) -> Search {
-        let own = seen.rows(Query::Place).filter(|(url, _)| self.is_own(url));
+        let own = seen.rows(BootQuery::Place).filter(|(url, _)| self.is_own(url));
         let own = own.map(|(_, report)| match report {
             None => OwnUrl::Unheard,
-            Some(PeerReport::Silent(_)) => OwnUrl::Silent,
-            Some(PeerReport::Own) => OwnUrl::ThisProcess,
+            Some(MembersReport::Silent(_)) => OwnUrl::Silent,
+            Some(MembersReport::Own) => OwnUrl::ThisProcess,
             Some(_) => OwnUrl::OtherProcess,
         });
         let late_start_until = self.first_consent.unwrap_or(now) + LATE_START_TIMEOUT + self.slack;
@@ -239,10 +239,10 @@ impl Applicant {
             offers: self.offers(seen).map(|(url, info)| self.offer(now, seen, url, info)).collect(),
             own_url: own.max().unwrap_or(OwnUrl::Silent),
             application: match self.admission {
-                Admission::None => Application::None,
-                Admission::Pending(..) => Application::Pending,
-                Admission::Failed => Application::Failed,
-                Admission::Granted(_) => Application::Granted,
+                ApplicationStage::None => Application::None,
+                ApplicationStage::Pending(..) => Application::Pending,
+                ApplicationStage::Failed => Application::Failed,
+                ApplicationStage::Granted(_) => Application::Granted,
             },
             has_own_token: self.token.as_deref() != Some(DEFAULT_CLUSTER_TOKEN),
             has_seen_data: self.has_seen_data(),
@@ -250,7 +250,7 @@ impl Applicant {
             may_start_late: self.rejoin.is_none() && now < late_start_until,
             has_ended: self.token.is_none()
                 && !self.request.urls.is_empty()
-                && seen.rows(Query::Place).all(|(_, report)| report.is_some()),
+                && seen.rows(BootQuery::Place).all(|(_, report)| report.is_some()),
         }
     }
 
@@ -263,7 +263,7 @@ impl Applicant {
         &self,
         seen: &'a Observations,
     ) -> impl Iterator<Item = (&'a Url, &'a ClusterInfo)> {
-        seen.running(Query::Place).filter(|(url, _)| !self.is_own(url))
+        seen.running(BootQuery::Place).filter(|(url, _)| !self.is_own(url))
     }
 
     pub(super) fn offer(

@@ -5,7 +5,7 @@ use alloc::string::String;
 use alloc::vec::Vec;
 
 use super::listing::{JoinInfo, listed_in, listing};
-use super::observations::{Observations, Query, Target};
+use super::observations::{Observations, BootQuery, Target};
 use crate::base::id::{ClusterId, LogOwner, MemberId};
 use crate::base::member::Member;
 use crate::base::time::{Duration, Instant};
@@ -13,7 +13,7 @@ use crate::base::url::Url;
 use crate::node::boot::decision::evidence::trusted_directory;
 use crate::node::boot::decision::facts::{Caller, Founding, Peer, PeerState, Place};
 use crate::node::boot::sources::srv;
-use crate::peer::members::report::{ClusterInfo, PeerReport};
+use crate::peer::members::report::{ClusterInfo, MembersReport};
 use crate::state::cluster::identity::Incarnation;
 use crate::state::cluster::list::InitialCluster;
 
@@ -78,7 +78,7 @@ impl Founder {
 
     /// The lists of the running peers that expect this founder.
     fn lists<'a>(&'a self, seen: &'a Observations) -> impl Iterator<Item = &'a ClusterInfo> {
-        let running = seen.running(Query::Members).map(|(_, info)| info);
+        let running = seen.running(BootQuery::Members).map(|(_, info)| info);
         running.filter(|info| self.place(info).is_free())
     }
 
@@ -96,7 +96,7 @@ impl Founder {
             let dials = seen.unlisted.iter().filter_map(|id| seen.dials.get(id));
             urls.extend(dials.flat_map(|dial| &dial.urls));
         }
-        urls.into_iter().map(|url| (Query::Members, url.clone())).collect()
+        urls.into_iter().map(|url| (BootQuery::Members, url.clone())).collect()
     }
 
     pub(super) fn facts(
@@ -105,7 +105,7 @@ impl Founder {
         seen: &Observations,
         callers: Vec<Caller>,
     ) -> Founding {
-        let peers = seen.rows(Query::Members).map(|(url, report)| self.peer(seen, url, report));
+        let peers = seen.rows(BootQuery::Members).map(|(url, report)| self.peer(seen, url, report));
         Founding {
             others: self.others().map(|member| member.id).collect(),
             peers: peers.collect(),
@@ -114,17 +114,17 @@ impl Founder {
         }
     }
 
-    fn peer(&self, seen: &Observations, url: &Url, report: Option<&PeerReport>) -> Peer {
+    fn peer(&self, seen: &Observations, url: &Url, report: Option<&MembersReport>) -> Peer {
         let (responder, mut state) = match report {
             None => (None, PeerState::Unheard),
-            Some(PeerReport::Empty(peer)) if self.has_id(peer.cluster) => {
+            Some(MembersReport::Empty(peer)) if self.has_id(peer.cluster) => {
                 let (is_listening, is_dialled) = (peer.is_listening, peer.callers.is_some());
                 match peer.founders.is_empty() {
                     true => (peer.responder, PeerState::Joining),
                     false => (peer.responder, PeerState::Empty { is_listening, is_dialled }),
                 }
             }
-            Some(PeerReport::Running(info)) => {
+            Some(MembersReport::Running(info)) => {
                 let listing = listing(info, Some(self.local.id), self.place(info));
                 (info.responder, PeerState::Running(listing))
             }
@@ -185,16 +185,16 @@ impl Founder {
     /// flags but another directory does not pass for such a peer.
     pub(super) fn incarnations(&self, seen: &Observations) -> BTreeMap<MemberId, Incarnation> {
         plant!(ForgetFoundingPeers, return BTreeMap::new());
-        let incarnation = |(url, report): (&Url, Option<&PeerReport>)| {
+        let incarnation = |(url, report): (&Url, Option<&MembersReport>)| {
             let id = self.peer(seen, url, report).id?;
             let claimed = match report? {
-                PeerReport::Empty(peer) if self.has_id(peer.cluster) => peer.incarnation?,
-                PeerReport::Running(info) if self.place(info).is_free() => info.incarnation?,
+                MembersReport::Empty(peer) if self.has_id(peer.cluster) => peer.incarnation?,
+                MembersReport::Running(info) if self.place(info).is_free() => info.incarnation?,
                 _ => return None,
             };
             let known: Vec<_> = self.lists(seen).filter_map(|it| it.incarnation_of(id)).collect();
             Some((id, trusted_directory(claimed, &known)))
         };
-        seen.rows(Query::Members).filter_map(incarnation).collect()
+        seen.rows(BootQuery::Members).filter_map(incarnation).collect()
     }
 }

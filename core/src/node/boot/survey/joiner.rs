@@ -5,7 +5,7 @@ use alloc::string::{String, ToString as _};
 use alloc::vec::Vec;
 
 use super::listing::{JoinInfo, listed_in, listing};
-use super::observations::{Observations, Query, Target};
+use super::observations::{Observations, BootQuery, Target};
 use crate::base::error::Refusal;
 use crate::base::id::LogOwner;
 use crate::base::member::Member;
@@ -13,7 +13,7 @@ use crate::base::url::Url;
 use crate::internal::CallErrorKind;
 use crate::node::boot::decision::facts::{Facts, Peer, PeerState, Place};
 use crate::node::boot::{name_or_id, refusals};
-use crate::peer::members::report::{ClusterInfo, PeerReport};
+use crate::peer::members::report::{ClusterInfo, MembersReport};
 use crate::state::cluster::identity::Incarnation;
 use crate::state::cluster::list::{InitialCluster, ResolvedHosts};
 
@@ -69,11 +69,11 @@ impl Joiner {
 
     pub(super) fn targets(&self) -> Vec<Target> {
         let urls = self.peers().into_iter().flat_map(|(_, urls)| urls);
-        urls.map(|url| (Query::Confirmed, url.clone())).collect()
+        urls.map(|url| (BootQuery::Confirmed, url.clone())).collect()
     }
 
     /// The host names that must be resolved before a report can be compared with the list.
-    pub(super) fn hosts_to_resolve(&self, report: &PeerReport) -> BTreeSet<String> {
+    pub(super) fn hosts_to_resolve(&self, report: &MembersReport) -> BTreeSet<String> {
         match (&self.locator, report.running()) {
             (Locator::Listed(list), Some(info)) => list.hosts_to_compare(&info.members),
             _ => BTreeSet::new(),
@@ -105,7 +105,7 @@ impl Joiner {
         }
     }
 
-    pub(super) fn remember(&mut self, url: &Url, report: &PeerReport) {
+    pub(super) fn remember(&mut self, url: &Url, report: &MembersReport) {
         let Some(info) = report.running() else { return };
         let Ok(entry) = self.find_in(url, info) else { return };
         self.listed_as = Some(LogOwner { member: entry.id, cluster: info.cluster });
@@ -119,10 +119,10 @@ impl Joiner {
     }
 
     pub(super) fn facts(&self, seen: &Observations, may_retry: bool) -> Facts {
-        let has_timed_out = seen.rows(Query::Confirmed).any(|(_, report)| {
-            matches!(report, Some(PeerReport::Silent(error)) if error.kind == CallErrorKind::TimedOut)
+        let has_timed_out = seen.rows(BootQuery::Confirmed).any(|(_, report)| {
+            matches!(report, Some(MembersReport::Silent(error)) if error.kind == CallErrorKind::TimedOut)
         });
-        let peers = seen.rows(Query::Confirmed).map(|(url, report)| self.peer(url, report));
+        let peers = seen.rows(BootQuery::Confirmed).map(|(url, report)| self.peer(url, report));
         Facts::Join {
             peers: peers.collect(),
             was_listed: self.listed_as.is_some(),
@@ -130,16 +130,16 @@ impl Joiner {
         }
     }
 
-    fn peer(&self, url: &Url, report: Option<&PeerReport>) -> Peer {
+    fn peer(&self, url: &Url, report: Option<&MembersReport>) -> Peer {
         let unusable = Peer { id: None, state: PeerState::Unusable };
         let cluster = self.listed_as.map(|owner| owner.cluster);
         match report {
             None => Peer { id: None, state: PeerState::Unheard },
-            Some(PeerReport::Empty(peer)) if Some(peer.cluster) == cluster => {
+            Some(MembersReport::Empty(peer)) if Some(peer.cluster) == cluster => {
                 plant!(AwaitEmptyPeers, return unusable);
                 Peer { id: peer.responder, state: PeerState::Joining }
             }
-            Some(PeerReport::Running(info)) => {
+            Some(MembersReport::Running(info)) => {
                 let entry = self.find_in(url, info).ok();
                 let place =
                     entry.map_or(Place::Absent, |it| listed_in(info, it).place(self.incarnation));
@@ -160,8 +160,8 @@ impl Joiner {
     /// # Errors
     /// It does not list this member.
     pub(super) fn evidence(&self, seen: &Observations, row: usize) -> Result<JoinInfo, Refusal> {
-        let info = seen.evidence(Query::Confirmed, row);
-        let (url, _) = seen.rows(Query::Confirmed).nth(row).expect("the row has a response");
+        let info = seen.evidence(BootQuery::Confirmed, row);
+        let (url, _) = seen.rows(BootQuery::Confirmed).nth(row).expect("the row has a response");
         let joined = JoinInfo::new(info, self.find_in(url, info)?.id);
         Ok(JoinInfo { known: self.known.iter().copied().collect(), ..joined })
     }

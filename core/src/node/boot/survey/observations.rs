@@ -6,14 +6,14 @@ use alloc::vec::Vec;
 use crate::base::id::MemberId;
 use crate::base::time::{Duration, Instant};
 use crate::base::url::Url;
-use crate::peer::members::report::{ClusterInfo, PeerReport};
+use crate::peer::members::report::{ClusterInfo, MembersReport};
 
 /// Limits the memory and the calls that unknown senders can cause. One caller is enough to block forming.
 pub(super) const MAX_CALLERS: usize = 16;
 
 /// What a peer is asked.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) enum Query {
+pub(super) enum BootQuery {
     /// Its member list.
     Members,
     /// That list, confirmed by a quorum. Without a leader, the response takes long.
@@ -27,12 +27,12 @@ pub(super) enum Query {
 }
 
 /// One question to one URL.
-pub(super) type Target = (Query, Url);
+pub(super) type Target = (BootQuery, Url);
 
 #[derive(Debug, Default)]
 pub(super) struct Observations {
     /// The last report for each target that is being asked. `None` until its first call has ended.
-    pub(super) reports: BTreeMap<Target, Option<PeerReport>>,
+    pub(super) reports: BTreeMap<Target, Option<MembersReport>>,
     /// The callers that have dialled with the cluster ID of the list. Only a restart forgets them.
     pub(super) unlisted: BTreeSet<MemberId>,
     /// The last dial of each caller.
@@ -48,18 +48,21 @@ pub(super) struct Dial {
 
 impl Observations {
     /// The URLs that are asked this, each with its last report.
-    pub(super) fn rows(&self, query: Query) -> impl Iterator<Item = (&Url, Option<&PeerReport>)> {
+    pub(super) fn rows(
+        &self,
+        query: BootQuery,
+    ) -> impl Iterator<Item = (&Url, Option<&MembersReport>)> {
         let asked = self.reports.iter().filter(move |((it, _), _)| *it == query);
         asked.map(|((_, url), report)| (url, report.as_ref()))
     }
 
     /// Those of them at which a running member has responded.
-    pub(super) fn running(&self, query: Query) -> impl Iterator<Item = (&Url, &ClusterInfo)> {
+    pub(super) fn running(&self, query: BootQuery) -> impl Iterator<Item = (&Url, &ClusterInfo)> {
         self.rows(query).filter_map(|(url, report)| Some((url, report?.running()?)))
     }
 
     /// The response in the row that a decision has named.
-    pub(super) fn evidence(&self, query: Query, row: usize) -> &ClusterInfo {
+    pub(super) fn evidence(&self, query: BootQuery, row: usize) -> &ClusterInfo {
         let report = self.rows(query).nth(row).and_then(|(_, report)| report?.running());
         report.expect("a decision names a running peer")
     }

@@ -5,8 +5,8 @@ use alloc::vec::Vec;
 
 use super::founder::Founder;
 use super::joiner::{Joiner, Locator};
-use super::observations::Query;
-use super::{Role, Survey};
+use super::observations::BootQuery;
+use super::{BootSurvey, Role};
 use crate::base::error::Refusal;
 use crate::base::id::LogOwner;
 use crate::internal::CallErrorKind;
@@ -15,7 +15,7 @@ use crate::node::boot::refusals;
 use crate::peer::members::report::ClusterInfo;
 use crate::state::cluster::list::{describe_members, spelling_mismatch};
 
-impl Survey {
+impl BootSurvey {
     /// Describes a `cause` that follows from the current facts.
     pub(crate) fn describe_refusal(&self, cause: RefusalCause) -> Refusal {
         self.try_describe_refusal(cause).expect("the observations have the evidence for a refusal")
@@ -36,15 +36,15 @@ impl Survey {
                 refusals::peers_have_quorum(it.owner, &Vec::from_iter(running.cloned()), members)
             }
             (Role::Founder(it), RefusalCause::DataLost(peer)) => {
-                let info = seen.evidence(Query::Members, peer);
+                let info = seen.evidence(BootQuery::Members, peer);
                 let owner = LogOwner { member: it.find_in(info)?.0.id, cluster: info.cluster };
                 refusals::already_bootstrapped(owner, &it.local.name, dir)
             }
             (Role::Founder(it), RefusalCause::OtherCluster(peer)) => {
-                other_cluster(it, seen.evidence(Query::Members, peer))
+                other_cluster(it, seen.evidence(BootQuery::Members, peer))
             }
             (Role::Founder(it), RefusalCause::NotListed(peer)) => {
-                let info = seen.evidence(Query::Members, peer);
+                let info = seen.evidence(BootQuery::Members, peer);
                 refusals::no_longer_member(it.owner(), &info.members).hint(
                     remedy_for_own_urls(it, info).unwrap_or(
                         "member IDs are never reused: add a new member, and start it with the new \
@@ -74,7 +74,7 @@ impl Survey {
                 .hint(format!("-initial-cluster lists only {}: {list}", joiner.name))
                 .hint("list all members of the cluster to join");
         }
-        let rows = self.seen.rows(Query::Confirmed);
+        let rows = self.seen.rows(BootQuery::Confirmed);
         let causes =
             rows.filter_map(|(url, it)| Some(format!("{url}/members: {}", it?.describe())));
         let refusal = causes.fold(refusal, Refusal::hint);

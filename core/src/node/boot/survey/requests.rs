@@ -4,9 +4,9 @@ use alloc::format;
 use alloc::string::ToString as _;
 use alloc::vec::Vec;
 
-use super::applicant::{Admission, Applicant};
-use super::observations::{Query, Target};
-use super::{Role, Survey, TICK};
+use super::applicant::{Applicant, ApplicationStage};
+use super::observations::{BootQuery, Target};
+use super::{BootSurvey, Role, TICK};
 use crate::base::http::{Call, Method};
 use crate::base::id::CallId;
 use crate::base::note::Note;
@@ -20,7 +20,7 @@ use crate::peer::members::{CONFIRM_QUERY, OWN_URL_QUERY};
 /// Covers two membership changes.
 const ADMISSION_TIMEOUT: Duration = Duration::from_secs(15);
 
-impl Survey {
+impl BootSurvey {
     /// Starts the calls that are due through `send`.
     pub(crate) fn ask(&mut self, now: Instant, mut send: impl FnMut(Call) -> CallId) {
         for target in self.poll.take_due(now) {
@@ -30,17 +30,17 @@ impl Survey {
     }
 
     fn request(&self, target @ (query, url): &Target) -> Call {
-        if let (Query::Dial, Role::Forcer(forcer)) = (query, &self.role) {
+        if let (BootQuery::Dial, Role::Forcer(forcer)) = (query, &self.role) {
             return forcer.dial(url, self.timeout(target));
         }
         let url = match (query, self.applicant()) {
-            (Query::Dial, _) => unreachable!("only a forced start dials"),
-            (Query::Members, _) => format!("{url}/members"),
-            (Query::Identity, _) => format!("{url}/members?{OWN_URL_QUERY}"),
-            (Query::Place, Some(Applicant { request, token: Some(token), .. })) => {
+            (BootQuery::Dial, _) => unreachable!("only a forced start dials"),
+            (BootQuery::Members, _) => format!("{url}/members"),
+            (BootQuery::Identity, _) => format!("{url}/members?{OWN_URL_QUERY}"),
+            (BootQuery::Place, Some(Applicant { request, token: Some(token), .. })) => {
                 format!("{url}{JOIN_PATH}?{}", request.encode(token))
             }
-            (Query::Confirmed | Query::Place, _) => format!("{url}/members?{CONFIRM_QUERY}"),
+            (BootQuery::Confirmed | BootQuery::Place, _) => format!("{url}/members?{CONFIRM_QUERY}"),
         };
         plant!(
             JoinUnconfirmed if matches!(self.role, Role::Joiner(_)),
@@ -53,36 +53,36 @@ impl Survey {
     fn timeout(&self, (query, url): &Target) -> Duration {
         match (query, &self.role) {
             // These two are short, because an own URL may still lead to a machine that is gone.
-            (Query::Identity, _) => self.settings.election_timeout - self.settings.slack,
-            (Query::Place, Role::Applicant(it, _)) if it.is_own(url) => Duration::from_secs(1),
+            (BootQuery::Identity, _) => self.settings.election_timeout - self.settings.slack,
+            (BootQuery::Place, Role::Applicant(it, _)) if it.is_own(url) => Duration::from_secs(1),
             (_, Role::Forcer(_)) => TICK * self.forced_ticks_left().max(1),
             // As in etcd.
-            (Query::Confirmed, _) => Duration::from_secs(10),
-            (Query::Place, _) | (_, Role::Restarter(_)) => Duration::from_secs(5),
+            (BootQuery::Confirmed, _) => Duration::from_secs(10),
+            (BootQuery::Place, _) | (_, Role::Restarter(_)) => Duration::from_secs(5),
             // This leaves time for one lost SYN.
-            (Query::Members | Query::Dial, _) => Duration::from_secs(2),
+            (BootQuery::Members | BootQuery::Dial, _) => Duration::from_secs(2),
         }
     }
 
     /// The pause between the end of a call and the next one. `None` if its end starts no other.
-    pub(super) fn pause_after(&self, query: Query) -> Option<Duration> {
+    pub(super) fn pause_after(&self, query: BootQuery) -> Option<Duration> {
         match (query, &self.role) {
             // As often as a running member dials, because a founder listens only briefly.
-            (Query::Dial, _) => Some(Duration::from_millis(100)),
-            (Query::Identity, _) | (_, Role::Forcer(_)) => None,
+            (BootQuery::Dial, _) => Some(Duration::from_millis(100)),
+            (BootQuery::Identity, _) | (_, Role::Forcer(_)) => None,
             (_, Role::Applicant(it, _)) if it.token.is_none() => None,
             (_, Role::Restarter(_)) => Some(Duration::from_secs(1)),
-            (Query::Confirmed, _) => Some(Duration::from_millis(500)),
-            (Query::Place, _) => Some(Duration::from_millis(250)),
+            (BootQuery::Confirmed, _) => Some(Duration::from_millis(500)),
+            (BootQuery::Place, _) => Some(Duration::from_millis(250)),
             // Short, because all founders wait for the last one.
-            (Query::Members, _) => Some(Duration::from_millis(100)),
+            (BootQuery::Members, _) => Some(Duration::from_millis(100)),
         }
     }
 
     /// Silence lets a forced start proceed, so it asks at each tick, even while a call hangs.
     pub(super) fn repeat_forced_calls(&mut self, now: Instant) {
         if matches!(self.role, Role::Forcer(_)) {
-            for target in self.seen.reports.keys().filter(|(query, _)| *query != Query::Identity) {
+            for target in self.seen.reports.keys().filter(|(query, _)| *query != BootQuery::Identity) {
                 self.poll.retry_at(target.clone(), now);
             }
         }
@@ -97,7 +97,8 @@ impl Survey {
             applicant.offers(&self.seen).nth(offer).expect("a decision names an offer");
         let (leader, cluster): (Url, _) = (leader.clone(), info.key());
         let replaces = info.member_at(&applicant.request.urls).map(|member| member.id);
-        if matches!(applicant.admission, Admission::None) || applicant.request.replaces != replaces
+        if matches!(applicant.admission, ApplicationStage::None)
+            || applicant.request.replaces != replaces
         {
             let place =
                 replaces.map(|old| format!(", in place of member {old}")).unwrap_or_default();
@@ -107,7 +108,7 @@ impl Survey {
         applicant.request.replaces = replaces;
         applicant.request.is_standby |= info.offers_standby;
 
-        let target = (Query::Place, leader);
+        let target = (BootQuery::Place, leader);
         let call = fx.http(Call {
             method: Method::Post,
             timeout: ADMISSION_TIMEOUT,
@@ -115,7 +116,7 @@ impl Survey {
         });
         self.poll.track(call, target, ());
         if let Role::Applicant(applicant, _) = &mut self.role {
-            applicant.admission = Admission::Pending(call, cluster);
+            applicant.admission = ApplicationStage::Pending(call, cluster);
         }
     }
 }

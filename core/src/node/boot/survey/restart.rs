@@ -5,7 +5,7 @@ use alloc::format;
 use alloc::string::String;
 use alloc::vec::Vec;
 
-use super::observations::{Observations, Query, Target};
+use super::observations::{Observations, BootQuery, Target};
 use crate::base::http::Call;
 use crate::base::id::{LogOwner, MemberId};
 use crate::base::member::Member;
@@ -16,7 +16,7 @@ use crate::node::boot::decision::evidence::unproven_survivor;
 use crate::node::boot::decision::facts::{Facts, OwnUrl, Survivor};
 use crate::peer::headers::{LocalMember, NO_RECEIVER, StreamKind};
 use crate::peer::members::report::{
-    ClusterInfo, ClusterKey, ClusterMatch, ConfirmedBy, PeerReport,
+    ClusterInfo, ClusterKey, ClusterMatch, ConfirmedBy, MembersReport,
 };
 use crate::state::cluster::identity::{Incarnation, Introduction, Nonce};
 use crate::state::cluster::version::VersionProfile;
@@ -65,16 +65,16 @@ impl Restarter {
                 .recorded
                 .peer_urls
                 .iter()
-                .map(|url| (Query::Identity, url.clone()))
+                .map(|url| (BootQuery::Identity, url.clone()))
                 .collect();
         }
         let urls = self.peers.iter().flat_map(|peer| &peer.peer_urls);
-        urls.map(|url| (Query::Members, url.clone())).collect()
+        urls.map(|url| (BootQuery::Members, url.clone())).collect()
     }
 
     pub(super) fn facts(&self, seen: &Observations) -> Facts {
         let has_moved_unannounced = self.moved_to().is_some_and(|urls| {
-            let running = seen.running(Query::Members).map(|(_, info)| info);
+            let running = seen.running(BootQuery::Members).map(|(_, info)| info);
             let mut lists = running.filter(|info| info.compare(self.cluster) == ClusterMatch::Same);
             // The ID of a removed member is of no use to a clone.
             lists.all(|info| {
@@ -87,7 +87,7 @@ impl Restarter {
     fn own_url(&self, seen: &Observations) -> OwnUrl {
         if self.original(seen).is_some() {
             OwnUrl::SameMember
-        } else if seen.rows(Query::Identity).any(|(_, report)| report.is_none()) {
+        } else if seen.rows(BootQuery::Identity).any(|(_, report)| report.is_none()) {
             OwnUrl::Unheard
         } else {
             OwnUrl::Silent
@@ -101,7 +101,7 @@ impl Restarter {
             info.responder == Some(self.recorded.id)
                 && info.compare(self.cluster) == ClusterMatch::Same
         };
-        seen.running(Query::Identity).find(|(_, info)| is_same(info)).map(|(url, _)| url)
+        seen.running(BootQuery::Identity).find(|(_, info)| is_same(info)).map(|(url, _)| url)
     }
 }
 
@@ -163,14 +163,14 @@ impl Forcer {
         let mut targets = self.fallback.as_ref().map(Restarter::targets).unwrap_or_default();
         if targets.iter().all(|own| matches!(seen.reports.get(own), Some(Some(_)))) {
             let both =
-                |url: &Url| [Query::Members, Query::Confirmed].map(|query| (query, url.clone()));
+                |url: &Url| [BootQuery::Members, BootQuery::Confirmed].map(|query| (query, url.clone()));
             targets.extend(self.peers.keys().flat_map(both));
         }
         // Wiped founders do not ask a member that was added later. They would form an empty cluster
         // unless it dials them, as it does while it runs.
-        let may_be_empty = |url: &&Url| seen.running(Query::Members).all(|(it, _)| it != *url);
+        let may_be_empty = |url: &&Url| seen.running(BootQuery::Members).all(|(it, _)| it != *url);
         targets
-            .extend(self.peers.keys().filter(may_be_empty).map(|url| (Query::Dial, url.clone())));
+            .extend(self.peers.keys().filter(may_be_empty).map(|url| (BootQuery::Dial, url.clone())));
         targets
     }
 
@@ -185,8 +185,8 @@ impl Forcer {
         self.cluster.nonce.is_some() && info.runs_quorate && info.nonce.is_none()
     }
 
-    pub(super) fn remember(&mut self, url: &Url, report: &PeerReport) {
-        if let PeerReport::Forcing(LogOwner { member, cluster }) = *report
+    pub(super) fn remember(&mut self, url: &Url, report: &MembersReport) {
+        if let MembersReport::Forcing(LogOwner { member, cluster }) = *report
             && cluster == self.owner.cluster
             && member != self.owner.member
         {

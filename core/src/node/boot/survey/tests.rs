@@ -81,7 +81,7 @@ impl Reply {
     }
 }
 
-impl From<Reply> for PeerReport {
+impl From<Reply> for MembersReport {
     fn from(Reply { members, headers }: Reply) -> Self {
         let (headers, body) =
             (headers.into_iter().collect(), json::encode_members(&members).into());
@@ -89,8 +89,8 @@ impl From<Reply> for PeerReport {
     }
 }
 
-fn silence() -> PeerReport {
-    PeerReport::Silent("connection refused".into())
+fn silence() -> MembersReport {
+    MembersReport::Silent("connection refused".into())
 }
 
 fn id(host: char, token: &str) -> MemberId {
@@ -111,11 +111,11 @@ fn reply(host: char, members: &str) -> Reply {
     reply_with(DEFAULT, host, "abc", members)
 }
 
-struct Process(Survey);
+struct Process(BootSurvey);
 
 impl Process {
     fn new(role: Role) -> Self {
-        Self(Survey::new(role, SurveySettings::default(), START))
+        Self(BootSurvey::new(role, SurveySettings::default(), START))
     }
 
     fn joiner() -> Self {
@@ -132,14 +132,14 @@ impl Process {
         applicant.old_id = rejoin.map(|_| id('c', token));
         let founder = rejoin.is_none().then(|| founder(token, founders));
         let mut process = Self::new(Role::Applicant(Box::new(applicant), founder));
-        process.hear(Query::Place, 'c', PeerReport::Own);
+        process.hear(BootQuery::Place, 'c', MembersReport::Own);
         for host in founders.chars().filter(|host| *host != 'c' && rejoin.is_none()) {
-            process.hear(Query::Members, host, reply_with(token, host, founders, founders).empty());
+            process.hear(BootQuery::Members, host, reply_with(token, host, founders, founders).empty());
         }
         process
     }
 
-    fn hear(&mut self, query: Query, host: char, report: impl Into<PeerReport>) -> Decision {
+    fn hear(&mut self, query: BootQuery, host: char, report: impl Into<MembersReport>) -> Decision {
         let Self(survey) = self;
         survey.advance(survey.now);
         assert!(survey.seen.reports.contains_key(&(query, url(host))), "{host} is not asked");
@@ -191,11 +191,11 @@ fn static_founder() -> Process {
 #[test]
 fn response_from_wrong_member_does_not_count() {
     let mut c = static_founder();
-    c.hear(Query::Members, 'a', reply('b', "abc").empty());
-    assert_eq!(c.hear(Query::Members, 'b', reply('a', "abc").empty()), Wait(FoundersMissing));
+    c.hear(BootQuery::Members, 'a', reply('b', "abc").empty());
+    assert_eq!(c.hear(BootQuery::Members, 'b', reply('a', "abc").empty()), Wait(FoundersMissing));
     assert!(c.text().contains("responds there instead of"), "{}", c.text());
-    assert_eq!(c.hear(Query::Members, 'a', reply('a', "abc").of_etcd()), Wait(VotersMissing));
-    assert_eq!(c.hear(Query::Members, 'b', reply('b', "abc").of_etcd()), StartLate);
+    assert_eq!(c.hear(BootQuery::Members, 'a', reply('a', "abc").of_etcd()), Wait(VotersMissing));
+    assert_eq!(c.hear(BootQuery::Members, 'b', reply('b', "abc").of_etcd()), StartLate);
 }
 
 #[test]
@@ -208,12 +208,12 @@ fn only_a_list_from_dns_yields_to_an_earlier_one() {
     };
     let earlier = |hosts| reply_with(DEFAULT, 'a', hosts, hosts);
     let mut c = from_dns();
-    assert_eq!(c.hear(Query::Members, 'a', earlier("ac")), AdoptList(0));
+    assert_eq!(c.hear(BootQuery::Members, 'a', earlier("ac")), AdoptList(0));
     assert!(matches!(c.0.other_list(0), OtherList::Earlier(it) if it == list("ac")));
-    assert_eq!(c.hear(Query::Members, 'a', earlier("ac").started('c')), Refuse(DataLost(0)));
-    assert_eq!(c.hear(Query::Members, 'a', earlier("ab")), Refuse(OtherCluster(0)));
+    assert_eq!(c.hear(BootQuery::Members, 'a', earlier("ac").started('c')), Refuse(DataLost(0)));
+    assert_eq!(c.hear(BootQuery::Members, 'a', earlier("ab")), Refuse(OtherCluster(0)));
     assert!(c.text().contains("before DNS had a record"), "{}", c.text());
-    assert_eq!(static_founder().hear(Query::Members, 'a', earlier("ac")), Refuse(OtherCluster(0)));
+    assert_eq!(static_founder().hear(BootQuery::Members, 'a', earlier("ac")), Refuse(OtherCluster(0)));
 }
 
 #[test]
@@ -223,7 +223,7 @@ fn member_known_by_another_incarnation_is_refused() {
     {
         let known = encode_known([(id(host, DEFAULT), Incarnation::new(&[byte; 32]))]);
         assert_eq!(
-            static_founder().hear(Query::Members, 'a', reply('a', "ac").with("known", &known)),
+            static_founder().hear(BootQuery::Members, 'a', reply('a', "ac").with("known", &known)),
             expected
         );
     }
@@ -233,7 +233,7 @@ fn member_known_by_another_incarnation_is_refused() {
 fn founder_that_was_added_again_is_told_to_join() {
     let (mut c, mut added) = (static_founder(), reply('a', "abc"));
     added.member('c').id = MemberId(7);
-    assert_eq!(c.hear(Query::Members, 'a', added), Refuse(NotListed(0)));
+    assert_eq!(c.hear(BootQuery::Members, 'a', added), Refuse(NotListed(0)));
     assert!(c.text().contains("were added to that cluster"), "{}", c.text());
 }
 
@@ -241,29 +241,29 @@ fn founder_that_was_added_again_is_told_to_join() {
 fn late_start_finds_its_cluster_through_an_added_member() {
     let mut c = static_founder();
     c.0.record_contact(START, id('d', DEFAULT), &[url('d')]);
-    assert_eq!(c.hear(Query::Members, 'd', reply('d', "cd")), StartLate);
+    assert_eq!(c.hear(BootQuery::Members, 'd', reply('d', "cd")), StartLate);
 }
 
 #[test]
 fn late_founder_remembers_an_added_voter_that_has_dialled() {
     let mut c = static_founder();
-    c.hear(Query::Members, 'a', reply('a', "abcd"));
+    c.hear(BootQuery::Members, 'a', reply('a', "abcd"));
     c.0.record_contact(START, id('d', DEFAULT), &[url('d')]);
-    c.hear(Query::Members, 'a', reply('a', "abc").empty());
-    assert_eq!(c.hear(Query::Members, 'b', reply('b', "abc").empty()), Wait(CallerMayHaveData));
+    c.hear(BootQuery::Members, 'a', reply('a', "abc").empty());
+    assert_eq!(c.hear(BootQuery::Members, 'b', reply('b', "abc").empty()), Wait(CallerMayHaveData));
 }
 
 #[test]
 fn forming_by_majority_is_advised_only_where_it_works() {
-    let advises = |mut c: Process, a: PeerReport, b| {
-        c.hear(Query::Members, 'a', a);
-        assert_eq!(c.hear(Query::Members, 'b', b), Wait(FoundersMissing));
+    let advises = |mut c: Process, a: MembersReport, b| {
+        c.hear(BootQuery::Members, 'a', a);
+        assert_eq!(c.hear(BootQuery::Members, 'b', b), Wait(FoundersMissing));
         c.text().contains("-initial-cluster-form majority")
     };
     let empty = || reply('a', "abc").empty().into();
     let auto = Process::new(Role::Founder(Founder { may_join: true, ..founder(DEFAULT, "abc") }));
     assert!(advises(static_founder(), empty(), silence()));
-    assert!(!advises(static_founder(), empty(), PeerReport::NoMembers(ClusterId(1))));
+    assert!(!advises(static_founder(), empty(), MembersReport::NoMembers(ClusterId(1))));
     assert!(!advises(auto, empty(), silence()));
     assert!(!advises(Process::applicant("own", "abc", None), silence(), silence()));
 }
@@ -292,11 +292,11 @@ fn auto_joining_founder_listens_while_a_dial_may_hang() {
 
 #[test]
 fn founder_stops_waiting_once_each_caller_has_stated_another_token() {
-    let denial = || PeerReport::Denied { cause: String::new(), has_other_token: true };
+    let denial = || MembersReport::Denied { cause: String::new(), has_other_token: true };
     for (founders, expected) in [("abc", Form), ("c", Wait(CallerMayHaveData))] {
         let mut c = Process::applicant("own", founders, None).dialled_by("xy");
-        assert_eq!(c.hear(Query::Place, 'x', denial()), Wait(CallerMayHaveData));
-        assert_eq!(c.hear(Query::Place, 'y', denial()), expected);
+        assert_eq!(c.hear(BootQuery::Place, 'x', denial()), Wait(CallerMayHaveData));
+        assert_eq!(c.hear(BootQuery::Place, 'y', denial()), expected);
     }
 }
 
@@ -304,17 +304,17 @@ fn founder_stops_waiting_once_each_caller_has_stated_another_token() {
 fn learner_joins_once_quorum_confirms() {
     let mut c = Process::joiner();
     let lagging = |host| reply(host, "abc").learner('c').with("confirmed", "request timed out");
-    c.hear(Query::Confirmed, 'a', lagging('a'));
-    assert_eq!(c.hear(Query::Confirmed, 'b', lagging('b')), Wait(QuorumMissing));
+    c.hear(BootQuery::Confirmed, 'a', lagging('a'));
+    assert_eq!(c.hear(BootQuery::Confirmed, 'b', lagging('b')), Wait(QuorumMissing));
     assert_eq!(c.text().matches("request timed out").count(), 2);
-    assert_eq!(c.hear(Query::Confirmed, 'b', lagging('b').confirmed()), Join(1));
+    assert_eq!(c.hear(BootQuery::Confirmed, 'b', lagging('b').confirmed()), Join(1));
 }
 
 #[test]
 fn voter_joins_once_all_peers_accept() {
     let mut c = Process::joiner();
-    assert_eq!(c.hear(Query::Confirmed, 'a', reply('a', "abc").confirmed()), Wait(FirstResponses));
-    assert_eq!(c.hear(Query::Confirmed, 'b', silence()), Wait(VotersMissing));
+    assert_eq!(c.hear(BootQuery::Confirmed, 'a', reply('a', "abc").confirmed()), Wait(FirstResponses));
+    assert_eq!(c.hear(BootQuery::Confirmed, 'b', silence()), Wait(VotersMissing));
     assert_eq!(c.text(), "b:1 (http://b:1/members: connection refused)");
     for (at_b, expected) in [
         (reply('a', "abc"), Wait(VotersMissing)),
@@ -323,7 +323,7 @@ fn voter_joins_once_all_peers_accept() {
         (reply('b', "abc"), Join(0)),
         (reply('b', "abc").started('c'), Refuse(DataLost(1))),
     ] {
-        assert_eq!(c.hear(Query::Confirmed, 'b', at_b), expected);
+        assert_eq!(c.hear(BootQuery::Confirmed, 'b', at_b), expected);
     }
 }
 
@@ -335,16 +335,16 @@ fn one_response_suffices_beside_confirmed_learners_and_etcd() {
         (reply('a', "abc").of_etcd(), Join(0)),
         (reply('a', "abc").learner('c').of_etcd(), Join(0)),
     ] {
-        assert_eq!(Process::joiner().hear(Query::Confirmed, 'a', at_a), expected);
+        assert_eq!(Process::joiner().hear(BootQuery::Confirmed, 'a', at_a), expected);
     }
 }
 
 #[test]
 fn joiner_retries_a_timeout_for_a_minute() {
     let mut c = Process::joiner();
-    c.hear(Query::Confirmed, 'b', silence());
-    let timeout = PeerReport::Silent(CallError::new(CallErrorKind::TimedOut, "no response"));
-    assert_eq!(c.hear(Query::Confirmed, 'a', timeout), Wait(QuorumMissing));
+    c.hear(BootQuery::Confirmed, 'b', silence());
+    let timeout = MembersReport::Silent(CallError::new(CallErrorKind::TimedOut, "no response"));
+    assert_eq!(c.hear(BootQuery::Confirmed, 'a', timeout), Wait(QuorumMissing));
     while c.decide() == Wait(QuorumMissing) && c.0.now.since(START).as_secs() < 100 {
         c.0.advance(c.0.now + TICK);
     }
@@ -358,7 +358,7 @@ fn founder_names_a_listener_that_its_peers_cannot_reach() {
         let mut c = static_founder();
         c.0.settings.listen_peer_urls = Url::parse_list(listener).unwrap();
         let refused = CallError::new(CallErrorKind::Refused, "connection refused");
-        c.hear(Query::Members, 'a', PeerReport::Silent(refused));
+        c.hear(BootQuery::Members, 'a', MembersReport::Silent(refused));
         assert!(c.text().contains("-listen-peer-urls"), "{}", c.text());
         assert_eq!(c.text().contains(listener), is_local, "{}", c.text());
     }
@@ -368,7 +368,7 @@ fn founder_names_a_listener_that_its_peers_cannot_reach() {
 fn caller_is_not_called_another_cluster_before_it_responds() {
     let mut founder_dials = Process::applicant("t", "abc", None).dialled_by("a");
     assert!(founder_dials.text().contains("another ID"), "an empty founder responds at that URL");
-    founder_dials.hear(Query::Members, 'a', silence());
+    founder_dials.hear(BootQuery::Members, 'a', silence());
     let mut added_member_dials = Process::applicant("t", "abc", None).dialled_by("d");
     for c in [&founder_dials, added_member_dials.after(0)] {
         assert_eq!(c.decide(), Wait(CallerMayHaveData));
@@ -379,11 +379,11 @@ fn caller_is_not_called_another_cluster_before_it_responds() {
 #[test]
 fn once_accepted_join_retries_on_failure_but_not_on_mismatch() {
     let mut c = Process::joiner();
-    c.hear(Query::Confirmed, 'b', silence());
-    assert_eq!(c.hear(Query::Confirmed, 'a', silence()), Refuse(NoCluster));
-    c.hear(Query::Confirmed, 'a', reply('a', "abc").learner('c'));
-    assert_eq!(c.hear(Query::Confirmed, 'a', silence()), Wait(QuorumMissing));
-    assert_eq!(c.hear(Query::Confirmed, 'a', reply('a', "ab")), Refuse(NotListed(0)));
+    c.hear(BootQuery::Confirmed, 'b', silence());
+    assert_eq!(c.hear(BootQuery::Confirmed, 'a', silence()), Refuse(NoCluster));
+    c.hear(BootQuery::Confirmed, 'a', reply('a', "abc").learner('c'));
+    assert_eq!(c.hear(BootQuery::Confirmed, 'a', silence()), Wait(QuorumMissing));
+    assert_eq!(c.hear(BootQuery::Confirmed, 'a', reply('a', "ab")), Refuse(NotListed(0)));
 }
 
 #[test]
@@ -397,7 +397,7 @@ fn reports_are_deduplicated_and_rate_limited() {
         (1, "x", false),
         (4, "x", true),
     ] {
-        c.after(seconds).hear(Query::Confirmed, 'a', PeerReport::Silent(cause.into()));
+        c.after(seconds).hear(BootQuery::Confirmed, 'a', MembersReport::Silent(cause.into()));
         assert_eq!(c.0.record_wait(FirstResponses).is_some(), is_logged, "{:?}", c.0.now);
     }
 }
@@ -418,9 +418,9 @@ fn forced_start_does_not_take_an_empty_cluster_for_its_quorum() {
         ("abc", None, Refuse(PeersHaveQuorum(0))),
     ] {
         let (mut c, at_a) = (forcer(), reply('a', members).confirmed());
-        assert_eq!(c.hear(Query::Confirmed, 'a', at_a.clone()), Wait(FirstResponses));
+        assert_eq!(c.hear(BootQuery::Confirmed, 'a', at_a.clone()), Wait(FirstResponses));
         if let Some(byte) = later_nonce {
-            c.hear(Query::Confirmed, 'a', at_a.nonce(byte));
+            c.hear(BootQuery::Confirmed, 'a', at_a.nonce(byte));
         }
         for _ in 0..FORCE_TICKS {
             c.after(1);
@@ -434,7 +434,7 @@ fn forced_start_is_refused_only_by_a_quorum_of_its_own_cluster() {
     let is_refused = |hosts: &str, change: fn(Reply) -> Reply| {
         let mut c = forcer();
         hosts.chars().any(|host| {
-            matches!(c.hear(Query::Members, host, change(reply(host, "abc").nonce(1))), Refuse(_))
+            matches!(c.hear(BootQuery::Members, host, change(reply(host, "abc").nonce(1))), Refuse(_))
         })
     };
     assert!(is_refused("ab", Reply::of_etcd), "etcd confirms nothing");
@@ -461,7 +461,7 @@ fn default_token_needs_a_cluster_that_matches_the_list() {
         (DEFAULT, "ac", 'x', "acx", "acx", true),
     ] {
         let mut c = Process::applicant(token, listed, None).dialled_by("x");
-        c.hear(Query::Place, host, reply_with(token, host, founders, members).confirmed());
+        c.hear(BootQuery::Place, host, reply_with(token, host, founders, members).confirmed());
         assert_eq!(
             c.after(3).decide() == Apply(0),
             applies,
@@ -476,19 +476,19 @@ fn caller_without_a_founder_is_joined_only_as_the_successor() {
     let alone = |token, founders| reply_with(token, 'x', founders, "x").confirmed();
 
     let mut c = dialled(DEFAULT);
-    assert_eq!(c.hear(Query::Place, 'x', alone(DEFAULT, "abc")), NOT_ADMITTED);
+    assert_eq!(c.hear(BootQuery::Place, 'x', alone(DEFAULT, "abc")), NOT_ADMITTED);
     assert!(c.text().contains("the token is the default"), "{}", c.text());
-    c.hear(Query::Place, 'x', reply('x', "ax"));
-    assert_eq!(c.hear(Query::Place, 'x', alone(DEFAULT, "abc")), Apply(0), "forced meanwhile");
-    assert_eq!(c.hear(Query::Members, 'a', silence()), NOT_ADMITTED);
+    c.hear(BootQuery::Place, 'x', reply('x', "ax"));
+    assert_eq!(c.hear(BootQuery::Place, 'x', alone(DEFAULT, "abc")), Apply(0), "forced meanwhile");
+    assert_eq!(c.hear(BootQuery::Members, 'a', silence()), NOT_ADMITTED);
 
     let mut c = dialled("own");
-    assert_eq!(c.hear(Query::Place, 'x', alone("own", "x")), NOT_ADMITTED, "restored");
-    assert_eq!(c.hear(Query::Place, 'x', alone("own", "abc")), Apply(0));
+    assert_eq!(c.hear(BootQuery::Place, 'x', alone("own", "x")), NOT_ADMITTED, "restored");
+    assert_eq!(c.hear(BootQuery::Place, 'x', alone("own", "abc")), Apply(0));
     assert_eq!(c.after(3).decide(), NOT_ADMITTED, "its list was corrected");
     let mut c = c.dialled_by("x");
     assert_eq!(
-        c.hear(Query::Place, 'y', PeerReport::NoMembers(ClusterId(1))),
+        c.hear(BootQuery::Place, 'y', MembersReport::NoMembers(ClusterId(1))),
         NOT_ADMITTED,
         "another has data"
     );
@@ -497,13 +497,13 @@ fn caller_without_a_founder_is_joined_only_as_the_successor() {
 #[test]
 fn named_member_counts_only_for_the_cluster_that_has_named_it() {
     let mut c = Process::applicant("own", "abc", None);
-    c.hear(Query::Place, 'a', reply_with("own", 'a', "abc", "ax"));
+    c.hear(BootQuery::Place, 'a', reply_with("own", 'a', "abc", "ax"));
     assert_eq!(
-        c.hear(Query::Place, 'x', reply_with("own", 'x', "x", "x").confirmed()),
+        c.hear(BootQuery::Place, 'x', reply_with("own", 'x', "x", "x").confirmed()),
         NOT_ADMITTED
     );
     assert_eq!(
-        c.hear(Query::Place, 'x', reply_with("own", 'x', "abc", "ax").confirmed()),
+        c.hear(BootQuery::Place, 'x', reply_with("own", 'x', "abc", "ax").confirmed()),
         Apply(1)
     );
 }
@@ -511,10 +511,10 @@ fn named_member_counts_only_for_the_cluster_that_has_named_it() {
 #[test]
 fn silent_member_is_replaced_only_once_its_url_leads_here() {
     let mut c = Process::applicant(DEFAULT, "abc", None);
-    c.hear(Query::Place, 'a', reply('a', "abc").started('c').confirmed());
-    assert_eq!(c.hear(Query::Place, 'c', silence()), Wait(OwnUrlSilent));
+    c.hear(BootQuery::Place, 'a', reply('a', "abc").started('c').confirmed());
+    assert_eq!(c.hear(BootQuery::Place, 'c', silence()), Wait(OwnUrlSilent));
     assert!(c.text().contains("quorate member remove"), "{}", c.text());
-    assert_eq!(c.hear(Query::Place, 'c', PeerReport::Own), Apply(0));
+    assert_eq!(c.hear(BootQuery::Place, 'c', MembersReport::Own), Apply(0));
 
     let (mut ops, mut last_call, mut out) = (DiskOps::default(), 0, Vec::new());
     let fx = &mut Effects::new(&mut ops, &mut last_call, &mut out);
@@ -534,10 +534,10 @@ fn removed_member_has_a_place_only_if_a_quorum_has_added_it_again() {
         (gone, StayOut, StayOut),
         (added, SetAside, NOT_ADMITTED),
     ] {
-        assert_eq!(removed().hear(Query::Place, 'a', at_a.clone().confirmed()), confirmed);
+        assert_eq!(removed().hear(BootQuery::Place, 'a', at_a.clone().confirmed()), confirmed);
         let mut c = removed();
-        assert_eq!(c.hear(Query::Place, 'a', at_a), NOT_ADMITTED);
-        assert_eq!(c.after(10).hear(Query::Place, 'b', old.clone()), unconfirmed);
+        assert_eq!(c.hear(BootQuery::Place, 'a', at_a), NOT_ADMITTED);
+        assert_eq!(c.after(10).hear(BootQuery::Place, 'b', old.clone()), unconfirmed);
     }
-    assert_eq!(removed().after(10).hear(Query::Place, 'a', silence()), StayOut);
+    assert_eq!(removed().after(10).hear(BootQuery::Place, 'a', silence()), StayOut);
 }

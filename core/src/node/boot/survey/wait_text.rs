@@ -10,9 +10,9 @@ use core::fmt;
 use super::applicant::{Applicant, Reason};
 use super::founder::Founder;
 use super::joiner::Joiner;
-use super::observations::Query;
+use super::observations::BootQuery;
 use super::restart::Restarter;
-use super::{Role, Survey};
+use super::{BootSurvey, Role};
 use crate::base::command_line::quote;
 use crate::base::member::Member;
 use crate::base::note::Note;
@@ -23,7 +23,7 @@ use crate::node::boot::decision::facts::{Offer, OfferSource, PeerState, Search};
 use crate::node::boot::decision::outcome::{Doubt, WaitCause};
 use crate::node::boot::decision::{accepts, doubt};
 use crate::node::boot::name_or_id;
-use crate::peer::members::report::{ClusterInfo, ConfirmedBy, PeerReport};
+use crate::peer::members::report::{ClusterInfo, ConfirmedBy, MembersReport};
 use crate::state::cluster::list::{describe_members, spelling_mismatch};
 
 const NO_RESPONSE: &str = "no response yet";
@@ -99,7 +99,7 @@ impl fmt::Display for BootWait {
     }
 }
 
-impl Survey {
+impl BootSurvey {
     pub(super) fn describe_wait(&self, cause: WaitCause) -> BootWait {
         use WaitCause::{CallerMayHaveData, FoundersMissing, Listening, VotersMissing};
         let mut remedy = None;
@@ -124,8 +124,8 @@ impl Survey {
     }
 
     /// The reports from the URLs of a member.
-    fn reports_of<'a>(&'a self, member: &'a Member) -> impl Iterator<Item = &'a PeerReport> {
-        let rows = self.seen.rows(Query::Members);
+    fn reports_of<'a>(&'a self, member: &'a Member) -> impl Iterator<Item = &'a MembersReport> {
+        let rows = self.seen.rows(BootQuery::Members);
         rows.filter(|(url, _)| member.peer_urls.contains(url)).filter_map(|(_, report)| report)
     }
 
@@ -147,7 +147,7 @@ impl Survey {
         voters.dedup_by_key(|voter| voter.id);
         let describe = |voter: &Member| {
             let report =
-                self.reports_of(voter).min_by_key(|it| matches!(it, PeerReport::Silent(_)));
+                self.reports_of(voter).min_by_key(|it| matches!(it, MembersReport::Silent(_)));
             (
                 name_or_id(voter),
                 report.map_or_else(|| NO_RESPONSE.into(), |it| describe_voter(founder, voter, it)),
@@ -193,8 +193,8 @@ impl Survey {
             && missing.len() * 2 < founder.members.len()
             && !self
                 .seen
-                .rows(Query::Members)
-                .any(|(_, it)| it.is_some_and(PeerReport::shows_data));
+                .rows(BootQuery::Members)
+                .any(|(_, it)| it.is_some_and(MembersReport::shows_data));
         if !may_form_by_majority {
             return start;
         }
@@ -207,7 +207,7 @@ impl Survey {
     /// Whether the last call to any peer has failed in this way.
     pub(super) fn has_call_failed(&self, kind: CallErrorKind) -> bool {
         let mut reports = self.seen.reports.values().flatten();
-        reports.any(|report| matches!(report, PeerReport::Silent(error) if error.kind == kind))
+        reports.any(|report| matches!(report, MembersReport::Silent(error) if error.kind == kind))
     }
 
     /// Whether the response from a caller's URLs has yet to show which cluster it belongs to.
@@ -218,7 +218,7 @@ impl Survey {
         let rows = || self.seen.reports.iter().filter(|((_, url), _)| caller.contains(url));
         if founder.others().flat_map(|it| &it.peer_urls).any(|url| caller.contains(url)) {
             // If an empty founder responds there, the caller only claims that URL.
-            !rows().any(|(_, report)| matches!(report, Some(PeerReport::Empty(_))))
+            !rows().any(|(_, report)| matches!(report, Some(MembersReport::Empty(_))))
         } else {
             rows().any(|(_, report)| report.is_none())
         }
@@ -228,7 +228,7 @@ impl Survey {
     fn callers_of(&self, founder: &Founder) -> Missing {
         let reported = founder.others().filter_map(|other| {
             let callers = self.reports_of(other).find_map(|report| match report {
-                PeerReport::Empty(peer) => peer.callers.as_ref(),
+                MembersReport::Empty(peer) => peer.callers.as_ref(),
                 _ => None,
             })?;
             Some((name_or_id(other), format!("{callers} contacted it without being on the list")))
@@ -255,9 +255,9 @@ impl Survey {
 
     fn obstacles_to_joining(&self, joiner: &Joiner) -> Missing {
         let obstacle = |url: &Url| {
-            let info = match self.seen.reports.get(&(Query::Confirmed, url.clone()))? {
+            let info = match self.seen.reports.get(&(BootQuery::Confirmed, url.clone()))? {
                 None => return Some(NO_RESPONSE.into()),
-                Some(PeerReport::Running(info)) => info,
+                Some(MembersReport::Running(info)) => info,
                 Some(report) => return Some(format!("{url}/members: {}", report.describe())),
             };
             let listed = info.member_at(core::slice::from_ref(url)).map(|member| member.id);
@@ -284,10 +284,10 @@ impl Survey {
             return Vec::new();
         }
         let search = applicant.search(self.now, &self.seen, self.founding(self.now).as_ref());
-        let obstacle = |url: &Url, report: &PeerReport| {
+        let obstacle = |url: &Url, report: &MembersReport| {
             let contact = &applicant.contacts[url];
             let text = match (contact.reason, report) {
-                (Reason::Own, PeerReport::Silent(error)) if cause == WaitCause::OwnUrlSilent => {
+                (Reason::Own, MembersReport::Silent(error)) if cause == WaitCause::OwnUrlSilent => {
                     let mut lists = applicant.offers(&self.seen);
                     let old = lists.find_map(|(_, it)| it.member_at(&applicant.request.urls))?.id;
                     format!(
@@ -296,12 +296,12 @@ impl Survey {
                          run: quorate member remove {old}"
                     )
                 }
-                (Reason::Own, PeerReport::Silent(error)) if contact.has_data => {
+                (Reason::Own, MembersReport::Silent(error)) if contact.has_data => {
                     format!("{error}. A member with data has responded here: start it again")
                 }
-                (Reason::Own, PeerReport::Silent(_) | PeerReport::Own) => return None,
+                (Reason::Own, MembersReport::Silent(_) | MembersReport::Own) => return None,
                 (Reason::Own, _) => "another process responds at this URL".into(),
-                (_, PeerReport::Running(info)) => {
+                (_, MembersReport::Running(info)) => {
                     let offer = applicant.offer(self.now, &self.seen, url, info);
                     match (doubt(&search, &offer), &info.confirmed_by) {
                         (Some(doubt), _) => describe_doubt(doubt, applicant, &search, &offer, info),
@@ -318,7 +318,7 @@ impl Survey {
                 contact.has_data && matches!(contact.reason, Reason::Caller { .. });
             Some(if blocks_forming { format!("{text}. {DISCARD_CALLER}") } else { text })
         };
-        let rows = self.seen.rows(Query::Place);
+        let rows = self.seen.rows(BootQuery::Place);
         rows.filter_map(|(url, report)| Some((url.to_string(), obstacle(url, report?)?))).collect()
     }
 
@@ -348,22 +348,22 @@ fn listens_only_locally(listeners: &[Url], advertised: &[Url]) -> bool {
             .all(|it| it.is_loopback() && advertised.iter().all(|url| misses(it, url)))
 }
 
-fn describe_voter(founder: &Founder, voter: &Member, report: &PeerReport) -> String {
+fn describe_voter(founder: &Founder, voter: &Member, report: &MembersReport) -> String {
     let responder = match report {
-        PeerReport::Empty(peer) => peer.responder,
+        MembersReport::Empty(peer) => peer.responder,
         _ => report.running().and_then(|info| info.responder),
     };
     describe_other_list(founder, report).unwrap_or_else(|| match (responder, report) {
         (Some(other), _) if other != voter.id => {
             format!("member {other} responds there instead of {}", voter.id)
         }
-        (_, PeerReport::Empty(_)) => "it has -initial-cluster-state existing".into(),
+        (_, MembersReport::Empty(_)) => "it has -initial-cluster-state existing".into(),
         _ => report.describe(),
     })
 }
 
-fn describe_other_list(founder: &Founder, report: &PeerReport) -> Option<String> {
-    let PeerReport::Empty(peer) = report else { return None };
+fn describe_other_list(founder: &Founder, report: &MembersReport) -> Option<String> {
+    let MembersReport::Empty(peer) = report else { return None };
     (!founder.has_id(peer.cluster) && !peer.founders.is_empty()).then(|| {
         let spelling = spelling_mismatch(&founder.listed_urls(), &peer.founders);
         format!(

@@ -14,7 +14,7 @@ use crate::base::tls::TlsRole;
 use crate::base::url::Url;
 use crate::internal::Effects;
 use crate::node::replica::context::Context;
-use crate::peer::members::report::PeerReport;
+use crate::peer::members::report::MembersReport;
 use crate::peer::poll::PeerPoll;
 
 /// The poll needs no timer, because a leader wakes for each heartbeat.
@@ -67,7 +67,7 @@ impl LearnerLinks {
         result: &Result<CallResponse, String>,
     ) {
         let Some((key @ (learner, _), ())) = self.poll.finish(call) else { return };
-        let report = PeerReport::of(result);
+        let report = MembersReport::of(result);
         let info = report.running_in(cx.cluster_key());
         let has_responded = info.is_some_and(|it| it.responder.is_none_or(|id| id == learner));
         let linked = info.and_then(|info| info.links.as_ref());

@@ -34,12 +34,12 @@ use crate::node::replica::context::{Context, Start};
 use crate::node::replica::durable_file::{DurableFile, DurableFileKind, WriteEvent};
 use crate::peer::members::CONFIRM_QUERY;
 use crate::peer::members::report::{
-    ClusterInfo, ClusterKey, ClusterMatch, ConfirmedBy, PeerReport,
+    ClusterInfo, ClusterKey, ClusterMatch, ConfirmedBy, MembersReport,
 };
 use crate::state::cluster::Cluster;
 use crate::state::cluster::identity::Nonce;
 use crate::state::cluster::list::describe_members;
-use crate::storage::origin::{DuplicateCluster, Origin, OriginKind};
+use crate::storage::origin::{ClusterOrigin, DuplicateCluster, OriginKind};
 
 const CALL_TIMEOUT: Duration = Duration::from_secs(5);
 
@@ -69,7 +69,7 @@ impl Default for OriginCheck {
 
 impl OriginCheck {
     /// Adopts the `stored` origin, and records whether this start has `-force-new-cluster`.
-    pub(crate) fn load(&mut self, cx: &mut Context, stored: Origin, start: Start) {
+    pub(crate) fn load(&mut self, cx: &mut Context, stored: ClusterOrigin, start: Start) {
         self.is_first_process = start == Start::First;
         cx.origin = stored;
         let is_flag_left = cx.config.force_new_cluster;
@@ -120,7 +120,7 @@ impl OriginCheck {
         retry.schedule(cx.now);
         let sender = *sender;
         let OriginKind::Formed { .. } = cx.origin.kind else { return None };
-        let report = PeerReport::of(result);
+        let report = MembersReport::of(result);
         let remote = report.running().filter(|remote| remote.cluster == cx.owner.cluster)?;
         let local = &cx.state.cluster;
         let rival = find_rival(local, sender, remote)?;
@@ -229,7 +229,7 @@ mod tests {
         let headers = [("x-etcd-cluster-id".into(), "1".into())].into();
         let response =
             CallResponse { status: 200, headers, body: json::encode_members(&members).into() };
-        let mut info = PeerReport::parse(&response).running().unwrap().clone();
+        let mut info = MembersReport::parse(&response).running().unwrap().clone();
         info.nonce = nonce.map(|byte| Nonce::new(&[byte; 32]));
         info
     }

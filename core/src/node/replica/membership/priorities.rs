@@ -32,7 +32,7 @@ const CHOICE_TIME: Duration = Duration::from_secs(300);
 /// This part needs no timer, because a leader wakes for each heartbeat.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub(crate) struct Priorities {
-    peers: BTreeMap<MemberId, Candidate>,
+    peers: BTreeMap<MemberId, RankedPeer>,
     /// The term for which a client has chosen this member, and when.
     choice: Option<(u64, Instant)>,
     /// The end of the log at the last two samples, the older first. A follower keeps up if it has
@@ -42,7 +42,7 @@ pub(crate) struct Priorities {
 }
 
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
-struct Candidate {
+struct RankedPeer {
     reported: Candidacy,
     steady_since: Option<Instant>,
     /// The handovers to this peer since it has last led for long.

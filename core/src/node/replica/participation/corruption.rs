@@ -38,7 +38,7 @@ use crate::internal::Effects;
 use crate::node::replica::context::{Context, Start};
 use crate::state::entry::check::CheckEntry;
 use crate::storage::checkpoint::HashProgress;
-use comparison::{HashComparison, Inputs, Outcome};
+use comparison::{ComparisonOutcome, HashComparison, Inputs};
 use hashing::Hashing;
 use origin::StateOrigin;
 use promotion::SelfPromotion;
@@ -260,19 +260,19 @@ impl CorruptionDetector {
             self.comparison.advance(&inputs, fx)
         } else {
             let has_finished = !cx.state.is_migrating() && self.comparison.finish();
-            (self.comparison.restart() || has_finished).then_some(Outcome::Undecided)
+            (self.comparison.restart() || has_finished).then_some(ComparisonOutcome::Undecided)
         };
         let mut matched_at = self.status.matched_at;
         match outcome {
             None => return false,
-            Some(Outcome::Matched) => {
+            Some(ComparisonOutcome::Matched) => {
                 matched_at = Some(now.wall);
                 if self.is_out_of_service() {
                     self.quarantine.end();
                     log(CheckEvent::BackInService { reason: "its hash matches again" }, fx);
                 }
             }
-            Some(Outcome::Diverged { revision, from_etcd })
+            Some(ComparisonOutcome::Diverged { revision, from_etcd })
                 if self.is_enabled && !self.is_out_of_service() =>
             {
                 let reference = if from_etcd { "etcd" } else { "the majority" };

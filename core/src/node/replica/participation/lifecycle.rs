@@ -23,7 +23,7 @@ use crate::node::replica::context::{Context, Start};
 use crate::raft::{Integrity, Log};
 use crate::state::cluster::entry::ClusterEntry;
 use crate::state::cluster::json::Attributes;
-use crate::state::machine::Record;
+use crate::state::machine::ClusterRecord;
 use auth_setup::AuthSetup;
 use root_reset::RootReset;
 use stale_flags::FlagCheck;
@@ -147,12 +147,12 @@ impl Lifecycle {
         cx: &mut Context,
         data_loss: &mut DataLossDetector,
         id: u64,
-        record: Record,
+        record: ClusterRecord,
         fx: &mut Effects<'_>,
     ) {
         let member = match record {
-            Record::Attributes(member) => member,
-            Record::ClusterVersion(version) => {
+            ClusterRecord::Attributes(member) => member,
+            ClusterRecord::ClusterVersion(version) => {
                 return self.note_unless_replayed(cx, Note::ClusterVersion { version }, fx);
             }
         };

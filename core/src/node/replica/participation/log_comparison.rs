@@ -30,10 +30,10 @@ use crate::internal::{CallError, Effects, Notice, Output};
 use crate::node::peer_activity::{self, PeerActivity};
 use crate::node::replica::context::{Context, Start};
 use crate::node::replica::membership::peers::KnownPeers;
-use crate::peer::members::report::{ClusterInfo, ClusterMatch, PeerReport};
+use crate::peer::members::report::{ClusterInfo, ClusterMatch, MembersReport};
 use crate::peer::poll::PeerPoll;
 use crate::raft::Integrity;
-use rules::{Circumstances, MemberLog, Outcome};
+use rules::{Circumstances, LogVerdict, MemberLog};
 
 /// Limits the calls that unknown senders can cause.
 const MAX_URLS: usize = 64;
@@ -246,8 +246,9 @@ impl LogComparison {
         logs.insert(cx.owner.member, &own);
 
         let outcome = rules::compare(&logs);
-        self.is_waiting = outcome == Outcome::Incomplete;
-        if matches!(outcome, Outcome::Prefer(_) | Outcome::Require { is_optional: true, .. }) {
+        self.is_waiting = outcome == LogVerdict::Incomplete;
+        if matches!(outcome, LogVerdict::Prefer(_) | LogVerdict::Require { is_optional: true, .. })
+        {
             self.complete_since.get_or_insert(cx.now);
         }
         let patience = cx.config.election_timeout * PREFERENCE_TIMEOUTS;
@@ -261,11 +262,11 @@ impl LogComparison {
         (self.vote_floor, self.may_fork) = (stance.vote_floor, stance.skips_terms);
         self.overrides_loss = stance.overrides_loss;
         match outcome {
-            Outcome::Incomplete => {
+            LogVerdict::Incomplete => {
                 let awaited = self.repairing.filter(|(_, until)| cx.now < *until);
                 self.vote_floor = self.vote_floor.max(awaited.unwrap_or_default().0);
             }
-            Outcome::Conflict { newest, other } => {
+            LogVerdict::Conflict { newest, other } => {
                 let peer = if newest == cx.owner.member { other } else { newest };
                 let [newest, other] = [newest, other].map(|id| cx.members().display_name(id));
                 let cause = format!(
@@ -274,14 +275,14 @@ impl LogComparison {
                 );
                 peers.refuse(cx, peer, cause, fx);
             }
-            Outcome::Prefer(_) => {
+            LogVerdict::Prefer(_) => {
                 if self.first_campaign == FirstCampaign::NotDue
                     && rules::first_candidate(&logs) == Some(cx.owner.member)
                 {
                     self.first_campaign = FirstCampaign::Due;
                 }
             }
-            Outcome::Require { newest, last, is_optional, .. } => {
+            LogVerdict::Require { newest, last, is_optional, .. } => {
                 if let Some(term) = stance.leaves_terms_up_to {
                     cx.raft.skip_past_term(cx.now, term);
                     cx.observe_leader();
@@ -315,12 +316,12 @@ impl LogComparison {
     ) {
         let Some(poll) = &mut self.poll else { return };
         let Some((url, ())) = poll.finish(call) else { return };
-        let report = PeerReport::of(result);
+        let report = MembersReport::of(result);
         self.activity.entry(url.clone()).or_default().update(&report);
         if !self.compares_logs {
             return poll.retry(url, cx.now);
         }
-        if let PeerReport::Repairing { nonce, last: Some(last) } = report
+        if let MembersReport::Repairing { nonce, last: Some(last) } = report
             && cx.cluster_key().compare(None, nonce) == ClusterMatch::Same
         {
             let repair_time = REPAIR_TIME + cx.config.peer_slack() * 2;
@@ -362,7 +363,7 @@ fn add_peers<'a>(
 /// The log of a member of this cluster. A copy may be older than the cluster's nonce.
 fn member_log<'a>(
     cx: &Context,
-    report: &'a PeerReport,
+    report: &'a MembersReport,
 ) -> Option<(MemberId, LogSummary, &'a ClusterInfo)> {
     let info = report.running_in(cx.cluster_key())?;
     let member = info.responder.filter(|id| !cx.state.cluster.removed.contains(id))?;

@@ -27,7 +27,7 @@ use crate::proto::maintenance::{AlarmAction, AlarmRequest, AlarmType};
 use crate::state::v2::store::Command;
 use crate::state::v3::keyspace::DroppedRecord;
 use compactor::Compactor;
-use quota::{LimitKind, Quota, Usage};
+use quota::{LimitKind, Quota, QuotaUsage};
 
 /// How often a member checks whether it can disarm an alarm.
 const CHECK_INTERVAL: Duration = Duration::from_secs(1);
@@ -232,7 +232,8 @@ impl Space {
         fx: &mut Effects<'_>,
     ) {
         self.is_scanning = false;
-        let Some((kind, Usage { bytes, limit })) = self.quota.fullest_limit(quota_bytes(cx)) else {
+        let Some((kind, QuotaUsage { bytes, limit })) = self.quota.fullest_limit(quota_bytes(cx))
+        else {
             return;
         };
         fx.out.push(match kind {

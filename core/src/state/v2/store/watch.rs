@@ -41,12 +41,12 @@ pub enum WatchStart {
 #[derive(Clone, Debug, Serialize, Deserialize)]
 #[serde(bound(deserialize = "W: Ord + Deserialize<'de>"))]
 pub struct WatchHub<W> {
-    by_path: BTreeMap<Arc<str>, BTreeMap<W, Watcher>>,
+    by_path: BTreeMap<Arc<str>, BTreeMap<W, PathWatcher>>,
     paths: BTreeMap<W, Arc<str>>,
 }
 
 #[derive(Clone, Copy, Debug, Serialize, Deserialize)]
-struct Watcher {
+struct PathWatcher {
     recursive: bool,
     stream: bool,
     since: u64,
@@ -102,7 +102,7 @@ impl<W: Copy + Ord> WatchHub<W> {
         };
         let before = self.paths.insert(id, path.clone());
         assert!(before.is_none(), "the ID of a watcher is unique");
-        let watcher = Watcher { recursive: watch.recursive, stream: watch.stream, since };
+        let watcher = PathWatcher { recursive: watch.recursive, stream: watch.stream, since };
         self.by_path.entry(path).or_default().insert(id, watcher);
         Ok(WatchStart::Waiting)
     }
@@ -197,7 +197,7 @@ impl<W: Copy + Ord> WatchHub<W> {
         &mut self,
         path: &str,
         event: &StoreEvent,
-        filter: impl Fn(&Watcher) -> bool,
+        filter: impl Fn(&PathWatcher) -> bool,
         send: &mut impl FnMut(W, &StoreEvent, bool),
     ) {
         let Some(watchers) = self.by_path.get_mut(path) else { return };

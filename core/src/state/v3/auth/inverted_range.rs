@@ -46,21 +46,21 @@ pub(super) fn is_permitted<'a>(
     range_end: &[u8],
 ) -> bool {
     let root = permissions.fold(None, |root, permission| {
-        let mut root = Node::insert(root, permission, order);
+        let mut root = IntervalNode::insert(root, permission, order);
         root.is_red = false;
         Some(root)
     });
     root.is_some_and(|root| root.finds(key, range_end))
 }
 
-struct Node<'a> {
+struct IntervalNode<'a> {
     permission: &'a Permission,
     is_red: bool,
     /// The lower permissions, then the equal and higher ones.
     children: [Option<Box<Self>>; 2],
 }
 
-impl<'a> Node<'a> {
+impl<'a> IntervalNode<'a> {
     /// The insertion of Cormen et al., *Introduction to Algorithms*, §13.3.
     fn insert(node: Option<Box<Self>>, permission: &'a Permission, order: TreeOrder) -> Box<Self> {
         let Some(mut node) = node else {

@@ -16,13 +16,13 @@ use crate::proto::kv::{RangeRequest, SortOrder, SortTarget};
 #[derive(Clone, Default)]
 pub(super) struct Sorter {
     /// The last of the candidates is on top.
-    heap: BinaryHeap<Candidate>,
+    heap: BinaryHeap<SortedRecord>,
     /// The result, from its last record to its first.
     pub(super) reversed: Vec<KeyRecord>,
 }
 
 #[derive(Clone)]
-struct Candidate {
+struct SortedRecord {
     record: KeyRecord,
     /// Each read of a long value verifies it, so it is read only once.
     long_value: Option<Bytes>,
@@ -33,7 +33,7 @@ struct Candidate {
 impl Sorter {
     pub(super) fn push(&mut self, request: &RangeRequest, record: &KeyRecord) {
         let target = request.sort_target();
-        let candidate = Candidate {
+        let candidate = SortedRecord {
             record: record.clone(),
             long_value: record
                 .long_value()
@@ -61,12 +61,12 @@ impl Sorter {
     }
 
     pub(super) fn memory_bytes(&self) -> usize {
-        self.heap.capacity() * size_of::<Candidate>()
+        self.heap.capacity() * size_of::<SortedRecord>()
             + self.reversed.capacity() * size_of::<KeyRecord>()
     }
 }
 
-impl Candidate {
+impl SortedRecord {
     fn with_value<T>(&self, read: impl FnOnce(&[u8]) -> T) -> T {
         match &self.long_value {
             Some(value) => read(value),
@@ -75,7 +75,7 @@ impl Candidate {
     }
 }
 
-impl Ord for Candidate {
+impl Ord for SortedRecord {
     /// Ties are in ascending order of their keys.
     fn cmp(&self, other: &Self) -> Ordering {
         let (one, two) = (&self.record, &other.record);
@@ -91,16 +91,16 @@ impl Ord for Candidate {
     }
 }
 
-impl PartialOrd for Candidate {
+impl PartialOrd for SortedRecord {
     fn partial_cmp(&self, other: &Self) -> Option<Ordering> {
         Some(self.cmp(other))
     }
 }
 
-impl PartialEq for Candidate {
+impl PartialEq for SortedRecord {
     fn eq(&self, other: &Self) -> bool {
         self.cmp(other).is_eq()
     }
 }
 
-impl Eq for Candidate {}
+impl Eq for SortedRecord {}

@@ -97,7 +97,7 @@ struct ChangesFile {
 
 /// A base, and the end of the unbroken changes after it.
 #[derive(Clone, Copy)]
-pub(super) struct Span<'a> {
+pub(super) struct RestorableSpan<'a> {
     pub(super) base: &'a Base,
     pub(super) index: u64,
     pub(super) revision: i64,
@@ -235,7 +235,7 @@ impl Archive {
     }
 
     /// The span of the oldest base after `revision`. That base has it, unless it was compacted.
-    pub(super) fn span_after(&self, revision: i64) -> Option<Span<'_>> {
+    pub(super) fn span_after(&self, revision: i64) -> Option<RestorableSpan<'_>> {
         self.bases.values().find(|base| base.revision > revision).map(|base| self.span(base))
     }
 
@@ -270,20 +270,20 @@ impl Archive {
         Err(refusal.hint("move those files to another directory"))
     }
 
-    fn span<'a>(&self, base: &'a Base) -> Span<'a> {
+    fn span<'a>(&self, base: &'a Base) -> RestorableSpan<'a> {
         let (index, until) = (base.header.last.index, base.header.taken.unix_nanos());
-        let mut span = Span { base, index, revision: base.revision, until };
+        let mut span = RestorableSpan { base, index, revision: base.revision, until };
         for BatchHeader { after, last, until, .. } in self.headers().chain(&self.position) {
             if (after.index..=last.index).contains(&span.index) {
                 let until = span.until.max(*until);
-                span = Span { base, index: last.index, revision: last.revision, until };
+                span = RestorableSpan { base, index: last.index, revision: last.revision, until };
             }
         }
         span
     }
 
     /// The span of the newest base, unless any file shows that the backup went further.
-    fn latest_span(&self) -> Option<Span<'_>> {
+    fn latest_span(&self) -> Option<RestorableSpan<'_>> {
         let span = self.span(self.bases.values().next_back()?);
         let known = self.headers().chain(&self.position).map(|header| header.last.index);
         let damaged = self
@@ -295,9 +295,10 @@ impl Archive {
 
     /// Describes each span that can be restored.
     pub fn spans(&self) -> Vec<String> {
-        let mut spans: Vec<Span<'_>> = self.bases.values().map(|base| self.span(base)).collect();
+        let mut spans: Vec<RestorableSpan<'_>> =
+            self.bases.values().map(|base| self.span(base)).collect();
         spans.dedup_by_key(|span| span.index);
-        let describe = |Span { base, revision, until, .. }: Span<'_>| {
+        let describe = |RestorableSpan { base, revision, until, .. }: RestorableSpan<'_>| {
             let (first, since) = (base.revision, Rfc3339(base.header.taken.unix_nanos()));
             format!(
                 "revisions {first} to {revision} can be restored, from {since} to {}",
@@ -346,7 +347,7 @@ impl Archive {
     }
 
     /// The span with the newest base from which `point` can be reached.
-    pub(super) fn span_for(&self, point: RestorePoint) -> Option<Span<'_>> {
+    pub(super) fn span_for(&self, point: RestorePoint) -> Option<RestorableSpan<'_>> {
         let is_earlier = |it: &&Base| point.includes(it.revision, it.header.taken.unix_nanos());
         let span = self.span(self.bases.values().rfind(is_earlier)?);
         match point {

@@ -82,7 +82,7 @@ impl ChangesRequest {
 }
 
 #[derive(Debug)]
-struct Chunk {
+struct FeedChunk {
     after: Position,
     last: Position,
     time: i64,
@@ -92,7 +92,7 @@ struct Chunk {
 /// A bounded queue of the last entries that a member has applied.
 #[derive(Debug, Default)]
 pub struct ChangeFeed {
-    chunks: VecDeque<Chunk>,
+    chunks: VecDeque<FeedChunk>,
     bytes: usize,
     limits: FeedLimits,
     /// The entries after `sealed`, up to `last`.
@@ -149,14 +149,19 @@ impl ChangeFeed {
         while self.bytes > limit
             && let Some(oldest) = self.chunks.pop_front()
         {
-            self.bytes -= oldest.encoded.len() + size_of::<Chunk>();
+            self.bytes -= oldest.encoded.len() + size_of::<FeedChunk>();
         }
         if !self.open.is_empty() {
             let encoded = Bytes::copy_from_slice(&self.open);
             self.open.clear();
-            self.bytes += encoded.len() + size_of::<Chunk>();
+            self.bytes += encoded.len() + size_of::<FeedChunk>();
             let after = core::mem::replace(&mut self.sealed, self.last);
-            self.chunks.push_back(Chunk { after, last: self.last, time: self.last_time, encoded });
+            self.chunks.push_back(FeedChunk {
+                after,
+                last: self.last,
+                time: self.last_time,
+                encoded,
+            });
         }
     }
 

@@ -59,7 +59,7 @@ pub struct FollowerStep {
 
 /// The responses since the last one that continued the backup.
 #[derive(Debug, Default)]
-struct Round {
+struct PollRound {
     causes: Vec<String>,
     /// The position of a member that no longer has the next entry.
     restart: Option<BatchHeader>,
@@ -87,7 +87,7 @@ pub struct BackupFollower {
     has_base: bool,
     /// The last files, which may yet be merged.
     recent: Vec<ChangeBatch>,
-    round: Round,
+    round: PollRound,
     /// Set while no member sends changes: how many were last reported to have another history.
     interruption: Option<usize>,
     /// Whether the span begins at a position from before a round of all members, and has no entries.
@@ -126,7 +126,7 @@ impl BackupFollower {
             end: archive.end(),
             has_base: archive.current_base().is_some(),
             recent: Vec::new(),
-            round: Round::default(),
+            round: PollRound::default(),
             interruption: None,
             is_span_stale: false,
         }
@@ -318,7 +318,7 @@ impl BackupFollower {
 
     fn advance(&mut self, header: BatchHeader, mut step: FollowerStep) -> FollowerStep {
         (self.end, self.lineage, self.round) =
-            (Some(header), Some(header.lineage), Round::default());
+            (Some(header), Some(header.lineage), PollRound::default());
         if self.interruption.take().is_some() {
             step.notices.push(format!("the backup continues at revision {}", header.last.revision));
         }

@@ -38,9 +38,9 @@ enum Stage {
 
 /// The state that a connection shares with its streams.
 #[derive(Clone)]
-pub(crate) struct GoAway(Arc<Shared>);
+pub(crate) struct GoAway(Arc<GoAwayState>);
 
-struct Shared {
+struct GoAwayState {
     streams: Mutex<Streams>,
     stage: WatchSender<Stage>,
 }
@@ -56,7 +56,10 @@ struct Streams {
 
 impl Default for GoAway {
     fn default() -> Self {
-        Self(Arc::new(Shared { streams: Mutex::default(), stage: watch_channel(Stage::Open).0 }))
+        Self(Arc::new(GoAwayState {
+            streams: Mutex::default(),
+            stage: watch_channel(Stage::Open).0,
+        }))
     }
 }
 

@@ -6,8 +6,8 @@
 /// What the inventory and the peers have shown.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub(super) struct RecoveryFacts {
-    pub(super) state: State,
-    pub(super) log: Log,
+    pub(super) state: SnapshotCondition,
+    pub(super) log: LogCondition,
     pub(super) peers: Peers,
     /// The best response since the last decision.
     pub(super) evidence: Evidence,
@@ -16,7 +16,7 @@ pub(super) struct RecoveryFacts {
 
 /// The snapshot that the log continues.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
-pub(super) enum State {
+pub(super) enum SnapshotCondition {
     /// The files are intact, but their content differs from the majority's.
     Diverged,
     /// Records are missing, and not every peer has been asked for them twice.
@@ -30,7 +30,7 @@ pub(super) enum State {
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
-pub(super) enum Log {
+pub(super) enum LogCondition {
     /// Nothing of it can be used.
     Gone,
     /// Entries are missing, or writing it again would not help.
@@ -116,10 +116,14 @@ pub(super) fn decide(facts: RecoveryFacts) -> RecoveryDecision {
 
     // First come the repairs that keep every intact entry.
     match (state, log, peers) {
-        (State::Untried, ..) => return Load,
-        (State::Tried, Log::Complete, _) => return Rewrite,
+        (SnapshotCondition::Untried, ..) => return Load,
+        (SnapshotCondition::Tried, LogCondition::Complete, _) => return Rewrite,
         // Only another voter can restore a lost end. Without one, the operator must accept the loss.
-        (State::Tried, Log::EndLost, Peers::Listed { has_voter: true, .. }) => {
+        (
+            SnapshotCondition::Tried,
+            LogCondition::EndLost,
+            Peers::Listed { has_voter: true, .. },
+        ) => {
             plant!(VoteWithLostEnd, return Rewrite);
             return RewriteAndMarkLoss;
         }
@@ -131,11 +135,13 @@ pub(super) fn decide(facts: RecoveryFacts) -> RecoveryDecision {
 
     match (state, evidence) {
         // A rebuilt snapshot would save the log, so the fetches come first.
-        (State::Fetching, _) => {}
+        (SnapshotCondition::Fetching, _) => {}
         // A quorum has every committed entry.
         (_, Evidence::Quorum) => return Reset,
         // The others may need this member's vote for a quorum, so it soon runs out of service.
-        (State::Diverged, _) => return if stall >= Stall::NoQuorum { Load } else { Wait },
+        (SnapshotCondition::Diverged, _) => {
+            return if stall >= Stall::NoQuorum { Load } else { Wait };
+        }
         // No leader would fill a new log, so a reset would only destroy data.
         (_, Evidence::Replaced) => return GiveUp(DeadEnd::Replaced),
         // That log has every committed entry of this one. Without a quorum, the newest log then wins,
@@ -144,7 +150,7 @@ pub(super) fn decide(facts: RecoveryFacts) -> RecoveryDecision {
         (_, Evidence::NewerLog | Evidence::None) => {}
     }
 
-    if log == Log::Gone && !can_form_quorum {
+    if log == LogCondition::Gone && !can_form_quorum {
         GiveUp(DeadEnd::TooFewPeers)
     } else if have_all_responded && stall >= Stall::Long {
         GiveUp(DeadEnd::NoCopies)
@@ -172,10 +178,19 @@ mod tests {
         let stalls = [Stall::None, Stall::NoQuorum, Stall::NoCopies, Stall::Long, Stall::VeryLong];
         let mut all = Vec::new();
         for peers in listed.chain([Peers::None]) {
-            for state in
-                [State::Diverged, State::Fetching, State::Incomplete, State::Untried, State::Tried]
-            {
-                for log in [Log::Gone, Log::Unrepairable, Log::Complete, Log::EndLost] {
+            for state in [
+                SnapshotCondition::Diverged,
+                SnapshotCondition::Fetching,
+                SnapshotCondition::Incomplete,
+                SnapshotCondition::Untried,
+                SnapshotCondition::Tried,
+            ] {
+                for log in [
+                    LogCondition::Gone,
+                    LogCondition::Unrepairable,
+                    LogCondition::Complete,
+                    LogCondition::EndLost,
+                ] {
                     for evidence in
                         [Evidence::None, Evidence::NewerLog, Evidence::Quorum, Evidence::Replaced]
                     {
@@ -197,15 +212,21 @@ mod tests {
     fn log_is_discarded_only_if_peers_have_its_entries_and_nothing_can_save_it() {
         for facts in all_facts().into_iter().filter(|facts| decide(*facts) == Reset) {
             assert!(matches!(facts.evidence, Evidence::Quorum | Evidence::NewerLog), "{facts:?}");
-            assert!(!matches!(facts.state, State::Fetching | State::Untried), "{facts:?}");
-            assert_ne!((facts.state, facts.log), (State::Tried, Log::Complete));
+            assert!(
+                !matches!(facts.state, SnapshotCondition::Fetching | SnapshotCondition::Untried),
+                "{facts:?}"
+            );
+            assert_ne!(
+                (facts.state, facts.log),
+                (SnapshotCondition::Tried, LogCondition::Complete)
+            );
         }
     }
 
     #[test]
     fn member_keeps_its_vote_after_a_rewrite_only_with_all_its_entries() {
         for facts in all_facts().into_iter().filter(|facts| decide(*facts) == Rewrite) {
-            assert_eq!(facts.log, Log::Complete);
+            assert_eq!(facts.log, LogCondition::Complete);
         }
     }
 

@@ -27,7 +27,7 @@ pub(super) struct Inventory {
     /// The snapshot that the log continues, and the member that owns the files, if they are known.
     wanted: Option<LogId>,
     owner: Option<LogOwner>,
-    pending: BTreeMap<Ticket, PendingRead>,
+    pending: BTreeMap<Ticket, InventoryRead>,
     unverified: Vec<SegmentId>,
     verifying: Option<(CallId, SegmentId)>,
     pub(super) listings: BTreeMap<&'static str, Vec<DirEntry>>,
@@ -45,7 +45,7 @@ pub(super) struct Inventory {
 }
 
 #[derive(Debug)]
-enum PendingRead {
+enum InventoryRead {
     Listing(&'static str),
     Snapshot(LogId),
     Segment(SegmentId),
@@ -58,7 +58,7 @@ impl Inventory {
         owner: Option<LogOwner>,
         fx: &mut Effects<'_>,
     ) -> Box<Self> {
-        let list = |dir| (list_dir(dir, fx.ops).0, PendingRead::Listing(dir));
+        let list = |dir| (list_dir(dir, fx.ops).0, InventoryRead::Listing(dir));
         let pending = [ROOT, WAL, SNAP, SEGMENT_DIR].map(list).into();
         Box::new(Self { wanted, owner, pending, ..Self::default() })
     }
@@ -106,7 +106,7 @@ impl Inventory {
         for &(sequence, first) in &files[skipped..] {
             let path = format!("{WAL}/{}", name::format(sequence, first, "wal"));
             self.pending
-                .insert(read_file(path.into(), fx.ops), PendingRead::Log { sequence, first });
+                .insert(read_file(path.into(), fx.ops), InventoryRead::Log { sequence, first });
         }
     }
 
@@ -130,22 +130,22 @@ impl Inventory {
         let Some(read) = self.pending.remove(&done.ticket) else { return Ok(()) };
         let output = done.result.clone().map_err(|it| refusals::disk(&config.data_dir, &it))?;
         match (read, output) {
-            (PendingRead::Listing(dir), OpOutput::Entries(entries)) => {
+            (InventoryRead::Listing(dir), OpOutput::Entries(entries)) => {
                 if dir == SNAP {
                     for snapshot in snap::candidates(&entries) {
                         let ticket = read_file(snapshot.path, fx.ops);
-                        self.pending.insert(ticket, PendingRead::Snapshot(snapshot.id));
+                        self.pending.insert(ticket, InventoryRead::Snapshot(snapshot.id));
                     }
                 } else if dir == SEGMENT_DIR {
                     for id in entries.iter().filter_map(|entry| SegmentId::parse(&entry.name)) {
                         let ticket = read_file(id.path().into(), fx.ops);
-                        self.pending.insert(ticket, PendingRead::Segment(id));
+                        self.pending.insert(ticket, InventoryRead::Segment(id));
                     }
                 }
                 self.listings.insert(dir, entries);
             }
             // The newest arrives first.
-            (PendingRead::Snapshot(id), OpOutput::Bytes(file)) if self.snapshot.is_none() => {
+            (InventoryRead::Snapshot(id), OpOutput::Bytes(file)) if self.snapshot.is_none() => {
                 if let Ok((owner, snapshot)) = snap::decode(&file)
                     && snapshot.last == id
                     && self.wanted.map_or_else(
@@ -159,11 +159,11 @@ impl Inventory {
                     self.snapshot = Some(id);
                 }
             }
-            (PendingRead::Log { sequence, first }, OpOutput::Bytes(content)) => {
+            (InventoryRead::Log { sequence, first }, OpOutput::Bytes(content)) => {
                 let file = LogFile { sequence, first, content, has_read_errors: false };
                 self.log_files.get_or_insert_default().push(file);
             }
-            (PendingRead::Segment(id), OpOutput::Bytes(file)) => {
+            (InventoryRead::Segment(id), OpOutput::Bytes(file)) => {
                 self.records.segments.insert(id.0, file);
             }
             _ => {}

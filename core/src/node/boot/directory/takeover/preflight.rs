@@ -24,7 +24,7 @@ use crate::internal::Effects;
 use crate::node::boot::{name_or_id, refusals};
 use crate::node::join_versions::server_version;
 use crate::peer::hash::HashRequest;
-use crate::peer::members::report::{EmptyPeer, PeerReport};
+use crate::peer::members::report::{EmptyPeer, MembersReport};
 use crate::peer::poll::PeerPoll;
 use crate::proto::maintenance::AlarmType;
 use crate::state::cluster::Cluster;
@@ -64,7 +64,7 @@ pub(crate) fn refuse_to_form(config: &Config, bootstrap: &Bootstrap) -> Result<(
 }
 
 #[derive(Clone, Copy, Debug)]
-enum Query {
+enum PreflightQuery {
     Members,
     Version,
     Hash(HashRequest),
@@ -72,7 +72,7 @@ enum Query {
 
 /// Another member, and what it has responded.
 #[derive(Debug)]
-struct Peer {
+struct PreflightPeer {
     member: Member,
     /// Its cluster ID, or why it gave none.
     cluster: Result<ClusterId, CallError>,
@@ -85,7 +85,7 @@ struct Peer {
 #[derive(Debug)]
 pub(crate) struct Preflight {
     plan: Box<TakeoverPlan>,
-    poll: PeerPoll<MemberId, Peer, Query>,
+    poll: PeerPoll<MemberId, PreflightPeer, PreflightQuery>,
 }
 
 impl Preflight {
@@ -102,7 +102,7 @@ impl Preflight {
                 && keys.has_reliable_hash(keys.revision())
         });
         let hash = keys.map(|keys| {
-            Query::Hash(HashRequest {
+            PreflightQuery::Hash(HashRequest {
                 cluster: owner.cluster,
                 revision: keys.revision(),
                 compacted: keys.compacted(),
@@ -112,16 +112,22 @@ impl Preflight {
         let others = cluster.members.into_iter().filter(|(id, _)| *id != owner.member);
         let mut poll = PeerPoll::once(others.map(|(id, member)| {
             let cluster = Err("it does not list its members".into());
-            (id, Peer { member, cluster, is_quorate: false, version: None, hash: None })
+            (id, PreflightPeer { member, cluster, is_quorate: false, version: None, hash: None })
         }));
         poll.ask_all(|_, peer| {
             let mut calls = Vec::new();
             for url in &peer.member.peer_urls {
-                for query in [Query::Members, Query::Version].into_iter().chain(hash) {
+                for query in
+                    [PreflightQuery::Members, PreflightQuery::Version].into_iter().chain(hash)
+                {
                     let call = match query {
-                        Query::Members => Call::get(url.join("/members"), TlsRole::Peer, TIMEOUT),
-                        Query::Version => Call::get(url.join("/version"), TlsRole::Peer, TIMEOUT),
-                        Query::Hash(request) => request.call(url, TIMEOUT),
+                        PreflightQuery::Members => {
+                            Call::get(url.join("/members"), TlsRole::Peer, TIMEOUT)
+                        }
+                        PreflightQuery::Version => {
+                            Call::get(url.join("/version"), TlsRole::Peer, TIMEOUT)
+                        }
+                        PreflightQuery::Hash(request) => request.call(url, TIMEOUT),
                     };
                     calls.push((fx.http(call), query));
                 }
@@ -131,7 +137,7 @@ impl Preflight {
         Self { plan, poll }
     }
 
-    fn peers(&self) -> impl Iterator<Item = &Peer> {
+    fn peers(&self) -> impl Iterator<Item = &PreflightPeer> {
         self.poll.peers().values()
     }
 
@@ -147,22 +153,25 @@ impl Preflight {
         let Some((id, query)) = self.poll.finish(call) else { return };
         let Some(peer) = self.poll.peer_mut(&id) else { return };
         match (query, result) {
-            (Query::Members, Ok(response)) => match PeerReport::parse(&response) {
-                PeerReport::Running(info) => {
+            (PreflightQuery::Members, Ok(response)) => match MembersReport::parse(&response) {
+                MembersReport::Running(info) => {
                     (peer.cluster, peer.is_quorate) = (Ok(info.cluster), info.runs_quorate);
                 }
-                PeerReport::Empty(EmptyPeer { cluster, .. }) | PeerReport::NoMembers(cluster) => {
+                MembersReport::Empty(EmptyPeer { cluster, .. })
+                | MembersReport::NoMembers(cluster) => {
                     (peer.cluster, peer.is_quorate) = (Ok(cluster), true);
                 }
                 _ => {}
             },
-            (Query::Members, Err(cause)) if peer.cluster.is_err() => {
+            (PreflightQuery::Members, Err(cause)) if peer.cluster.is_err() => {
                 peer.cluster = Err(cause);
             }
-            (Query::Version, Ok(response)) => {
+            (PreflightQuery::Version, Ok(response)) => {
                 peer.version = server_version(&response).ok().flatten();
             }
-            (Query::Hash(request), Ok(response)) => peer.hash = request.parse(&Ok(response)).ok(),
+            (PreflightQuery::Hash(request), Ok(response)) => {
+                peer.hash = request.parse(&Ok(response)).ok()
+            }
             _ => {}
         }
     }
@@ -241,7 +250,7 @@ impl Preflight {
         // Restored members start one after the other.
         let can_wait = running * 2 > voters().count() + 1 && self.plan.restored_as.is_none();
         let is_first = can_wait && self.peers().all(|peer| !peer.is_quorate);
-        for Peer { member, cluster, .. } in self.peers() {
+        for PreflightPeer { member, cluster, .. } in self.peers() {
             let (kind, problem, remedy) = match cluster {
                 Ok(other) if *other != own => (
                     FailureKind::Other,
@@ -272,7 +281,7 @@ impl Preflight {
     }
 
     /// The peers that run etcd, in the cluster of etcd's files.
-    fn etcd_peers(&self) -> impl Iterator<Item = &Peer> {
+    fn etcd_peers(&self) -> impl Iterator<Item = &PreflightPeer> {
         let id = self.plan.restored_as.unwrap_or(self.plan.content.owner.cluster);
         self.peers().filter(move |peer| peer.cluster == Ok(id) && !peer.is_quorate)
     }

@@ -57,7 +57,7 @@ pub(super) struct ListedMember {
 /// Why a request has not succeeded.
 #[derive(Debug)]
 pub(super) enum ApiError {
-    Rejected(Rejection, String),
+    Rejected(EnrollRejection, String),
     /// A change may still take effect.
     Unclear(String),
     /// The token has expired, or auth has changed since the login. Another login may succeed.
@@ -65,7 +65,7 @@ pub(super) enum ApiError {
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Rejection {
+pub(super) enum EnrollRejection {
     Unauthorized,
     NotFound,
     UrlTaken,
@@ -191,12 +191,12 @@ impl MembersApi {
         let cause = response.header("x-quorate-cause");
         let rejection = match response.status {
             status if status == v2_status => return Ok(response.body),
-            401 | 403 => Rejection::Unauthorized,
-            404 | 410 => Rejection::NotFound,
-            409 => Rejection::UrlTaken,
+            401 | 403 => EnrollRejection::Unauthorized,
+            404 | 410 => EnrollRejection::NotFound,
+            409 => EnrollRejection::UrlTaken,
             // After a 408, the outcome is unknown.
-            400..500 if response.status != 408 => Rejection::Other,
-            _ if cause.is_some() && v2_status == 201 => Rejection::Other,
+            400..500 if response.status != 408 => EnrollRejection::Other,
+            _ if cause.is_some() && v2_status == 201 => EnrollRejection::Other,
             _ => return Err(unclear()),
         };
         Err(ApiError::Rejected(rejection, cause.map_or_else(|| response.summary(), Into::into)))
@@ -225,11 +225,11 @@ impl From<GrpcFailure> for ApiError {
         }
         let is_about_login = LOGIN_ERRORS.iter().any(|error| message.contains(error));
         let rejection = match code {
-            PERMISSION_DENIED | UNAUTHENTICATED => Rejection::Unauthorized,
-            _ if is_about_login => Rejection::Unauthorized,
-            NOT_FOUND => Rejection::NotFound,
-            _ if message.contains(URL_TAKEN) => Rejection::UrlTaken,
-            INVALID_ARGUMENT | FAILED_PRECONDITION => Rejection::Other,
+            PERMISSION_DENIED | UNAUTHENTICATED => EnrollRejection::Unauthorized,
+            _ if is_about_login => EnrollRejection::Unauthorized,
+            NOT_FOUND => EnrollRejection::NotFound,
+            _ if message.contains(URL_TAKEN) => EnrollRejection::UrlTaken,
+            INVALID_ARGUMENT | FAILED_PRECONDITION => EnrollRejection::Other,
             _ => return Self::Unclear(message),
         };
         Self::Rejected(rejection, message)

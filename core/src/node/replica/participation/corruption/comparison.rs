@@ -62,7 +62,7 @@ impl Inputs<'_> {
 
 /// The result of a comparison.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Outcome {
+pub(super) enum ComparisonOutcome {
     /// The keys equal those of a reference.
     Matched,
     /// The keys have differed from the reference twice in a row, the second time at this revision.
@@ -152,13 +152,17 @@ impl HashComparison {
     }
 
     /// Does the work that is due. Returns the outcome of a comparison that has just ended.
-    pub(super) fn advance(&mut self, inputs: &Inputs<'_>, fx: &mut Effects<'_>) -> Option<Outcome> {
+    pub(super) fn advance(
+        &mut self,
+        inputs: &Inputs<'_>,
+        fx: &mut Effects<'_>,
+    ) -> Option<ComparisonOutcome> {
         let now = inputs.now.mono;
         if self.round.is_none() && self.due.is_some_and(|due| due <= now) {
             let references = self.references(inputs);
             if references.members.is_empty() {
                 self.due = Some(now + Duration::from_secs(1));
-                return self.finish().then_some(Outcome::Undecided);
+                return self.finish().then_some(ComparisonOutcome::Undecided);
             }
             self.rounds = self.rounds.wrapping_add(1);
             let keys = inputs.keys;
@@ -204,7 +208,7 @@ impl HashComparison {
         round: &Round,
         local: u32,
         fx: &mut Effects<'_>,
-    ) -> Outcome {
+    ) -> ComparisonOutcome {
         let Round { revision, references: References { are_etcd, .. }, .. } = *round;
         let equal = round.hashes.iter().find(|(_, hash)| **hash == local).map(|(id, _)| *id);
         // Among Quorate members, an equal peer may have got its keys from this member.
@@ -225,7 +229,7 @@ impl HashComparison {
             log(CheckEvent::HashMatched { matched, is_first: !self.is_match_current });
             (self.last_match, self.is_match_current) = (Some(matched), true);
             (self.failures, self.is_suspect) = (0, false);
-            return Outcome::Matched;
+            return ComparisonOutcome::Matched;
         }
         if different.is_empty() || !are_etcd && majority.is_none() {
             self.failures = self.failures.saturating_add(1);
@@ -234,26 +238,26 @@ impl HashComparison {
                 let causes = round.failures.iter().cloned().chain(unreliable).collect();
                 log(CheckEvent::NotCompared { causes });
             }
-            return Outcome::Undecided;
+            return ComparisonOutcome::Undecided;
         }
         self.failures = 0;
         // A second comparison rules out a fault in a single response.
         match core::mem::replace(&mut self.is_suspect, true) {
-            true => Outcome::Diverged { revision, from_etcd: are_etcd },
-            false => Outcome::Undecided,
+            true => ComparisonOutcome::Diverged { revision, from_etcd: are_etcd },
+            false => ComparisonOutcome::Undecided,
         }
     }
 
     /// The pause after a comparison that has hashed for `duration`.
     fn pause(
         &self,
-        outcome: Outcome,
+        outcome: ComparisonOutcome,
         duration: Duration,
         awaits_promotion: bool,
     ) -> Option<Duration> {
         let pause = match outcome {
-            Outcome::Undecided if self.failures == 0 => return Some(FIRST_RETRY_DELAY),
-            Outcome::Undecided => {
+            ComparisonOutcome::Undecided if self.failures == 0 => return Some(FIRST_RETRY_DELAY),
+            ComparisonOutcome::Undecided => {
                 let limit = if awaits_promotion { MAX_LEARNER_RETRY_DELAY } else { MIN_PAUSE };
                 FIRST_RETRY_DELAY.saturating_mul(1 << self.failures.min(16)).min(limit)
             }

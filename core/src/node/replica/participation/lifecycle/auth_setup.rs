@@ -24,7 +24,7 @@ use crate::proto::maintenance::AlarmType;
 use crate::state::v3::auth::{ROOT, UsersImage, password};
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-enum Step {
+enum AuthSetupStep {
     AddUser,
     GrantRole,
     Enable,
@@ -35,7 +35,7 @@ fn has_root_role(users: &UsersImage) -> bool {
     users.role(&RoleRequest { role: ROOT.into() }).is_ok()
 }
 
-impl Step {
+impl AuthSetupStep {
     fn next(users: &UsersImage, is_role_older: bool) -> Option<Self> {
         match users.user(&UserRequest { name: ROOT.into() }) {
             Err(_) => Some(Self::AddUser),
@@ -69,7 +69,7 @@ pub(crate) struct AuthSetup {
     /// Whether the role `root` existed while this member still had steps to propose.
     is_role_older: bool,
     /// The last proposed step, and when to propose it again.
-    retry: Option<(Step, Instant)>,
+    retry: Option<(AuthSetupStep, Instant)>,
 }
 
 impl AuthSetup {
@@ -90,7 +90,7 @@ impl AuthSetup {
             return !cx.state.users.as_image().enabled();
         }
         self.hash(cx).is_some()
-            && Step::next(cx.state.users.as_image(), self.is_role_older).is_some()
+            && AuthSetupStep::next(cx.state.users.as_image(), self.is_role_older).is_some()
     }
 
     /// `None` until the member has caught up, because an old state may lack a finished setup.
@@ -99,7 +99,7 @@ impl AuthSetup {
             return cx.ready.then_some(cx.now);
         }
         self.hash(cx).filter(|_| cx.ready && cx.state.mode().has_v3())?;
-        let next = Step::next(cx.state.users.as_image(), self.is_role_older);
+        let next = AuthSetupStep::next(cx.state.users.as_image(), self.is_role_older);
         Some(self.retry.filter(|(step, _)| Some(*step) == next).map_or(cx.now, |(_, at)| at))
     }
 
@@ -115,7 +115,7 @@ impl AuthSetup {
         }
         let Some(hash) = self.hash(cx).filter(|_| is_due) else { return };
         let users = cx.state.users.as_image();
-        let Some(step) = Step::next(users, self.is_role_older) else {
+        let Some(step) = AuthSetupStep::next(users, self.is_role_older) else {
             self.is_done = true;
             return fx
                 .out

@@ -60,7 +60,7 @@ impl MemberLog {
 pub(super) type Logs<'a> = BTreeMap<MemberId, &'a MemberLog>;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Outcome {
+pub(super) enum LogVerdict {
     /// A newer log may exist than any that a voter has shown.
     Incomplete,
     /// Enough voters are believed to have their data. But an older copy can go unnoticed, and then
@@ -128,18 +128,20 @@ pub fn stance(
     // Without a ready member, all voters of a campaign may be older copies. The next term may then
     // have had a leader already: a voter that has not responded, or that is in a later term.
     let is_next_term_unused =
-        outcome != Outcome::Incomplete && logs.values().all(|log| log.summary.term <= own.term);
+        outcome != LogVerdict::Incomplete && logs.values().all(|log| log.summary.term <= own.term);
     let skips_terms = !has_ready_member(logs) && !is_next_term_unused;
     let least = Stance { vote_floor: least_floor(logs, local), skips_terms, ..Stance::default() };
     match outcome {
-        Outcome::Incomplete | Outcome::Conflict { .. } => least,
-        Outcome::Prefer(_) | Outcome::Require { is_optional: true, .. } if !known.may_prefer => {
+        LogVerdict::Incomplete | LogVerdict::Conflict { .. } => least,
+        LogVerdict::Prefer(_) | LogVerdict::Require { is_optional: true, .. }
+            if !known.may_prefer =>
+        {
             least
         }
-        Outcome::Prefer(last) => Stance { vote_floor: last, ..least },
+        LogVerdict::Prefer(last) => Stance { vote_floor: last, ..least },
         // The peer that has noticed the loss is missing from this list, and will call.
-        Outcome::Require { .. } if logs.len() == 1 && !known.knows_peers => least,
-        Outcome::Require { last, term, is_final, .. } => {
+        LogVerdict::Require { .. } if logs.len() == 1 && !known.knows_peers => least,
+        LogVerdict::Require { last, term, is_final, .. } => {
             // A learner that has not responded yet may have a newer log.
             let overrides_loss =
                 own.has_lost_data && (known.did_override || is_final && known.has_asked_all);
@@ -180,18 +182,18 @@ pub(super) fn first_candidate(logs: &Logs<'_>) -> Option<MemberId> {
     intact.max_by_key(|(id, log)| (log.summary.last, **id)).map(|(id, _)| *id)
 }
 
-pub(super) fn compare(logs: &Logs<'_>) -> Outcome {
+pub(super) fn compare(logs: &Logs<'_>) -> LogVerdict {
     let newest = logs
         .iter()
         .max_by_key(|(id, log)| (log.summary.last, log.voters.contains(id), log.summary.committed));
     let Some((&newest, MemberLog { summary: best, voters })) = newest else {
-        return Outcome::Incomplete;
+        return LogVerdict::Incomplete;
     };
     let summary = |id: &MemberId| logs.get(id).map(|log| &log.summary);
 
     // A learner cannot be elected. If it has the newest log, the status names it for a forced start.
     if !voters.contains(&newest) || !voters.iter().all(|id| logs.contains_key(id)) {
-        return Outcome::Incomplete;
+        return LogVerdict::Incomplete;
     }
     let intact = voters.iter().filter_map(summary).filter(|it| !it.has_lost_data);
     let intact_end = intact.clone().map(|it| it.last).max().unwrap_or_default();
@@ -202,17 +204,17 @@ pub(super) fn compare(logs: &Logs<'_>) -> Outcome {
         && best.last > intact_end
         && logs.values().all(|log| best.supersedes(&log.summary));
     if is_optional && !has_last_copy {
-        return Outcome::Prefer(intact_end);
+        return LogVerdict::Prefer(intact_end);
     }
     if let Some((&other, _)) = logs.iter().find(|(_, log)| !best.supersedes(&log.summary)) {
-        return Outcome::Conflict { newest, other };
+        return LogVerdict::Conflict { newest, other };
     }
     // A roster outlasts the entries that have added a voter, and that voter may still have them.
     let latest_list = logs.values().max_by_key(|log| log.summary.members_index);
     if latest_list.is_some_and(|log| !log.voters.iter().all(|id| logs.contains_key(id))) {
-        return Outcome::Incomplete;
+        return LogVerdict::Incomplete;
     }
-    Outcome::Require {
+    LogVerdict::Require {
         newest,
         last: best.last,
         term: logs.values().map(|log| log.summary.term).max().unwrap_or(0),
@@ -238,7 +240,7 @@ mod tests {
     }
 
     /// The first three members are the voters.
-    fn outcome<const N: usize>(summaries: [LogSummary; N]) -> Outcome {
+    fn outcome<const N: usize>(summaries: [LogSummary; N]) -> LogVerdict {
         let voters = || (1..=3).map(MemberId).collect();
         let logs = Vec::from(summaries.map(|summary| MemberLog { summary, voters: voters() }));
         compare(&(1..).map(MemberId).zip(&logs).collect())
@@ -246,7 +248,7 @@ mod tests {
 
     #[test]
     fn newest_log_wins_once_all_voters_have_shown_theirs() {
-        let required = |term, is_final| Outcome::Require {
+        let required = |term, is_final| LogVerdict::Require {
             newest: MemberId(1),
             last: LAST,
             term,
@@ -262,7 +264,7 @@ mod tests {
     #[test]
     fn log_that_a_repair_has_cut_is_not_waited_for() {
         let discarded = LogSummary { is_discarded: true, ..lost(&[]) };
-        let required = Outcome::Require {
+        let required = LogVerdict::Require {
             newest: MemberId(1),
             last: LAST,
             term: 2,
@@ -281,7 +283,7 @@ mod tests {
             committed: intact().last,
             ..newest()
         };
-        let preferred = Outcome::Require {
+        let preferred = LogVerdict::Require {
             newest: MemberId(1),
             last: LAST,
             term: 2,
@@ -302,22 +304,22 @@ mod tests {
             let intact = log(LogSummary { members_index: LAST.index, ..newest() }, 3);
             compare(&(1..).map(MemberId).zip([&intact, &cut, &cut]).collect())
         };
-        assert_eq!(outcome(LAST.index + 1), Outcome::Incomplete);
-        assert!(matches!(outcome(LAST.index - 1), Outcome::Require { last: LAST, .. }));
+        assert_eq!(outcome(LAST.index + 1), LogVerdict::Incomplete);
+        assert!(matches!(outcome(LAST.index - 1), LogVerdict::Require { last: LAST, .. }));
     }
 
     #[test]
     fn members_wait_while_a_newer_log_may_exist() {
-        assert_eq!(outcome([newest(), lost(&[1])]), Outcome::Incomplete);
+        assert_eq!(outcome([newest(), lost(&[1])]), LogVerdict::Incomplete);
 
-        assert_eq!(outcome([lost(&[1]), lost(&[1]), lost(&[1]), newest()]), Outcome::Incomplete);
+        assert_eq!(outcome([lost(&[1]), lost(&[1]), lost(&[1]), newest()]), LogVerdict::Incomplete);
     }
 
     #[test]
     fn member_with_lost_data_does_not_vote_beside_an_intact_majority() {
-        assert_eq!(outcome([newest(), newest(), lost(&[1, 2, 2])]), Outcome::Prefer(LAST));
+        assert_eq!(outcome([newest(), newest(), lost(&[1, 2, 2])]), LogVerdict::Prefer(LAST));
         let longer = LogSummary { committed: LAST, ..lost(&[1, 2, 2, 2]) };
-        assert_eq!(outcome([newest(), newest(), longer]), Outcome::Prefer(LAST));
+        assert_eq!(outcome([newest(), newest(), longer]), LogVerdict::Prefer(LAST));
     }
 
     #[test]
@@ -325,7 +327,7 @@ mod tests {
         let old = || LogSummary::of_terms(&[1]);
         assert!(matches!(
             outcome([old(), old(), lost(&[1, 2, 2])]),
-            Outcome::Require { last: LAST, .. }
+            LogVerdict::Require { last: LAST, .. }
         ));
     }
 
@@ -346,7 +348,7 @@ mod tests {
 
     #[test]
     fn conflicting_commits_stop_the_cluster() {
-        let conflict = Outcome::Conflict { newest: MemberId(2), other: MemberId(1) };
+        let conflict = LogVerdict::Conflict { newest: MemberId(2), other: MemberId(1) };
         assert_eq!(outcome([newest(), lost(&[1, 2, 3, 3]), lost(&[1, 2, 3])]), conflict);
     }
 }

@@ -37,11 +37,11 @@ struct Promotion {
     learner: MemberId,
     token: ClientToken,
     since: Instant,
-    stage: Stage,
+    stage: PromotionStage,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-enum Stage {
+enum PromotionStage {
     DueAt(Instant),
     Sent(CallId),
     /// The leader has promoted the learner, but this member has yet to apply that.
@@ -59,7 +59,7 @@ impl Promotions {
         if self.waiting.len() >= MAX_WAITING {
             return cx.fail(client, RequestFailure::TooManyRequests);
         }
-        let stage = Stage::DueAt(cx.now);
+        let stage = PromotionStage::DueAt(cx.now);
         self.waiting.push(Promotion { client, learner, token, since: cx.now, stage });
     }
 
@@ -68,8 +68,8 @@ impl Promotions {
         let due = |promotion: &Promotion| {
             let timeout = promotion.since + cx.request_timeout();
             match promotion.stage {
-                Stage::DueAt(at) => at.min(timeout),
-                Stage::Sent(_) | Stage::Accepted => timeout,
+                PromotionStage::DueAt(at) => at.min(timeout),
+                PromotionStage::Sent(_) | PromotionStage::Accepted => timeout,
             }
         };
         self.waiting.iter().map(due).min()
@@ -93,7 +93,7 @@ impl Promotions {
     ) {
         let url_index = self.url_index;
         self.waiting.retain_mut(|promotion| {
-            if !matches!(promotion.stage, Stage::DueAt(at) if at <= cx.now) {
+            if !matches!(promotion.stage, PromotionStage::DueAt(at) if at <= cx.now) {
                 return true;
             }
             if cx.raft.leads() || !cx.is_migrating() {
@@ -102,8 +102,8 @@ impl Promotions {
                 return false;
             }
             promotion.stage = match promotion.to_call(cx, url_index) {
-                Some(call) => Stage::Sent(fx.http_for(Owner::Promotions, call)),
-                None => Stage::DueAt(cx.now + cx.config.heartbeat_interval),
+                Some(call) => PromotionStage::Sent(fx.http_for(Owner::Promotions, call)),
+                None => PromotionStage::DueAt(cx.now + cx.config.heartbeat_interval),
             };
             true
         });
@@ -132,7 +132,7 @@ impl Promotions {
         call: CallId,
         result: &Result<CallResponse, String>,
     ) {
-        let is_sent = |promotion: &Promotion| promotion.stage == Stage::Sent(call);
+        let is_sent = |promotion: &Promotion| promotion.stage == PromotionStage::Sent(call);
         let Some(at) = self.waiting.iter().position(is_sent) else { return };
         // etcd has no status of its own for an unknown ID, so its text is the only sign. That text
         // is part of the peer protocol, and a Quorate leader sends the same.
@@ -140,14 +140,17 @@ impl Promotions {
             response.status == 412 || response.body.starts_with(UNKNOWN_MEMBER.as_bytes())
         };
         match result {
-            Ok(response) if response.status == 200 => self.waiting[at].stage = Stage::Accepted,
+            Ok(response) if response.status == 200 => {
+                self.waiting[at].stage = PromotionStage::Accepted
+            }
             Ok(response) if is_refused(response) => {
                 let client = self.waiting.remove(at).client;
                 cx.reply(client, Response::Members(Err(MembersFailure::NotFound)));
             }
             _ => {
                 self.url_index = self.url_index.wrapping_add(1);
-                self.waiting[at].stage = Stage::DueAt(cx.now + cx.config.election_timeout / 2);
+                self.waiting[at].stage =
+                    PromotionStage::DueAt(cx.now + cx.config.election_timeout / 2);
             }
         }
     }

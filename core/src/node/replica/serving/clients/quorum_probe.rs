@@ -25,7 +25,7 @@ use crate::base::tls::TlsRole;
 use crate::internal::Effects;
 use crate::node::replica::context::Context;
 use crate::peer::members::CONFIRM_QUERY;
-use crate::peer::members::report::{ConfirmedBy, PeerReport};
+use crate::peer::members::report::{ConfirmedBy, MembersReport};
 use crate::state::entry::conf_change::{ConfChange, ConfChangeKind};
 
 /// The voters have this long to respond, plus the time of an election. By default, the refusal then
@@ -116,7 +116,7 @@ impl QuorumProbe {
 
     pub(super) fn handle_response(&mut self, cx: &Context, call: CallId, response: &CallResponse) {
         let Some(voter) = self.calls.remove(&call) else { return };
-        let report = PeerReport::parse(response);
+        let report = MembersReport::parse(response);
         let Some(info) = report.running_in(cx.cluster_key()) else { return };
         let is_confirmed = match info.responder {
             Some(responder) => {

@@ -38,7 +38,7 @@ const FULL_REPORT_INTERVAL: Duration = Duration::from_secs(60);
 pub(super) struct Quota {
     limit: Option<u64>,
     /// The heap usage as of the last loop iteration. `None` if the usable memory is unknown.
-    heap: Option<Usage>,
+    heap: Option<QuotaUsage>,
     state: QuotaState,
     /// When the largest prefixes were last reported: for any reason, and for a full store.
     reported_at: Option<Instant>,
@@ -58,7 +58,7 @@ pub(super) enum LimitKind {
 
 /// A size and its limit, in bytes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub(super) struct Usage {
+pub(super) struct QuotaUsage {
     pub(super) bytes: u64,
     pub(super) limit: u64,
 }
@@ -95,32 +95,32 @@ impl Quota {
     pub(super) fn observe_heap(&mut self, bytes: u64, tombstone_bytes: u64, memory: Option<u64>) {
         self.heap = memory.map(|memory| {
             let limit = store_memory_limit(memory);
-            Usage { bytes: bytes.saturating_sub(tombstone_bytes.min(limit / 5)), limit }
+            QuotaUsage { bytes: bytes.saturating_sub(tombstone_bytes.min(limit / 5)), limit }
         });
     }
 
     /// Each limit and its usage. `bytes` is the size of all keys.
-    fn limits(&self, bytes: u64) -> impl Iterator<Item = (LimitKind, Usage)> {
-        let quota = self.limit.map(|limit| (LimitKind::Quota, Usage { bytes, limit }));
+    fn limits(&self, bytes: u64) -> impl Iterator<Item = (LimitKind, QuotaUsage)> {
+        let quota = self.limit.map(|limit| (LimitKind::Quota, QuotaUsage { bytes, limit }));
         quota.into_iter().chain(self.heap.map(|usage| (LimitKind::Memory, usage)))
     }
 
-    fn usages(&self, bytes: u64) -> impl Iterator<Item = Usage> {
+    fn usages(&self, bytes: u64) -> impl Iterator<Item = QuotaUsage> {
         self.limits(bytes).map(|(_, usage)| usage)
     }
 
     /// The limit with the highest utilization.
-    pub(super) fn fullest_limit(&self, bytes: u64) -> Option<(LimitKind, Usage)> {
+    pub(super) fn fullest_limit(&self, bytes: u64) -> Option<(LimitKind, QuotaUsage)> {
         let share =
-            |usage: &Usage| (u128::from(usage.bytes) << 32) / u128::from(usage.limit.max(1));
+            |usage: &QuotaUsage| (u128::from(usage.bytes) << 32) / u128::from(usage.limit.max(1));
         self.limits(bytes).max_by_key(|(_, usage)| share(usage))
     }
 
     /// The size at which a store of `bytes` fills the memory or the disk, if that is below the quota.
     /// Each counts once it is half used: a small store says little about its later mix of keys.
     pub(super) fn nearer_limit(&self, bytes: u64, disk_capacity: Option<u64>) -> Option<u64> {
-        let disk = disk_capacity.map(|limit| Usage { bytes, limit });
-        let size_when_full = |usage: Usage| {
+        let disk = disk_capacity.map(|limit| QuotaUsage { bytes, limit });
+        let size_when_full = |usage: QuotaUsage| {
             let free = u128::from(usage.limit.saturating_sub(usage.bytes));
             let growth = free * u128::from(bytes.max(usage.bytes)) / u128::from(usage.bytes);
             bytes.saturating_add(u64::try_from(growth).unwrap_or(u64::MAX))
@@ -193,7 +193,7 @@ impl Quota {
         let v2_bytes = store.bytes().saturating_add(growth);
         let bytes = store.bytes().saturating_add(v3_bytes);
         growth == 0
-            || self.usages(bytes).all(|Usage { bytes, limit }| {
+            || self.usages(bytes).all(|QuotaUsage { bytes, limit }| {
                 v2_bytes <= limit / 2 && bytes.saturating_add(growth) <= limit / 5 * 4
             })
     }
@@ -240,8 +240,8 @@ impl Quota {
             QuotaState::Reached => {
                 self.state = QuotaState::Reported;
                 // The limit with the fewest free bytes is the one that has refused the write.
-                let free = |usage: &Usage| usage.limit.saturating_sub(usage.bytes);
-                let (kind, Usage { bytes, limit }) =
+                let free = |usage: &QuotaUsage| usage.limit.saturating_sub(usage.bytes);
+                let (kind, QuotaUsage { bytes, limit }) =
                     self.limits(bytes).min_by_key(|(_, usage)| free(usage))?;
                 Some(match kind {
                     LimitKind::Quota => Output::Note(Note::StoreFull { bytes, limit }),
@@ -423,7 +423,7 @@ mod tests {
             assert!(!quota.admits_v2(&store, total, &command(Verb::Put, "/1/new", 0)));
             assert!(quota.admits_v3(total, &delete));
             assert!(quota.should_report(Instant::default(), total));
-            let usage = Usage { bytes: 40_000, limit: 40_000 };
+            let usage = QuotaUsage { bytes: 40_000, limit: 40_000 };
             assert_eq!(quota.fullest_limit(total), Some((LimitKind::Memory, usage)));
             assert!(matches!(
                 quota.take_event(total),

@@ -6,7 +6,7 @@ use crate::state::v2::store::{NodeView, StoreEvent};
 
 /// Hashes all state that must be equal on all members.
 pub(super) fn digest(state: &StoreState) -> u64 {
-    let mut digest = StateHasher(0);
+    let mut digest = FieldHasher(0);
     digest.number(state.index);
     for (_, count) in state.stats.named() {
         digest.number(count);
@@ -21,9 +21,9 @@ pub(super) fn digest(state: &StoreState) -> u64 {
 }
 
 /// Hashes each field with its length or presence, so that different states give different input.
-struct StateHasher(u64);
+struct FieldHasher(u64);
 
-impl StateHasher {
+impl FieldHasher {
     /// Mixes in two numbers: multiplies them to 128 bits, then combines the two halves with XOR.
     fn numbers(&mut self, a: u64, b: u64) {
         let product = u128::from(self.0 ^ a ^ 0xa076_1d64_78bd_642f)
@@ -79,7 +79,7 @@ impl StateHasher {
     }
 }
 
-impl NodeVisitor for StateHasher {
+impl NodeVisitor for FieldHasher {
     fn enter(&mut self, name: &str, _: &str, node: &TreeNode, _: bool) {
         self.bytes(name.as_bytes());
         self.optional(node.value());

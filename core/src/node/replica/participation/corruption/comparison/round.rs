@@ -51,7 +51,7 @@ pub(super) struct Round {
     local: Result<u32, CallId>,
     /// The first member is being asked, if `request` is set.
     pub(super) references: References,
-    request: Option<Request>,
+    request: Option<HashCall>,
     retries: u32,
     pub(super) hashes: BTreeMap<MemberId, u32>,
     /// Why the other members that were asked gave no hash.
@@ -59,7 +59,7 @@ pub(super) struct Round {
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-enum Request {
+enum HashCall {
     Sent { call: CallId, at: Instant },
     RetryAt(Instant),
 }
@@ -106,7 +106,7 @@ impl Round {
 
     pub(super) const fn deadline(&self) -> Option<Instant> {
         match self.request {
-            Some(Request::RetryAt(at)) => Some(at),
+            Some(HashCall::RetryAt(at)) => Some(at),
             _ => None,
         }
     }
@@ -128,7 +128,7 @@ impl Round {
         result: &Result<CallResponse, String>,
     ) {
         let sent_at = match self.request {
-            Some(Request::Sent { call: sent, at }) if sent == call => at,
+            Some(HashCall::Sent { call: sent, at }) if sent == call => at,
             _ => return,
         };
         self.request = None;
@@ -140,7 +140,7 @@ impl Round {
         if hash.as_ref().is_err_and(|no_hash| no_hash.is_transient) && self.retries < MAX_RETRIES {
             self.retries += 1;
             self.idle += RETRY_DELAY;
-            self.request = Some(Request::RetryAt(now + RETRY_DELAY));
+            self.request = Some(HashCall::RetryAt(now + RETRY_DELAY));
             return;
         }
         self.retries = 0;
@@ -165,7 +165,7 @@ impl Round {
         fx: &mut Effects<'_>,
     ) -> Option<u32> {
         // The remaining members would delay their writes for a hash that is no longer comparable.
-        if compacted != self.compacted && !matches!(self.request, Some(Request::Sent { .. })) {
+        if compacted != self.compacted && !matches!(self.request, Some(HashCall::Sent { .. })) {
             self.request = None;
             let skipped = self.references.members.drain(..);
             self.failures.extend(skipped.map(|(id, _)| (id, "the revision was compacted".into())));
@@ -182,7 +182,7 @@ impl Round {
         if self.request.is_none() || self.deadline().is_some_and(|at| at <= now) {
             let call =
                 fx.http_for(Owner::Comparison, self.hash_request().call(url, self.timeout()));
-            self.request = Some(Request::Sent { call, at: now });
+            self.request = Some(HashCall::Sent { call, at: now });
         }
         None
     }

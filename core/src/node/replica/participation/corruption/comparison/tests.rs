@@ -13,7 +13,7 @@ use crate::proto::kv::{CompactionRequest, DeleteRangeRequest, PutRequest};
 use crate::state::cluster::version::Version;
 use crate::state::v3::keyspace::Keyspace;
 
-const DIVERGED: Outcome = Outcome::Diverged { revision: 2, from_etcd: true };
+const DIVERGED: ComparisonOutcome = ComparisonOutcome::Diverged { revision: 2, from_etcd: true };
 
 /// How a peer responds.
 #[derive(Clone, Copy)]
@@ -67,7 +67,7 @@ impl Harness {
     }
 
     /// Runs the next comparison to its end.
-    fn compare(&mut self, peers: &[Peer]) -> Outcome {
+    fn compare(&mut self, peers: &[Peer]) -> ComparisonOutcome {
         self.asked.clear();
         loop {
             self.now = self.now.max(self.comparison.deadline().unwrap_or_default());
@@ -145,7 +145,7 @@ fn one_matching_etcd_follower_confirms_the_revision() {
     assert_eq!(harness.comparison.confirmed_revision(), None);
     let mut asked = BTreeSet::new();
     for _ in 0..4 {
-        assert_eq!(harness.compare(&[Peer::Equal; 4]), Outcome::Matched);
+        assert_eq!(harness.compare(&[Peer::Equal; 4]), ComparisonOutcome::Matched);
         assert_eq!(harness.asked.len(), 1);
         asked.extend(harness.asked.clone());
         assert_eq!(harness.comparison.deadline(), Some(harness.now + MIN_PAUSE));
@@ -159,11 +159,11 @@ fn one_matching_etcd_follower_confirms_the_revision() {
 #[test]
 fn member_diverges_at_the_second_difference_and_recovers_with_a_match() {
     let mut harness = Harness::new(2, &[2]);
-    assert_eq!(harness.compare(&[Peer::Equal; 2]), Outcome::Matched);
-    assert_eq!(harness.compare(&[Peer::Differs, Peer::Equal]), Outcome::Undecided);
+    assert_eq!(harness.compare(&[Peer::Equal; 2]), ComparisonOutcome::Matched);
+    assert_eq!(harness.compare(&[Peer::Differs, Peer::Equal]), ComparisonOutcome::Undecided);
     assert_eq!(harness.comparison.confirmed_revision(), None, "at the first difference");
     assert_eq!(harness.compare(&[Peer::Differs, Peer::Equal]), DIVERGED);
-    assert_eq!(harness.compare(&[Peer::Equal; 2]), Outcome::Matched);
+    assert_eq!(harness.compare(&[Peer::Equal; 2]), ComparisonOutcome::Matched);
     assert_eq!(harness.comparison.confirmed_revision(), Some(2));
 }
 
@@ -171,7 +171,7 @@ fn member_diverges_at_the_second_difference_and_recovers_with_a_match() {
 fn member_stays_in_service_if_etcd_members_differ_among_themselves() {
     let mut harness = Harness::new(2, &[]);
     for _ in 0..3 {
-        assert_eq!(harness.compare(&[Peer::Equal, Peer::Differs]), Outcome::Matched);
+        assert_eq!(harness.compare(&[Peer::Equal, Peer::Differs]), ComparisonOutcome::Matched);
         assert!(harness.comparison.differing().keys().eq([&MemberId(2)]));
         assert_eq!(harness.comparison.confirmed_revision(), None);
     }
@@ -181,19 +181,25 @@ fn member_stays_in_service_if_etcd_members_differ_among_themselves() {
 fn lag_compaction_and_silence_are_no_difference() {
     let mut harness = Harness::new(2, &[]);
     for _ in 0..3 {
-        assert_eq!(harness.compare(&[Peer::CompactedFurther, Peer::Down]), Outcome::Undecided);
+        assert_eq!(
+            harness.compare(&[Peer::CompactedFurther, Peer::Down]),
+            ComparisonOutcome::Undecided
+        );
     }
     assert!(harness.comparison.differing().is_empty());
-    assert_eq!(harness.compare(&[Peer::Down, Peer::Lags]), Outcome::Matched);
+    assert_eq!(harness.compare(&[Peer::Down, Peer::Lags]), ComparisonOutcome::Matched);
     assert_eq!(harness.asked, [2, 2]);
 }
 
 #[test]
 fn leader_is_not_asked_for_a_hash_that_a_compaction_has_outdated() {
     let mut harness = Harness::new(2, &[]);
-    assert_eq!(harness.compare(&[Peer::CompactedFurther, Peer::CompactsFirst]), Outcome::Undecided);
+    assert_eq!(
+        harness.compare(&[Peer::CompactedFurther, Peer::CompactsFirst]),
+        ComparisonOutcome::Undecided
+    );
     assert_eq!(harness.asked, [2]);
-    assert_eq!(harness.compare(&[Peer::Equal; 2]), Outcome::Matched);
+    assert_eq!(harness.compare(&[Peer::Equal; 2]), ComparisonOutcome::Matched);
 }
 
 /// etcd's hash then covers records that it has not removed yet.
@@ -203,7 +209,7 @@ fn difference_without_keys_after_a_compaction_is_no_difference() {
     harness.keys.compact(&CompactionRequest { revision: 2, physical: false }).unwrap();
     harness.keys.delete_range(&DeleteRangeRequest { key: "a".into(), ..Default::default() });
     for _ in 0..3 {
-        assert_eq!(harness.compare(&[Peer::Differs]), Outcome::Undecided);
+        assert_eq!(harness.compare(&[Peer::Differs]), ComparisonOutcome::Undecided);
     }
     assert!(harness.comparison.differing().is_empty());
 }
@@ -215,12 +221,15 @@ fn without_etcd_voters_only_a_majority_takes_a_member_out_of_service() {
     for _ in 0..3 {
         assert_eq!(
             harness.compare(&[Peer::Down, Peer::Differs, Peer::Differs]),
-            Outcome::Undecided
+            ComparisonOutcome::Undecided
         );
     }
     let outvoted = [Peer::Differs, Peer::Differs, Peer::Down];
-    assert_eq!(harness.compare(&outvoted), Outcome::Undecided);
-    assert_eq!(harness.compare(&outvoted), Outcome::Diverged { revision: 2, from_etcd: false });
+    assert_eq!(harness.compare(&outvoted), ComparisonOutcome::Undecided);
+    assert_eq!(
+        harness.compare(&outvoted),
+        ComparisonOutcome::Diverged { revision: 2, from_etcd: false }
+    );
 }
 
 #[test]
@@ -228,12 +237,15 @@ fn slow_hash_is_repeated_less_often() {
     let comparison = HashComparison::new(Some(Duration::from_secs(3600)));
     for (duration, pause) in [(0, 60), (2, 600), (30, 3600)] {
         let [duration, pause] = [duration, pause].map(Duration::from_secs);
-        assert_eq!(comparison.pause(Outcome::Matched, duration, false), Some(pause));
+        assert_eq!(comparison.pause(ComparisonOutcome::Matched, duration, false), Some(pause));
     }
-    assert_eq!(HashComparison::new(None).pause(Outcome::Matched, Duration::ZERO, false), None);
+    assert_eq!(
+        HashComparison::new(None).pause(ComparisonOutcome::Matched, Duration::ZERO, false),
+        None
+    );
     let timed_out = HashComparison { failures: 1, ..comparison };
     let [duration, pause] = [130, 520].map(Duration::from_secs);
-    assert_eq!(timed_out.pause(Outcome::Undecided, duration, true), Some(pause));
+    assert_eq!(timed_out.pause(ComparisonOutcome::Undecided, duration, true), Some(pause));
 }
 
 #[test]
@@ -253,7 +265,7 @@ fn lost_request_counts_as_the_time_to_read_the_keys() {
     let mut harness = Harness::new(1, &[]);
     let value = alloc::vec![0; 16 << 20].into();
     harness.keys.put(&PutRequest { key: "b".into(), value, ..PutRequest::default() }).unwrap();
-    assert_eq!(harness.compare(&[Peer::Silent]), Outcome::Undecided);
+    assert_eq!(harness.compare(&[Peer::Silent]), ComparisonOutcome::Undecided);
     assert_eq!(harness.comparison.deadline(), Some(harness.now + Duration::from_secs(4)));
 }
 
@@ -263,7 +275,7 @@ fn learner_compares_soon_after_a_long_outage() {
         let mut harness = Harness::new(1, &[]);
         harness.cluster.members.get_mut(&MemberId(0)).unwrap().learner = learner;
         for _ in 0..10 {
-            assert_eq!(harness.compare(&[Peer::Down]), Outcome::Undecided);
+            assert_eq!(harness.compare(&[Peer::Down]), ComparisonOutcome::Undecided);
         }
         assert_eq!(harness.comparison.deadline(), Some(harness.now + pause));
     }
@@ -273,6 +285,9 @@ fn learner_compares_soon_after_a_long_outage() {
 fn majority_of_quorate_members_overrules_an_equal_peer() {
     let mut harness = Harness::new(4, &[1, 2, 3, 4]);
     let peers = [Peer::Equal, Peer::Differs, Peer::Differs, Peer::Differs];
-    assert_eq!(harness.compare(&peers), Outcome::Undecided);
-    assert_eq!(harness.compare(&peers), Outcome::Diverged { revision: 2, from_etcd: false });
+    assert_eq!(harness.compare(&peers), ComparisonOutcome::Undecided);
+    assert_eq!(
+        harness.compare(&peers),
+        ComparisonOutcome::Diverged { revision: 2, from_etcd: false }
+    );
 }
