@@ -7,7 +7,7 @@
 //! the node uses only them. `compat/adapter.rs` translates between the two. They are exhaustive too,
 //! so that the compiler names each place that a new variant concerns.
 //!
-//! `facade.rs` adds the other items that our own crates need. Each of those is defined with its topic.
+//! `facade.rs` adds the other items that our own crates need. Each is defined with its topic.
 
 pub(crate) mod decision;
 mod decision_event;

@@ -3,7 +3,7 @@
 //! Each bug sits next to the correct code: `plant!(ForgetVote, raft.vote = None);`. No bug is ever
 //! enabled, except in the package `quorate-core-planted` under `sim/`, which compiles the
 //! same sources with the feature `planted`. This package lacks that feature, so no build of the
-//! daemon can contain a planted bug.
+//! daemon can contain a planted bug. `core/tests/layers.rs` checks that each bug is a statement.
 
 // The unit tests compile the list only so that Clippy sees it.
 #[cfg(any(test, feature = "planted"))]

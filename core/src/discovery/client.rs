@@ -280,7 +280,7 @@ impl DiscoveryClient {
                 self.schedule(NextCall::Size, now);
             }
             (QueryOutcome::Changed | QueryOutcome::Listing(_), _) => {
-                self.schedule(NextCall::Size, now)
+                self.schedule(NextCall::Size, now);
             }
             (QueryOutcome::WatchLost, _) => self.schedule(NextCall::Size, now + RETRY_DELAY),
             (QueryOutcome::Repeat, step) => self.schedule(step, now),

@@ -39,7 +39,7 @@ use applicant::{Applicant, ApplicationStage};
 use founder::{Founder, OtherList};
 use joiner::Joiner;
 use listing::JoinInfo;
-use observations::{MAX_CALLERS, Observations, BootQuery, Target};
+use observations::{BootQuery, MAX_CALLERS, Observations, Target};
 use restart::{Forcer, Restarter};
 pub(crate) use wait_text::BootWait;
 

@@ -1,5 +1,5 @@
-//! The transitions of the boot sequence. [`BootSequence`] passes each event to the current stage, and the
-//! functions here choose the next stage.
+//! The transitions of the boot sequence. [`BootSequence`] passes each event to the current
+//! stage, and the functions here choose the next stage.
 
 use alloc::boxed::Box;
 use alloc::format;

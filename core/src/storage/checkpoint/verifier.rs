@@ -93,7 +93,7 @@ impl SegmentVerifier {
             }
             Completion::Work(call, outcome) => {
                 let Some(id) = self.verifying.remove(&call) else { return Ok(()) };
-                plant!(UseDamagedSegment, let outcome = ResultKind::Intact(true));
+                plant!(UseDamagedSegment, let outcome = &ResultKind::Intact(true));
                 if !matches!(outcome, ResultKind::Intact(true)) {
                     return Err(SegmentError::Damaged(id));
                 }

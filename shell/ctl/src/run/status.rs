@@ -11,7 +11,8 @@ use quorate_core::api::diagnosis::{ClusterStatus, STATUS_PATHS, Survey};
 use quorate_core::base::http::CallResponse;
 use quorate_core::base::time::rfc3339::Rfc3339;
 use quorate_core::internal::{
-    CallError, RelayedReport, RELAY_PATH, record_peer_report, record_survey_results, take_relay_urls,
+    CallError, RELAY_PATH, RelayedReport, record_peer_report, record_survey_results,
+    take_relay_urls,
 };
 use quorate_shell::Platform;
 use quorate_shell::join::join_all;

@@ -14,7 +14,7 @@ use quorate_core::base::url::Url;
 use quorate_core::interface::condition::HostInfo;
 use quorate_core::interface::stats::MemberStats;
 use quorate_core::interface::{LinkEvent, Response};
-use quorate_core::internal::{Input, Output, RelayedReport, PeerSurvey, report_reply};
+use quorate_core::internal::{Input, Output, PeerSurvey, RelayedReport, report_reply};
 
 use super::http::not_found;
 use super::{Event, MS, World};

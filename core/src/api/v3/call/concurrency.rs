@@ -265,7 +265,7 @@ pub(super) fn proclaim(
     let LeaderKey { key, rev, lease, .. } = leader_key(request.leader)?;
     let put = PutRequest { key, value: request.value, lease, ..PutRequest::default() };
     let txn = if_created(&put.key.clone(), rev, Operation::Put(put), None);
-    plant!(ProclaimAfterResigning, let txn = TxnRequest { compare: Vec::new(), ..txn });
+    plant!(ProclaimAfterResigning, let txn = TxnRequest { compare: [].into(), ..txn });
     write(Proposal::Txn(txn), Awaiting::Written(WriteResponseKind::HeaderIfLeader), context)
 }
 

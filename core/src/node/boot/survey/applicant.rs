@@ -9,7 +9,7 @@ use alloc::vec::Vec;
 use core::slice;
 
 use super::listing::{JoinInfo, listed_in};
-use super::observations::{MAX_CALLERS, Observations, BootQuery, Target};
+use super::observations::{BootQuery, MAX_CALLERS, Observations, Target};
 use crate::base::id::{CallId, ClusterId, MemberId};
 use crate::base::time::{Duration, Instant};
 use crate::base::url::Url;

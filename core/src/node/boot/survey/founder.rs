@@ -5,7 +5,7 @@ use alloc::string::String;
 use alloc::vec::Vec;
 
 use super::listing::{JoinInfo, listed_in, listing};
-use super::observations::{Observations, BootQuery, Target};
+use super::observations::{BootQuery, Observations, Target};
 use crate::base::id::{ClusterId, LogOwner, MemberId};
 use crate::base::member::Member;
 use crate::base::time::{Duration, Instant};

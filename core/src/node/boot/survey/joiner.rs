@@ -5,7 +5,7 @@ use alloc::string::{String, ToString as _};
 use alloc::vec::Vec;
 
 use super::listing::{JoinInfo, listed_in, listing};
-use super::observations::{Observations, BootQuery, Target};
+use super::observations::{BootQuery, Observations, Target};
 use crate::base::error::Refusal;
 use crate::base::id::LogOwner;
 use crate::base::member::Member;

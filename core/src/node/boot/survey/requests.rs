@@ -40,7 +40,9 @@ impl BootSurvey {
             (BootQuery::Place, Some(Applicant { request, token: Some(token), .. })) => {
                 format!("{url}{JOIN_PATH}?{}", request.encode(token))
             }
-            (BootQuery::Confirmed | BootQuery::Place, _) => format!("{url}/members?{CONFIRM_QUERY}"),
+            (BootQuery::Confirmed | BootQuery::Place, _) => {
+                format!("{url}/members?{CONFIRM_QUERY}")
+            }
         };
         plant!(
             JoinUnconfirmed if matches!(self.role, Role::Joiner(_)),
@@ -82,7 +84,9 @@ impl BootSurvey {
     /// Silence lets a forced start proceed, so it asks at each tick, even while a call hangs.
     pub(super) fn repeat_forced_calls(&mut self, now: Instant) {
         if matches!(self.role, Role::Forcer(_)) {
-            for target in self.seen.reports.keys().filter(|(query, _)| *query != BootQuery::Identity) {
+            for target in
+                self.seen.reports.keys().filter(|(query, _)| *query != BootQuery::Identity)
+            {
                 self.poll.retry_at(target.clone(), now);
             }
         }

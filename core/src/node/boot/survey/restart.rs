@@ -5,7 +5,7 @@ use alloc::format;
 use alloc::string::String;
 use alloc::vec::Vec;
 
-use super::observations::{Observations, BootQuery, Target};
+use super::observations::{BootQuery, Observations, Target};
 use crate::base::http::Call;
 use crate::base::id::{LogOwner, MemberId};
 use crate::base::member::Member;
@@ -162,15 +162,17 @@ impl Forcer {
     pub(super) fn targets(&self, seen: &Observations) -> Vec<Target> {
         let mut targets = self.fallback.as_ref().map(Restarter::targets).unwrap_or_default();
         if targets.iter().all(|own| matches!(seen.reports.get(own), Some(Some(_)))) {
-            let both =
-                |url: &Url| [BootQuery::Members, BootQuery::Confirmed].map(|query| (query, url.clone()));
+            let both = |url: &Url| {
+                [BootQuery::Members, BootQuery::Confirmed].map(|query| (query, url.clone()))
+            };
             targets.extend(self.peers.keys().flat_map(both));
         }
         // Wiped founders do not ask a member that was added later. They would form an empty cluster
         // unless it dials them, as it does while it runs.
         let may_be_empty = |url: &&Url| seen.running(BootQuery::Members).all(|(it, _)| it != *url);
-        targets
-            .extend(self.peers.keys().filter(may_be_empty).map(|url| (BootQuery::Dial, url.clone())));
+        targets.extend(
+            self.peers.keys().filter(may_be_empty).map(|url| (BootQuery::Dial, url.clone())),
+        );
         targets
     }
 

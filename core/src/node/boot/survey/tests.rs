@@ -134,7 +134,11 @@ impl Process {
         let mut process = Self::new(Role::Applicant(Box::new(applicant), founder));
         process.hear(BootQuery::Place, 'c', MembersReport::Own);
         for host in founders.chars().filter(|host| *host != 'c' && rejoin.is_none()) {
-            process.hear(BootQuery::Members, host, reply_with(token, host, founders, founders).empty());
+            process.hear(
+                BootQuery::Members,
+                host,
+                reply_with(token, host, founders, founders).empty(),
+            );
         }
         process
     }
@@ -213,7 +217,10 @@ fn only_a_list_from_dns_yields_to_an_earlier_one() {
     assert_eq!(c.hear(BootQuery::Members, 'a', earlier("ac").started('c')), Refuse(DataLost(0)));
     assert_eq!(c.hear(BootQuery::Members, 'a', earlier("ab")), Refuse(OtherCluster(0)));
     assert!(c.text().contains("before DNS had a record"), "{}", c.text());
-    assert_eq!(static_founder().hear(BootQuery::Members, 'a', earlier("ac")), Refuse(OtherCluster(0)));
+    assert_eq!(
+        static_founder().hear(BootQuery::Members, 'a', earlier("ac")),
+        Refuse(OtherCluster(0))
+    );
 }
 
 #[test]
@@ -313,7 +320,10 @@ fn learner_joins_once_quorum_confirms() {
 #[test]
 fn voter_joins_once_all_peers_accept() {
     let mut c = Process::joiner();
-    assert_eq!(c.hear(BootQuery::Confirmed, 'a', reply('a', "abc").confirmed()), Wait(FirstResponses));
+    assert_eq!(
+        c.hear(BootQuery::Confirmed, 'a', reply('a', "abc").confirmed()),
+        Wait(FirstResponses)
+    );
     assert_eq!(c.hear(BootQuery::Confirmed, 'b', silence()), Wait(VotersMissing));
     assert_eq!(c.text(), "b:1 (http://b:1/members: connection refused)");
     for (at_b, expected) in [
@@ -434,7 +444,10 @@ fn forced_start_is_refused_only_by_a_quorum_of_its_own_cluster() {
     let is_refused = |hosts: &str, change: fn(Reply) -> Reply| {
         let mut c = forcer();
         hosts.chars().any(|host| {
-            matches!(c.hear(BootQuery::Members, host, change(reply(host, "abc").nonce(1))), Refuse(_))
+            matches!(
+                c.hear(BootQuery::Members, host, change(reply(host, "abc").nonce(1))),
+                Refuse(_)
+            )
         })
     };
     assert!(is_refused("ab", Reply::of_etcd), "etcd confirms nothing");

@@ -170,7 +170,7 @@ impl Preflight {
                 peer.version = server_version(&response).ok().flatten();
             }
             (PreflightQuery::Hash(request), Ok(response)) => {
-                peer.hash = request.parse(&Ok(response)).ok()
+                peer.hash = request.parse(&Ok(response)).ok();
             }
             _ => {}
         }

@@ -141,7 +141,7 @@ impl Promotions {
         };
         match result {
             Ok(response) if response.status == 200 => {
-                self.waiting[at].stage = PromotionStage::Accepted
+                self.waiting[at].stage = PromotionStage::Accepted;
             }
             Ok(response) if is_refused(response) => {
                 let client = self.waiting.remove(at).client;
