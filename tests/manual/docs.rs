@@ -13,6 +13,7 @@
 //! - `<!-- repeat until status: 5 -->` repeats each command of the block below it, until it has that
 //!   exit status and the output that the page shows. It also applies to a `run` comment below it
 //! - `<!-- not run: REASON -->` skips the block below it
+//! - `<!-- save as: FILE -->` writes the block below it to a file
 //!
 //! A name server serves the records of a `zone` block to the members that start after it.
 
@@ -29,7 +30,7 @@ use crate::support::dns::MockDnsServer;
 use crate::support::generated::{defined_tests, read, root};
 use crate::support::process::{Process, Signal};
 use crate::support::wait::wait_within;
-use crate::support::{QUORATE, sandbox};
+use crate::support::{QUORATE, require, sandbox};
 
 /// Beginnings of commands that keep running, unless they contain one of [`PRINT_FLAGS`].
 const SERVER_COMMANDS: &[&str] =
@@ -76,6 +77,8 @@ page_tests! {
     configuration_page_commands_work: "docs/reference/configuration.md", "needs root";
     status_page_commands_work: "docs/operate/status.md", "needs root";
     keys_page_commands_work: "docs/start/keys.md", "needs root";
+    go_example_works: "docs/start/go.md", "needs root, the compiled clients";
+    python_example_works: "docs/start/python.md", "needs python3-etcd3gw, root";
     client_v2_page_commands_work: "docs/reference/client-v2.md", "needs root";
     import_page_commands_work: "docs/migrate/import.md", "needs etcd 3.4, root";
     cluster_page_commands_work: "docs/start/cluster.md", "needs root";
@@ -165,6 +168,7 @@ fn run_page(page: &str, bootstrap: Option<Bootstrap>) {
             match step {
                 PageStep::Run(example) => runner.run(example),
                 PageStep::RestartAfter(example) => runner.restart_after(example),
+                PageStep::Save { file, text } => runner.save(file, text),
                 PageStep::ServeZone(zone) => runner.serve_zone(zone),
                 PageStep::Stop => runner.stop_servers(),
                 PageStep::StartCluster(flags) => runner.start_cluster(flags),
@@ -179,6 +183,7 @@ fn run_page(page: &str, bootstrap: Option<Bootstrap>) {
 enum PageStep {
     Run(Example),
     RestartAfter(Example),
+    Save { file: String, text: String },
     ServeZone(String),
     Stop,
     StartCluster(String),
@@ -218,6 +223,11 @@ fn steps(page: &str) -> Vec<PageStep> {
             }
             Some(("restart after", command)) => {
                 steps.push(PageStep::RestartAfter(Example::new(command)));
+            }
+            Some(("save as", file)) => {
+                let code = lines.by_ref().skip(1).take_while(|line| *line != "```");
+                let text = Vec::from_iter(code).join("\n");
+                steps.push(PageStep::Save { file: file.to_owned(), text });
             }
             Some(("same on", machines)) => {
                 let repeated = machines
@@ -428,6 +438,36 @@ impl PageRunner {
             return Err(format!("{text} prints\n{printed}\nand not\n{shown}"));
         }
         Ok(())
+    }
+
+    /// Writes a file. For a program, also provides its language and its client library.
+    fn save(&mut self, file: &str, text: &str) {
+        fs::write(self.dir.path().join(file), text).expect("a file is written");
+        match file.rsplit_once('.') {
+            Some((_, "go")) => self.provide_go(),
+            Some((_, "py")) => self.provide_python(),
+            _ => {}
+        }
+    }
+
+    /// Uses the settings and the build cache of `.ci/clients`, so only the example is compiled.
+    fn provide_go(&mut self) {
+        let clients = require::path_in("QUORATE_CLIENTS", "the folder of .ci/clients");
+        assert!(clients.join("go-3.5").exists(), "this test needs Go: run .ci/clients compiled");
+        symlink(clients.join("go/bin/go"), self.dir.path().join("go")).expect("a link is made");
+        let paths = [("GOPATH", "sources-3.5/usr/share/gocode"), ("GOCACHE", "go-cache")];
+        for (name, path) in paths {
+            self.variables.push((name.to_owned(), clients.join(path).display().to_string()));
+        }
+        let settings = [("GO111MODULE", "off"), ("GOTOOLCHAIN", "local"), ("CGO_ENABLED", "0")];
+        self.variables.extend(settings.map(|(name, value)| (name.to_owned(), value.to_owned())));
+    }
+
+    /// Only the system's interpreter finds the libraries that the distribution installs.
+    fn provide_python(&self) {
+        let python = "/usr/bin/python3";
+        require::installed("python3-etcd3gw", Command::new(python).args(["-c", "import etcd3gw"]));
+        symlink(python, self.dir.path().join("python3")).expect("a link is made");
     }
 
     fn restart_after(&mut self, example: &Example) {
