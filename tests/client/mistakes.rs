@@ -41,6 +41,17 @@ fn status_and_backup_name_a_wrong_port() {
 }
 
 #[test]
+fn refused_removal_points_to_the_missing_members() {
+    let mut cluster = Cluster::started(3);
+    // Afterwards, the first member knows that all have started.
+    cluster.put(0, "/key", "before");
+    cluster.kill(2);
+    let removal = "member remove infra1 --command-timeout=60s";
+    let text = quorate_at(&cluster, &cluster.url(0, ""), removal);
+    assert!(text.contains("unhealthy cluster hint: too few members are connected"), "{text}");
+}
+
+#[test]
 fn restore_prints_the_members_of_its_cluster() {
     let cluster = Cluster::started(1);
     quorate_at(&cluster, &cluster.url(0, ""), "backup file");

@@ -207,10 +207,10 @@ fn empty_founders_join_a_forced_member_that_is_no_founder() {
     // The flag is removed before the founders return.
     cluster.terminate(3);
     cluster.start(3);
-    cluster.await_log(3, "no listed founder is a member");
+    cluster.await_log(3, "no initial member is left");
     // The other founders may still have the real data.
     cluster.start(0);
-    cluster.await_log(0, "only founders join it by themselves");
+    cluster.await_log(0, "they join it by themselves only once");
     (1..3).for_each(|member| cluster.start(member));
     (0..3).for_each(|member| await_voter(&mut cluster, member));
 }
@@ -319,7 +319,7 @@ fn founders_wait_for_a_caller_that_states_no_token() {
     let list = cluster.peer_list(&[0, 3]);
     let flags = ["-auto-join", "-initial-cluster", &list, "-initial-cluster-token=new"];
     [0, 3].into_iter().for_each(|member| cluster.start_with_args(member, &flags));
-    cluster.await_log(0, "has shown data, so no new cluster forms");
+    cluster.await_log(0, "has contacted this member, so no new cluster forms");
 }
 
 #[test]
@@ -347,7 +347,10 @@ fn seed_restores_nothing_beside_a_cluster_that_has_removed_its_founder() {
     await_removal(&mut cluster, 0);
     fs::remove_dir_all(cluster.data_dir(0)).expect("the directory is removed");
     let seed = restore_command(&cluster, 0, &backup).arg("-seed").output().unwrap();
-    assert!(String::from_utf8_lossy(&seed.stdout).contains("awaits its founders"), "{seed:?}");
+    assert!(
+        String::from_utf8_lossy(&seed.stdout).contains("waits for its initial members"),
+        "{seed:?}"
+    );
     // With the default token, another deployment may have got the address.
     cluster.start(0);
     cluster.await_log(0, "these addresses may have been reused");
@@ -439,7 +442,7 @@ fn with_auth_and_a_ca_for_both_ports_only_an_added_member_joins() {
     let refusal = client.request("POST", &raft, &headers, heartbeat_of_7).expect("a reply");
     assert!(refusal.body.contains("for no member"), "{refusal:?}");
     cluster.start(1);
-    cluster.await_log(1, "only members and founders may join");
+    cluster.await_log(1, "only current and initial members may join");
     assert_eq!(list_members(&cluster, 0).len(), 1);
     add(&cluster, 0, 1);
     await_voter(&mut cluster, 1);

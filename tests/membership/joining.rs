@@ -195,7 +195,7 @@ fn member_that_lost_its_data_is_replaced() {
     let exit = join_refused(&cluster, 2, &cluster.initial_cluster());
     let old = id_of(&cluster, 0, 2);
     exit.assert_refused(1, &format!("member {old} has already been bootstrapped"));
-    assert!(exit.output.contains("remove the member from the cluster and add it again"));
+    assert!(exit.output.contains("start it with 'quorate join -replace"));
     assert_eq!(remove(&cluster, 0, &old).status, 204);
     let new = add(&cluster, 1, 2);
     assert_ne!(new, old);

@@ -152,7 +152,7 @@ fn seed_restores_only_the_first_founder_and_only_if_all_are_empty() {
     assert_skips(&cluster, 0, "has data of cluster");
     fs::create_dir(cluster.data_dir(0)).expect("nothing was restored");
     lose_volumes(&mut cluster);
-    assert_skips(&cluster, 1, "only the first founder");
+    assert_skips(&cluster, 1, "only the first initial member");
 
     fs::create_dir_all(cluster.data_dir(0).join("quorate.restoring")).expect("a run was killed");
     cluster.start(1);

@@ -56,10 +56,9 @@ pub(crate) fn note_with_names(note: &Note, names: MemberNames<'_>) {
         Note::AloneDespiteList { listed, data_dir } => warn!(
             event = "single_member_cluster",
             "this member is a single-member cluster: -initial-cluster also lists {}, which were \
-             never members of it. If each machine was started before it was configured, each has \
-             its own cluster. To get one cluster, stop all members, delete their data directories \
-             (here {data_dir}) and start them again. To keep the data of one member, delete only \
-             the other data directories, and add those members to it with quorate join",
+             never members of it. It may have been started before it was configured. To start \
+             over, stop all members, and delete their data directories (here {data_dir}). To keep \
+             one member's data, delete only the others, and add them with quorate join",
             listed.join(", ")
         ),
         Note::ListDiffers { listed, known, quorum } => {

@@ -99,7 +99,7 @@ impl PeerAccess {
     /// protect that, so it must not fail `quorate status` for good.
     pub fn warning(self, view: &View) -> Option<OpenAccess> {
         let open = (self.is_open && has_auth(view)).then(|| OpenAccess {
-            what: "has auth on, but its peer port gives all keys to callers without a certificate"
+            what: "has auth on, but its peer port gives all keys to clients without a certificate"
                 .into(),
             remedy: "keep that port in a private network, or use https peer URLs with \
                      -peer-trusted-ca-file and -peer-client-cert-auth"

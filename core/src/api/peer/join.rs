@@ -156,9 +156,9 @@ impl JoinPolicy {
             Some(_) if may_be_client && !self.is_expected(&request, view) => {
                 return Err(error(
                     403,
-                    "with auth and one CA for peers and clients, only members and founders may \
-                     join: run 'quorate member add' as root, or set -peer-cert-allowed-cn on all \
-                     members",
+                    "with auth and one CA for peers and clients, only current and initial members \
+                     may join: run 'quorate member add' as root, or set -peer-cert-allowed-cn on \
+                     all members",
                 ));
             }
             _ => {}

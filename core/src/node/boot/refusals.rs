@@ -118,8 +118,8 @@ pub(super) fn already_bootstrapped(owner: LogOwner, name: &str, dir: &str) -> Re
         ))
         .hint("if its data is in another directory, start it with that -data-dir")
         .hint(
-            "if its data is lost, remove the member from the cluster and add it again, then start \
-             it with -initial-cluster-state existing. quorate join -replace does all that",
+            "if its data is lost, start it with 'quorate join -replace -endpoints URL' and its \
+             usual flags",
         )
         .hint(NO_QUORUM_HINT)
 }

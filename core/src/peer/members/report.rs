@@ -204,7 +204,7 @@ impl MembersReport {
             }
             (403, _) => {
                 let has_other_token = header(OTHER_TOKEN_HEADER).is_some();
-                Self::Denied { cause: unexpected(), has_other_token }
+                Self::Denied { cause: response.summary(), has_other_token }
             }
             (503, _) => Self::Starting,
             // A proxy in front of a closed port responds with these.

@@ -34,14 +34,15 @@ const TIMEOUT: Duration = Duration::from_secs(3);
 
 /// The consequence of a dial, and the remedies. A forced member dials the founders only with
 /// `-auto-join`, so they are told where it is.
-const HAS_DATA: &str = ". It may have newer data than the backup, or belong to a copy. First stop this \
-    command and all founders. To keep that data, start that member with -force-new-cluster, and start \
-    the founders with 'quorate join', without -seed. To discard it, stop that member, and start over";
+const HAS_DATA: &str = ". It may have newer data than the backup, or belong to a copy. First stop \
+    this command and all initial members. To keep that data, start that member with \
+    -force-new-cluster, and the others with 'quorate join', without -seed. To discard it, stop \
+    that member, and start over";
 
 /// The same for a caller that does not list this member, and whose cluster has another ID.
-const HAS_NO_FOUNDER: &str = ", because its list names this founder, and its cluster has none. If \
-    that cluster is a copy, stop that member or correct its list, and start over. If it has the data \
-    that you want to keep, use 'quorate join', without -seed";
+const HAS_NO_FOUNDER: &str = ", because its list names this member, but its cluster has none of \
+    the initial members. If that cluster is a copy, stop that member or correct its list, and \
+    start over. If it has the data that you want to keep, use 'quorate join', without -seed";
 
 /// A member with data that has dialled this member.
 #[derive(Clone, Debug)]
@@ -171,7 +172,10 @@ impl Seed {
             None => self.ask_founders(&mut call),
             // No founder forms beside a member with its cluster ID.
             Some(caller) if caller.seeks_founders && caller.cluster == Some(self.cluster) => {
-                SeedStep::Skip(format!("the cluster of member {} awaits its founders", caller.id))
+                SeedStep::Skip(format!(
+                    "the cluster of member {} waits for its initial members",
+                    caller.id
+                ))
             }
             Some(SeedCaller { id, seeks_founders: true, .. }) => {
                 SeedStep::Wait(format!("member {id} dials this member{HAS_NO_FOUNDER}"))
@@ -209,7 +213,9 @@ impl Seed {
         call: &mut impl FnMut(&Call) -> Result<CallResponse, String>,
     ) -> SeedStep {
         let Some(own_urls) = own_urls(&self.list, &self.name) else {
-            return SeedStep::Skip("only the first founder restores, and the others join".into());
+            return SeedStep::Skip(
+                "only the first initial member restores, and the others join".into(),
+            );
         };
         // This command may lack the token, so it cannot derive the IDs. It numbers the founders instead.
         // It listens for longer than any of them, before it asks again.

@@ -281,7 +281,9 @@ impl Findings {
             (Some(reason), ..) => (Proxy, reason.into()),
             (_, BootState::Waiting, _) => (Wait, empty("others are missing")),
             (.., Some(Decision::Apply(_))) => return self.mark_applying(),
-            (_, BootState::Writing, _) => (Register, empty("the token has a place")),
+            (_, BootState::Writing, _) => {
+                (Register, empty("the discovery token has room for this member"))
+            }
             (.., Some(Decision::Force)) => (Force, "-force-new-cluster is set".into()),
             (.., Some(Decision::Join(_))) => (Join, empty("the cluster lists this member")),
             (.., Some(Decision::StartLate)) => (Form, empty("its peers list it as never started")),

@@ -146,9 +146,9 @@ static RESTORE_FLAGS: [Flag; 8] = [
         "",
         Grammar::Bool,
         "false",
-        "For a step before each start with -auto-join: restore only the first founder, and only \
-         if all founders are empty. The others then join it. It asks them at their peer URLs, \
-         and listens at its own for other members.",
+        "For a step before each start with -auto-join: restore only the first initial member, and \
+         only if all initial members are empty. The others then join it. The command asks them at \
+         their peer URLs, and listens at its own for other members.",
     ),
     Flag::new(
         "rev",

@@ -55,7 +55,7 @@ pub(super) fn decide(
             SeedStep::Wait(causes) if causes == reported => {}
             SeedStep::Wait(causes) => {
                 console::line(format!(
-                    "waiting until all founders say that they are empty: {causes}"
+                    "waiting until all initial members say that they are empty: {causes}"
                 ));
                 reported = causes;
             }

@@ -26,10 +26,10 @@ pub(crate) fn log_notice(notice: &Notice) {
         }
         Notice::FoundersAbsent { founders, members } => warn!(
             event = "founders_absent",
-            "no listed founder is a member, so this member keeps dialling {}. That keeps them from \
-             forming this cluster again. If this cluster is a copy, restart it with its own \
+            "no initial member is left, so this member keeps contacting {}, to stop them from \
+             forming a second cluster. If this cluster is a copy, restart it with its own \
              -initial-cluster-token and -initial-cluster, and keep it out of the original's list. \
-             If the founders will not return, list the current members instead: {members}",
+             If the initial members are gone for good, list the current ones: {members}",
             founders.join(", ")
         ),
         Notice::BootstrapResumed { flags } => info!(

@@ -28,22 +28,20 @@ use crate::state::cluster::list::{describe_members, spelling_mismatch};
 
 const NO_RESPONSE: &str = "no response yet";
 
-const SAME_ID_CALLER: &str = "it contacted this member for the same cluster, but is not on \
-    the list: it was added after that cluster had formed, and may be the last member with its \
-    data. To join that cluster, start this member with -initial-cluster-state existing. If that \
-    cluster has no quorum, start the other member with -force-new-cluster. To discard its data, \
-    stop the other member and start this one again";
+const SAME_ID_CALLER: &str = "it contacted this member for the same cluster, but is not on the \
+    list, and may have the last copy of the data. To join it, start this member with \
+    -initial-cluster-state existing. If it has no quorum, start that peer with \
+    -force-new-cluster. To discard its data, stop that peer, and restart this member";
 
 const OTHER_ID_CALLER: &str = "dials this address for a cluster with another ID, as after a \
-    restore. If this member was in that cluster and has lost its data, start it with 'quorate join \
-    -replace'. If that cluster has an outdated address, remove that member from it, or from the \
-    caller's -initial-cluster. If it has no quorum, first start the caller with \
-    -force-new-cluster, or stop it to discard its data";
+    restore. To rejoin that cluster, use 'quorate join -replace'. If the address is outdated, \
+    remove it from that peer's member list or -initial-cluster. If that peer has no quorum, first \
+    start it with -force-new-cluster, or stop it to discard its data";
 
 /// Only a restart forgets a caller with data.
-const DISCARD_CALLER: &str = "It has dialled this address, and has shown data, so no new cluster \
-    forms. To form one nevertheless, take these addresses out of its member list and its \
-    -initial-cluster, or stop it. Then restart all founders";
+const DISCARD_CALLER: &str = "That peer has data, and has contacted this member, so no new \
+    cluster forms. To form one anyway, stop that peer, or remove these addresses from its member \
+    list and -initial-cluster. Then restart all initial members";
 
 /// The most peers that an error for a client names. The log names all of them.
 const MAX_NAMED_PEERS: usize = 5;
@@ -385,8 +383,8 @@ fn describe_doubt(
 ) -> String {
     let no_founder = |cause| {
         format!(
-            "its cluster has no founder, and may be a copy: {cause}. If it has the data that you want \
-             to keep, add the founders to it with 'quorate join'"
+            "its cluster has none of the initial members, and may be a copy: {cause}. If it has \
+             the data that you want to keep, add them to it with 'quorate join'"
         )
     };
     match doubt {
@@ -402,14 +400,14 @@ fn describe_doubt(
             _ if !search.has_own_token => {
                 "the token is the default, so these addresses may have been reused"
             }
-            _ if !offer.has_listed_cluster_id => "it was restored, or founded from another list",
+            _ if !offer.has_listed_cluster_id => "it was restored, or formed from another list",
             OfferSource::Caller { is_only_cluster: false, .. } => {
                 "another peer has had the data of another cluster"
             }
-            _ => "it has stopped dialling",
+            _ => "it no longer contacts this member",
         }),
         Doubt::FounderMayHaveData => no_founder(
-            "only founders join it by themselves, once all of them run empty, without \
+            "they join it by themselves only once all of them run without data, and without \
              -initial-cluster-state existing",
         ),
         Doubt::OtherMembers => format!(

@@ -477,9 +477,8 @@ impl KnownPeers {
             ))
             .hint("if its data is in another directory, start it with that -data-dir")
             .hint(
-                "if its data is lost, remove the member from the cluster and add it again, \
-                     then start it with an empty directory and -initial-cluster-state existing. \
-                     quorate join -replace does all that",
+                "if its data is lost, move the directory away, and start it with 'quorate join \
+                 -replace -endpoints URL' and its usual flags",
             );
         cx.exit = Some(Exit::refused_as(refusal, FailureKind::ReplacedDirectory));
     }

@@ -9,6 +9,7 @@ use alloc::vec::Vec;
 
 use super::advertised::{is_dns_name, same_endpoint};
 use super::{InitialCluster, ResolvedHosts};
+use crate::base::command_line::quote;
 use crate::base::error::Refusal;
 use crate::base::member::Member;
 use crate::base::url::Url;
@@ -91,11 +92,12 @@ impl InitialCluster {
         ));
         match listed.iter().find(|(other, _)| *other == name) {
             Some((_, urls)) => {
-                let urls: Vec<String> = urls.iter().map(|url| format!("\"{url}\"")).collect();
+                let urls: Vec<String> = urls.iter().map(Url::to_string).collect();
                 refusal.hint(format!(
-                    "{name} is not a member yet: add it first, with a POST of \
-                     {{\"peerURLs\":[{}]}} to /v2/members of a member",
-                    urls.join(",")
+                    "{name} is not a member yet: add it first, by starting it with 'quorate join', \
+                     or run: quorate member add {} --peer-urls {}",
+                    quote(name),
+                    quote(&urls.join(","))
                 ))
             }
             None => refusal.hint(

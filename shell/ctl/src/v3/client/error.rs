@@ -113,7 +113,11 @@ impl CallError {
     }
 
     /// Marks the error as one of a write whose outcome is unknown.
-    pub(super) fn of_write(self) -> Self {
+    pub(super) fn of_write(mut self) -> Self {
+        if self.is(RpcError::Unhealthy) {
+            let cause = "too few members are connected for this change; see 'quorate status'";
+            self.hints.push(cause.to_owned());
+        }
         let hint =
             "the request may have been applied, so it was not repeated; check before you retry";
         self.with_hints([hint.to_owned()])
