@@ -38,7 +38,7 @@ mod peer_links;
 mod proxy;
 mod refusals;
 mod resources;
-mod resume;
+pub(crate) mod resume;
 pub(crate) mod root_password;
 mod runtime;
 mod sanitize;

@@ -35,6 +35,7 @@ pub use crate::config::host::{
     DiskSpace, HostSyscalls, detect_provenance, locate_data, probe_host,
 };
 pub use crate::config::image_volume::{IMAGE_VOLUME_VARIABLE, check_image_volume};
+pub use crate::config::resume::with_resumed_flags;
 pub use crate::config::root_password::{
     load_root_password, set_root_hash, trim_login, trim_password,
 };

@@ -102,6 +102,22 @@ fn waiting_joiner_resumes_auto_join() {
     assert_one_cluster(&mut cluster);
 }
 
+/// Both founders resume, so the leader is one that was not given the flag.
+#[test]
+fn leader_admits_a_member_with_a_resumed_auto_join() {
+    let mut cluster = Cluster::new(3).with_initial(&[0, 1]);
+    let list = cluster.initial_cluster();
+    let flags = ["-initial-cluster", &list, "-initial-cluster-token", "own", "-auto-join"];
+    interrupt(&mut cluster, 0, &flags);
+    interrupt(&mut cluster, 1, &flags);
+    start_bare(&mut cluster, 0, &[]);
+    start_bare(&mut cluster, 1, &[]);
+    cluster.await_ready();
+    cluster.start_with_args(2, &flags);
+    cluster.await_member(2);
+    assert_one_cluster(&mut cluster);
+}
+
 #[test]
 fn refused_founder_stays_refused_without_flags_and_joins_once_added() {
     let mut cluster = Cluster::new(2).with_initial(&[0]);

@@ -89,12 +89,13 @@ impl Config {
         }
         resumed.into_iter().collect()
     }
+}
 
-    /// This configuration, as if these bootstrap flags had been given too.
-    pub(crate) fn with_flags(mut self, flags: &[(String, String)]) -> Self {
-        for (flag, value) in flags {
-            self.first_start = self.first_start.flag(flag, value);
-        }
-        self
+/// A copy of `config`, as if these bootstrap flags had been given too.
+pub fn with_resumed_flags(config: &Config, flags: &[(String, String)]) -> Config {
+    let mut config = config.clone();
+    for (flag, value) in flags {
+        config.first_start = config.first_start.flag(flag, value);
     }
+    config
 }

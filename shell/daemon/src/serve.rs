@@ -67,7 +67,9 @@ pub(crate) fn run(mut cli: CommandLine) -> Result<ExitCode, Refusal> {
     }
     let recorders = vec![member.recording_toggle()];
     signals::install(runtime.handle(), vec![member.stopper()], recorders, manager)?;
+    let effective = member.driver.effective_config();
     let exit = member.run();
+    let config = effective.get().unwrap_or(config);
     Ok(print_exit(&run_successors(&runtime, config, &cli.settings, audit.as_ref(), exit)?))
 }
 

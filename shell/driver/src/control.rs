@@ -1,5 +1,6 @@
 //! Handles with which an application stops a running node and checks its liveness.
 
+pub(crate) mod effective_config;
 pub(crate) mod readiness;
 
 use std::sync::Arc;

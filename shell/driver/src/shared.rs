@@ -7,7 +7,6 @@ use std::time::Duration;
 use quorate_core::Config;
 use quorate_core::api::budget::Budget;
 use quorate_core::api::discovery_service::ServiceConfig;
-use quorate_core::api::peer::join::JoinPolicy;
 use quorate_core::api::v3;
 use quorate_core::base::http::gate::OriginPolicy;
 use quorate_core::base::url::Url;
@@ -20,6 +19,7 @@ use crate::channels::audit::AuditQueue;
 use crate::channels::mailbox::Mailbox;
 use crate::channels::node_client::NodeClient;
 use crate::channels::published::PublishedView;
+use crate::control::effective_config::EffectiveConfig;
 use crate::metrics::NodeMetrics;
 use crate::platform::Platform;
 
@@ -34,7 +34,9 @@ pub(crate) struct Shared {
     pub(crate) resources: Resources,
     pub(crate) peer_links: PeerLinkConfig,
     pub(crate) thresholds: Thresholds,
-    pub(crate) join_policy: Arc<JoinPolicy>,
+    pub(crate) config: EffectiveConfig,
+    /// What the flags of the peer port prove about a caller.
+    pub(crate) access: PeerAccess,
     /// The memory budget of all clients.
     pub(crate) budget: Budget,
     /// Closes connections whose memory the store needs.
@@ -50,7 +52,7 @@ pub(crate) struct Shared {
 impl Shared {
     /// What the peer port proves about a caller, with the CAs that are loaded now.
     pub(crate) fn peer_access(&self, platform: &impl Platform) -> PeerAccess {
-        self.join_policy.access().with_shared_ca(platform.has_shared_ca())
+        self.access.with_shared_ca(platform.has_shared_ca())
     }
 }
 

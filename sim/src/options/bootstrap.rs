@@ -116,13 +116,12 @@ impl Options {
         {
             self.last_founder = 0;
         }
-        // A corrected token must be given, and so must a password, which no directory stores. A leader
-        // needs `-auto-join` and its token at every start, because it admits members with them.
-        if self.last_founder == 2 || self.discovery_login_calls + self.auto_join > 0 {
+        // A corrected token must be given, and so must a password, which no directory stores.
+        if self.last_founder == 2 || self.discovery_login_calls > 0 {
             self.start_script = 0;
         }
         // Scripts pass `existing` beside a plain list.
-        if self.start_script > 1 && self.discovery + self.srv > 0 {
+        if self.start_script > 1 && self.discovery + self.srv + self.auto_join > 0 {
             self.start_script = 1;
         }
     }

@@ -122,7 +122,6 @@ impl JoinPolicy {
         }
         let request = self.token.as_ref().map(|token| JoinRequest::decode(&head.query, token));
         let request = match request {
-            // A resumed start has its token from the directory, where this policy does not see it.
             _ if JoinRequest::is_from(&head.query, &self.process) => {
                 return Err(error(STATUS_OWN_REQUEST, "this URL points to the requesting member"));
             }

@@ -30,6 +30,7 @@ use crate::base::note::Note;
 use crate::base::rng::{Rng, RngStream};
 use crate::base::time::{Duration, Instant};
 use crate::base::url::{Scheme, Url};
+use crate::config::resume::with_resumed_flags;
 use crate::config::{Bootstrap, ClusterState, Config, MemberSource, ProxyMode};
 use crate::internal::{Effects, Notice, Output};
 use crate::state::cluster::list::InitialCluster;
@@ -95,8 +96,8 @@ impl BootSequence {
         self.follow_table(now, &disk, fx)
     }
 
-    /// Completes the flags from an earlier start. The node takes them as given. The peer API keeps
-    /// the original flags, so a resumed `-auto-join` admits no other member.
+    /// Completes the flags from an earlier start. The node takes them as given, and so does the
+    /// driver, which gets the notice before it opens a port.
     pub(super) fn resume_flags(
         &mut self,
         now: Instant,
@@ -106,7 +107,7 @@ impl BootSequence {
     ) -> Result<(), Failure> {
         let flags = earlier.resumed_flags(&self.config)?;
         if !flags.is_empty() {
-            self.config = Arc::new(Config::clone(&self.config).with_flags(&flags));
+            self.config = Arc::new(with_resumed_flags(&self.config, &flags));
             fx.out.push(Output::Notice(Notice::BootstrapResumed { flags }));
         }
         self.flag_record = earlier.into_record(&self.config);

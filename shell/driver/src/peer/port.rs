@@ -102,10 +102,11 @@ impl<P: Platform> PeerPort<P> {
 
     /// Admits a process with `-auto-join`.
     async fn handle_join(&self, head: &RequestHead, caller: &ConnectInfo) -> Result<Reply, Reply> {
-        let Shared { published, node, join_policy, .. } = &self.context.shared;
+        let Shared { published, node, config, .. } = &self.context.shared;
         let view = || published.view().ok_or_else(not_found);
         let certificate = caller.certificate.as_ref();
-        let mut step = join_policy.begin_with(self.access(), head, certificate, &*view()?)?;
+        let mut step =
+            config.join_policy().begin_with(self.access(), head, certificate, &*view()?)?;
         loop {
             let response = node.request(None, step.request).await;
             step = step.admission.resume(&response, &*view()?)?;

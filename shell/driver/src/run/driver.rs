@@ -6,7 +6,6 @@ use std::task::Poll;
 
 use quorate_core::Config;
 use quorate_core::api::budget::Budget;
-use quorate_core::api::peer::join::JoinPolicy;
 use quorate_core::base::time::{Instant, Now};
 use quorate_core::config::{Exposure, Monitoring, PeerLinkConfig, Resources};
 use quorate_core::internal::{Exit, Input, Output, Thresholds, Timer};
@@ -21,6 +20,7 @@ use crate::channels::mailbox::Mailbox;
 use crate::channels::node_client::NodeClient;
 use crate::channels::published::PublishedView;
 use crate::concurrency::timer::DeadlineTimer;
+use crate::control::effective_config::EffectiveConfig;
 use crate::control::readiness::{ReadinessListener, ReadinessReporter, ServiceListener};
 use crate::control::{DamageReporter, LivenessProbe, Stopper};
 use crate::metrics::NodeMetrics;
@@ -58,7 +58,7 @@ pub struct NodeDriver<P: Platform, M> {
     thresholds: Thresholds,
     /// `None` until it is first needed, because the resources may change before that.
     budget: Option<Budget>,
-    join_policy: Arc<JoinPolicy>,
+    config: EffectiveConfig,
     inbox: Inbox,
     mailbox: Mailbox,
     probe: LivenessProbe,
@@ -84,7 +84,7 @@ impl<P: Platform, M: Machine> NodeDriver<P, M> {
 
     /// Applies the settings of `config` that are not among the options.
     pub(crate) fn configure(&mut self, config: &Config) {
-        self.join_policy = Arc::new(JoinPolicy::of(config));
+        self.config = EffectiveConfig::new(config.clone());
         self.exposure = Arc::new(config.exposure());
         self.resources = Resources::of(config);
         self.peer_links = PeerLinkConfig::of(config);
@@ -111,7 +111,7 @@ impl<P: Platform, M: Machine> NodeDriver<P, M> {
             monitoring,
             thresholds: Thresholds::DEFAULT,
             budget: None,
-            join_policy: Arc::default(),
+            config: EffectiveConfig::default(),
             inbox,
             mailbox,
             probe,
@@ -152,6 +152,11 @@ impl<P: Platform, M: Machine> NodeDriver<P, M> {
         self.budget.get_or_insert_with(|| Budget::new(self.resources.memory_bytes)).clone()
     }
 
+    /// Returns a handle to the configuration that the node follows. It outlives the driver.
+    pub fn effective_config(&self) -> EffectiveConfig {
+        self.config.clone()
+    }
+
     /// Returns a handle that stops this node. It can be used from any thread.
     pub fn stopper(&self) -> Stopper {
         Stopper::new(self.mailbox.control.clone())
@@ -175,7 +180,7 @@ impl<P: Platform, M: Machine> NodeDriver<P, M> {
             monitoring,
             thresholds,
             budget: _,
-            join_policy,
+            config,
             mut inbox,
             mailbox,
             probe,
@@ -199,7 +204,8 @@ impl<P: Platform, M: Machine> NodeDriver<P, M> {
             resources,
             peer_links,
             thresholds,
-            join_policy,
+            access: config.join_policy().access(),
+            config,
             budget,
             eviction: Arc::default(),
             mailbox,

@@ -11,7 +11,7 @@ use quorate_core::base::note::Note;
 use quorate_core::base::time::Now;
 use quorate_core::base::url::Url;
 use quorate_core::interface::{LinkEvent, View};
-use quorate_core::internal::{AuditClass, Exit, Input, Output, Threshold, Thresholds};
+use quorate_core::internal::{AuditClass, Exit, Input, Notice, Output, Threshold, Thresholds};
 
 use super::inbox::InputBatch;
 use super::peer_service::PeerService;
@@ -215,6 +215,9 @@ impl<P: Platform> Effects<P> {
                 self.readiness.record_note(&note);
             }
             Output::Notice(notice) => {
+                if let Notice::BootstrapResumed { flags } = &notice {
+                    self.shared.config.resume(flags);
+                }
                 self.shared.metrics.capacity.record_notice(&notice, &self.shared.published);
                 if let Some(wait) = notice.as_wait() {
                     self.shared.metrics.record_note(now, &wait);

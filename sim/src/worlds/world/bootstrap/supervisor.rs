@@ -38,6 +38,7 @@ pub(in super::super) struct Supervisor {
 struct Unit {
     /// `None` if the host must stay without a process.
     flags: Option<Flags>,
+    /// `None` until the first node of the process has halted.
     succession: Option<Succession>,
     /// The configuration of the node that follows a removed one in the same process.
     successor: Option<Box<Config>>,
@@ -79,10 +80,10 @@ impl World {
         let reasons = ExitReasons::new(&state.host_states[host], &machine.files);
         machine.running =
             Some(LiveProcess::new(node, driver.stopper(), driver.damage_reporter(), reasons));
-        let world = self.clone();
+        let (world, effective) = (self.clone(), driver.effective_config());
         drop(spawner.spawn(async move {
             let exit = driver.run().await;
-            world.lock().on_supervised_exit(process, exit);
+            world.lock().on_supervised_exit(process, exit, effective.get().unwrap_or(config));
         }));
     }
 }
@@ -146,7 +147,12 @@ impl WorldState {
         {
             return flags;
         }
-        self.stats.guide_resumed += u64::from(self.hosts[host].files.list(WAL).is_empty());
+        let resumes = self.hosts[host].files.list(WAL).is_empty();
+        // A member with a log reads no saved flags, so omitting `-auto-join` would turn it off.
+        if !resumes && flags.has("auto-join") {
+            return flags;
+        }
+        self.stats.guide_resumed += u64::from(resumes);
         let flags = match script {
             1 => flags.without("initial-cluster").without("discovery").without("auto-join"),
             _ => flags.with("initial-cluster-state", "existing"),
@@ -169,18 +175,18 @@ impl WorldState {
         settings.take_environment(variables, |_| true);
         let config =
             members::plain_config(settings, &mut self.hosts[host].files, self.rngs.hosts.seed())?;
-        self.supervisor().units[host].succession = Some(Succession::new(config.clone()));
+        self.supervisor().units[host].succession = None;
         Ok(config)
     }
 
-    fn on_supervised_exit(&mut self, process: Process, exit: Exit) {
+    fn on_supervised_exit(&mut self, process: Process, exit: Exit, config: Config) {
         let Some(running) = self.running(process) else { return };
         let (host, reasons, downtime) =
             (process.host, running.exit_reasons, running.downtime_after_stop_us);
         self.kill_process(host, reasons.crash_kind(self.options()));
         let entropy = self.rngs.hosts.seed();
         let Supervisor { guide, units, .. } = self.supervisor();
-        let succession = units[host].succession.as_mut().expect("the process has started");
+        let succession = units[host].succession.get_or_insert_with(|| Succession::new(config));
         let down_us = match (succession.after_exit(exit, downtime.is_some(), entropy), downtime) {
             (AfterExit::Successor(config), _) => {
                 units[host].successor = Some(config);

@@ -1,0 +1,36 @@
+//! The configuration of a process, including the bootstrap flags that its data directory supplies.
+
+use std::sync::{Arc, Mutex};
+
+use quorate_core::Config;
+use quorate_core::api::peer::join::JoinPolicy;
+use quorate_core::internal::with_resumed_flags;
+
+use crate::concurrency::sync::lock;
+
+/// The configuration that a node follows. Clones share it.
+///
+/// A first start may resume the flags of an earlier one, after the driver was set up. So code outside
+/// the node must read bootstrap flags here, at the time when it needs them.
+#[derive(Clone, Debug, Default)]
+pub struct EffectiveConfig(Arc<Mutex<Option<Config>>>);
+
+impl EffectiveConfig {
+    pub(crate) fn new(config: Config) -> Self {
+        Self(Arc::new(Mutex::new(Some(config))))
+    }
+
+    /// The current configuration. `None` for a driver that was created from options alone.
+    pub fn get(&self) -> Option<Config> {
+        lock(&self.0).clone()
+    }
+
+    pub(crate) fn resume(&self, flags: &[(String, String)]) {
+        let mut config = lock(&self.0);
+        *config = config.as_ref().map(|given| with_resumed_flags(given, flags));
+    }
+
+    pub(crate) fn join_policy(&self) -> JoinPolicy {
+        lock(&self.0).as_ref().map(JoinPolicy::of).unwrap_or_default()
+    }
+}
