@@ -106,6 +106,16 @@ impl DataDir {
     }
 }
 
+impl Drop for RealDirs {
+    /// A program that embeds members may be spawning a child, which shares all descriptors until its
+    /// `exec`. Closing alone would leave the locks held, and a restart of the member would fail.
+    fn drop(&mut self) {
+        for file in &self.locks {
+            let _ = file.unlock();
+        }
+    }
+}
+
 impl RealDirs {
     fn path(&self, path: &RealPath) -> PathBuf {
         let (dir, rest) = match path {
@@ -552,6 +562,16 @@ fn error_kind(error: &io::Error) -> DiskErrorKind {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn dropped_directory_is_unlocked_although_its_descriptor_is_shared() {
+        let dir = tempfile::tempdir().unwrap();
+        let file = lock(dir.path(), "lock").unwrap();
+        let _inherited = file.try_clone().unwrap();
+        let root = dir.path().to_owned();
+        drop(RealDirs { root, wal_dir: None, locks: vec![file], dirs: BTreeMap::new() });
+        lock(dir.path(), "lock").expect("the lock is free");
+    }
 
     #[test]
     fn lock_probe_detects_holder_without_locking() {

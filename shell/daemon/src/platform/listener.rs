@@ -13,7 +13,7 @@ use quorate_core::base::url::Url;
 use quorate_core::interface::ListenError;
 use quorate_shell::Listener;
 use rustix::io::Errno;
-use rustix::net::sockopt;
+use rustix::net::{Shutdown, shutdown, sockopt};
 use tokio::net::{TcpListener, TcpSocket, TcpStream};
 
 use super::probe;
@@ -34,6 +34,16 @@ pub(crate) struct BoundListener {
 enum ListeningSocket {
     Tcp(TcpListener),
     Unix(SocketFile),
+}
+
+impl Drop for ListeningSocket {
+    /// A program that embeds members may be spawning a child, which shares all descriptors until its
+    /// `exec`. Closing alone would leave the port open, and a restart of the member would fail.
+    fn drop(&mut self) {
+        if let Self::Tcp(listener) = self {
+            let _ = shutdown(listener.as_fd(), Shutdown::Read);
+        }
+    }
 }
 
 impl BoundListener {
@@ -284,4 +294,17 @@ fn is_connection_error(error: &io::Error) -> bool {
                 | Errno::NETUNREACH
         )
     )
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[tokio::test]
+    async fn dropped_listener_stops_listening_although_its_descriptor_is_shared() {
+        let listener = listen((Ipv4Addr::LOCALHOST, 0).into(), false).unwrap();
+        let inherited = listener.as_fd().try_clone_to_owned().unwrap();
+        drop(BoundListener::new(listener, None));
+        assert_eq!(sockopt::socket_acceptconn(&inherited), Ok(false));
+    }
 }
