@@ -158,8 +158,10 @@ fn unknown_flags_and_positional_arguments_are_refused() {
 
 #[test]
 fn start_is_refused_when_a_port_is_in_use() {
-    let cluster = Cluster::new(1);
-    for url in [cluster.peer_url(0), cluster.url(0, "")] {
+    for is_peer_port in [true, false] {
+        // Each case has its own address, because a child of another test may inherit the listener.
+        let cluster = Cluster::new(1);
+        let url = if is_peer_port { cluster.peer_url(0) } else { cluster.url(0, "") };
         let address = url.trim_start_matches("http://");
         let _taken = std::net::TcpListener::bind(address).expect("the address is free");
         let exit = run(first_start_command(&cluster));
@@ -222,7 +224,9 @@ fn unprivileged_start(cluster: &Cluster) -> Command {
         .expect("the permissions are set");
     // This user may have no access to the directories above the binary.
     let binary = cluster.dir().join("quorate");
-    fs::copy(QUORATE, &binary).expect("the binary is copied");
+    // If this process wrote the copy, a child of another test could inherit the descriptor. A file
+    // that is open for writing cannot be executed.
+    assert!(Command::new("cp").arg(QUORATE).arg(&binary).status().expect("cp runs").success());
     fs::set_permissions(&binary, Permissions::from_mode(0o755)).expect("the permissions are set");
     let mut command = Command::new("setpriv");
     command.args(["--reuid=65534", "--regid=65534", "--clear-groups"]).arg(&binary);

@@ -1,6 +1,7 @@
 //! Tests the client under the names `etcdctl` and `etcdutl`, where it behaves as those of etcd 3.6.
 
 use super::v3::{sh, started};
+use crate::support::address::reserve;
 use crate::support::cluster::Cluster;
 use crate::support::etcd;
 use crate::support::generated::root;
@@ -15,8 +16,8 @@ fn with_links(cluster: &Cluster, script: &str) -> String {
 #[test]
 fn endpoint_without_a_host_is_this_machine() {
     let mut cluster = Cluster::new(4).with_initial(&[0]);
-    let free = std::net::TcpListener::bind("127.0.0.1:0").and_then(|it| it.local_addr());
-    let port = free.expect("a port is free").port();
+    let reserved = reserve("127.0.0.1:0").expect("a port is free");
+    let port = reserved.local_addr().expect("it is bound").port();
     let urls = format!("{},http://127.0.0.1:{port}", cluster.url(0, ""));
     cluster.start_with_args(0, &["-listen-client-urls", &urls]);
     cluster.await_member(0);

@@ -4,8 +4,11 @@ use std::collections::hash_map::RandomState;
 use std::env::temp_dir;
 use std::fs::{File, OpenOptions};
 use std::hash::BuildHasher as _;
-use std::net::{Ipv4Addr, TcpListener};
+use std::io;
+use std::net::{Ipv4Addr, ToSocketAddrs};
 use std::sync::atomic::{AtomicU64, Ordering};
+
+use tokio::net::TcpSocket;
 
 use super::sandbox;
 
@@ -23,11 +26,24 @@ pub(crate) fn unique_address() -> Ipv4Addr {
         let [a, b, c, ..] = number.to_be_bytes();
         // Avoid 127.0.x.y, which other programs use, and network and broadcast addresses.
         let address = Ipv4Addr::new(127, a.max(1), b, c.clamp(1, 254));
-        if [2379, 2380].iter().all(|port| TcpListener::bind((address, *port)).is_ok()) {
+        if [2379, 2380].iter().all(|port| reserve((address, *port)).is_ok()) {
             return address;
         }
     }
     panic!("no free loopback address found in {MAX_ATTEMPTS} attempts");
+}
+
+/// Binds a socket that never listens. That fails if a server has the address. While the socket exists,
+/// the kernel picks its port for no other socket, but a member can listen there.
+///
+/// A listener would not do, even for a moment. A child that another test is spawning shares all
+/// descriptors until its `exec`, so a dropped listener can keep its port from the member.
+pub(crate) fn reserve(address: impl ToSocketAddrs) -> io::Result<TcpSocket> {
+    let address = address.to_socket_addrs()?.next().ok_or(io::ErrorKind::NotFound)?;
+    let socket = if address.is_ipv4() { TcpSocket::new_v4()? } else { TcpSocket::new_v6()? };
+    socket.set_reuseaddr(true)?;
+    socket.bind(address)?;
+    Ok(socket)
 }
 
 /// A machine-wide lock for tests that need fixed addresses, so that concurrent test runs do not
@@ -51,7 +67,7 @@ impl FixedAddressLock {
         drop(OpenOptions::new().append(true).create(true).open(&path));
         let lock = File::open(&path).and_then(|file| file.lock().map(|()| file));
         let lock = lock.unwrap_or_else(|error| panic!("{}: {error}", path.display()));
-        let Some(taken) = addresses.iter().find(|it| TcpListener::bind(it).is_err()) else {
+        let Some(taken) = addresses.iter().find(|it| reserve(it).is_err()) else {
             return Some(Self { _lock: lock });
         };
         drop(lock);
