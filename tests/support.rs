@@ -39,6 +39,7 @@ pub(crate) mod progress;
 pub(crate) mod proxy;
 pub(crate) mod raftpb;
 pub(crate) mod raw;
+mod read_gate;
 pub(crate) mod recorded_discovery;
 pub(crate) mod recorded_v3;
 pub(crate) mod refusal;

@@ -11,6 +11,8 @@ use quorate_core::api::v3::frame::FrameReader;
 use quorate_core::api::v3::{RpcMethod, RpcRequest, RpcResponse};
 use tokio::net::TcpStream;
 
+use super::read_gate::ReadGate;
+
 /// The names and values of additional request headers.
 pub(crate) type Metadata = &'static [(&'static str, &'static str)];
 
@@ -81,9 +83,11 @@ impl GrpcClient {
             TcpStream::connect(url.trim_start_matches("http://")).await.map_err(to_message)?;
         stream.set_nodelay(true).map_err(to_message)?;
         builder.initial_connection_window_size(1 << 30).data_frame_budget(1 << 30);
-        let (sender, mut connection) = builder.handshake(stream).await.map_err(to_message)?;
+        let gate = ReadGate::default();
+        let (sender, mut connection) =
+            builder.handshake(gate.wrap(stream)).await.map_err(to_message)?;
         let pings = connection.ping_pong().expect("the connection is new");
-        tokio::spawn(connection);
+        tokio::spawn(gate.drive(connection));
         let (url, token) = (url.to_owned(), token.to_owned());
         Ok((Self { sender, url, token, metadata: &[] }, pings))
     }
