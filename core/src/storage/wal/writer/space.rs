@@ -8,7 +8,8 @@ use crate::storage::wal::spare::SpareSegment;
 
 impl Wal {
     /// Whether a batch of `bytes` bytes fits into the preallocated space. For entries,
-    /// `bytes` is the length of their data plus [`ENTRY_OVERHEAD`](super::ENTRY_OVERHEAD) for each.
+    /// `bytes` is the length of their data plus
+    /// [`ENTRY_OVERHEAD`](crate::storage::wal::ENTRY_OVERHEAD) for each.
     ///
     /// A batch that is longer than a segment has room once a spare segment is ready.
     pub fn has_room(&self, bytes: u64) -> bool {
@@ -35,7 +36,7 @@ impl Wal {
     }
 
     /// Prepares the next segment early if there is no room for a batch of `bytes` bytes.
-    /// [`WalEvent::RoomChanged`] says when to check again.
+    /// [`WalEvent::RoomChanged`](super::WalEvent::RoomChanged) says when to check again.
     pub fn make_room(&mut self, bytes: u64, ops: &mut DiskOps) {
         if self.spare == SpareSegment::Absent && !self.failed && !self.has_room(bytes) {
             self.spare = SpareSegment::prepare(self.segment_bytes, ops);
