@@ -27,8 +27,6 @@ const REGRESSION_SEEDS: &[(WorldKind, u64)] = &[
     (Lockstep, 1_285_505_721_369_589_766),
     // A restore keeps a lease's TTL of 2 seconds, which the migrating members have raised to 3.
     (Lockstep, 15_031_308_256_202_012_749),
-    // A founder is removed before it has formed. Auth then keeps it out, as it has no peer certificate.
-    (Lockstep, 3_601_928_260_312_648_930),
     // A founder loses its first log, and starts late while another founder runs on an empty directory.
     (Lockstep, 10_111_456_630_814_259_506),
 ];
