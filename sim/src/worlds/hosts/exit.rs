@@ -1,10 +1,12 @@
 //! The `explained_exit` oracle: a process exits only for a reason that the simulator injected, and
 //! its message names the remedy.
 
+use quorate_core::base::corruption::CheckEvent;
 use quorate_core::base::disk::{DiskErrorKind, OpResult};
 use quorate_core::base::dns::{DnsError, DnsResult};
 use quorate_core::base::error::Refusal;
 use quorate_core::base::note::Note;
+use quorate_core::base::repair::RepairEvent;
 use quorate_core::internal::{Exit, FailureCause, FailureKind, Input, PanicCause, StopCause};
 
 use super::{DataLoss, HostState, HostStates};
@@ -53,6 +55,8 @@ pub(crate) struct DirState {
     digest: u64,
     /// How many reads have returned wrong data so far.
     misreads: u64,
+    /// Whether the process has announced a reset of its log, which the `repair` oracle judges.
+    was_reset: bool,
 }
 
 /// A process that has exited without being killed.
@@ -131,7 +135,11 @@ impl DirState {
     /// The state of a directory, if damage may lead to a refused start.
     fn of(files: &FileSystem) -> Option<Self> {
         let suspect = files.was_damaged() || files.will_misread();
-        suspect.then(|| Self { digest: files.digest(), misreads: files.misreads() })
+        suspect.then(|| Self {
+            digest: files.digest(),
+            misreads: files.misreads(),
+            was_reset: false,
+        })
     }
 }
 
@@ -153,11 +161,11 @@ impl ExitReasons {
     pub(crate) fn on_corruption(&mut self, files: &FileSystem) {
         if self.booting {
             // Earlier misreads are still a reason to refuse.
-            let before = self.dir_state.map(|before| before.misreads);
+            let before = self.dir_state;
             let dir_state = DirState::of(files);
             self.dir_state = dir_state.map(|dir_state| DirState {
-                misreads: before.unwrap_or(dir_state.misreads),
-                ..dir_state
+                digest: dir_state.digest,
+                ..before.unwrap_or(dir_state)
             });
         }
     }
@@ -173,6 +181,11 @@ impl ExitReasons {
 
     /// Records a log event of the process.
     pub(crate) const fn on_note(&mut self, note: &Note) {
+        if let Note::CorruptionCheck(CheckEvent::Repair(RepairEvent::Reset { .. })) = note
+            && let Some(dir_state) = &mut self.dir_state
+        {
+            dir_state.was_reset = true;
+        }
         if matches!(note, Note::BootDecided { .. }) {
             self.booting = false;
             self.dir_state = None;
@@ -242,6 +255,8 @@ impl ExitReasons {
         let damaged = (files.was_damaged() || misread) && files.may_refuse_start();
         // A process that refuses damaged data leaves it unchanged. A first start may have written some.
         let untouched = self.dir_state.is_some_and(|dir_state| files.digest() == dir_state.digest);
+        // A start reads its new log after a reset, and gives up if the disk misreads that one too.
+        let is_reset_misread = misread && self.dir_state.is_some_and(|it| it.was_reset);
         let may_resolve = may_be_empty || host_state.nodes.is_waiting();
         // A log that has lost its first write looks like that of an unfinished first start.
         let may_read_list = may_be_empty || files.was_damaged();
@@ -252,7 +267,7 @@ impl ExitReasons {
             (RefusalCause::Join, host_state.join.is_some() && may_be_empty),
             (RefusalCause::WrongList, self.has_wrong_list() && may_read_list),
             (RefusalCause::Dns, self.lookups != Lookups::Correct && may_resolve),
-            (RefusalCause::Corruption, damaged && untouched),
+            (RefusalCause::Corruption, damaged && (untouched || is_reset_misread)),
             (
                 RefusalCause::Corruption,
                 may_be_empty && (files.was_damaged() || files.misreads() > 0),
