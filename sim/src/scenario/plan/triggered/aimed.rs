@@ -57,12 +57,28 @@ fn crash_joiners(rng: &mut SimRng) -> [TriggeredFault; 2] {
 
 /// The first leader stalls before it has left mixed mode. Its successor adds voters: one for
 /// each of the last two hosts that has no member.
-fn add_voters(options: &Options, rng: &mut SimRng) -> [TriggeredFault; 3] {
-    let mut add = |spare: usize, delay_us| {
-        let effect = Effect::Add { host: options.hosts() - spare, auto: rng.below(3) == 0 };
+///
+/// A voter announces itself only with the state `existing`, and while another voter is silent. So in
+/// the runs that are made for these additions, the first has that state, and a member is down for it.
+fn add_voters(options: &Options, rng: &mut SimRng) -> Vec<TriggeredFault> {
+    let announces = options.unchecked_changes > 0;
+    let mut add = |spare: usize, delay_us, may_be_auto: bool| {
+        let auto = rng.below(3) == 0 && may_be_auto;
+        let effect = Effect::Add { host: options.hosts() - spare, auto };
         TriggeredFault { delay_us, ..at("note Ready", effect, 0) }
     };
-    [at("note BecameLeader", Effect::Stall, 6000 * MS), add(1, 0), add(2, 100 * MS)]
+    let stall = at("note BecameLeader", Effect::Stall, 6000 * MS);
+    let mut faults = vec![stall, add(1, 0, !announces), add(2, 100 * MS, true)];
+    faults.extend(announces.then(|| TriggeredFault {
+        on: EventKinds::Named("note AllQuorate".to_owned()),
+        skip: 1,
+        later: 0,
+        delay_us: 100 * MS,
+        hits_leader: false,
+        effect: Effect::Kill,
+        length_us: 3000 * MS,
+    }));
+    faults
 }
 
 /// A resolver lacks an SRV record: at the first start, and at a restart just before the first log.
