@@ -82,11 +82,11 @@ pub(crate) fn select(
     all.extend(v3::all(settings));
     all.extend(lone_write::all());
     all.extend(kubernetes::all(settings));
+    all.extend(failover::all());
     all.extend([
         isolation::experiment(settings),
         watch::experiment(settings),
         store::experiment(settings),
-        failover::experiment(),
         growth::experiment(settings),
         snapshot::experiment(settings),
         recording::experiment(),

@@ -240,13 +240,6 @@ impl BenchCluster {
         Ok(started.elapsed())
     }
 
-    /// Kills the member with this address.
-    pub(crate) fn kill(&mut self, address: SocketAddr) {
-        for member in self.members.iter_mut().filter(|member| member.address == address) {
-            member.process = None;
-        }
-    }
-
     /// Returns the client addresses of all members.
     pub(crate) fn addresses(&self) -> Vec<SocketAddr> {
         self.members.iter().map(|member| member.address).collect()

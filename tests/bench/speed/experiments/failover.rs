@@ -1,9 +1,11 @@
-//! Measures how long writes fail after the leader is killed.
+//! Measures how long writes fail after the leader is killed, or falls silent.
 
 use std::net::SocketAddr;
 use std::sync::mpsc;
 use std::thread;
 use std::time::{Duration, Instant};
+
+use rustix::process::{Pid, Signal, kill_process};
 
 use super::{Experiment, MeasureResult};
 use crate::client::send_request;
@@ -11,30 +13,37 @@ use crate::contender::Contender;
 use crate::metric::{Comparison, MetricSpec, MetricUnit};
 use crate::request::RequestKind;
 use crate::servers::BenchCluster;
-use crate::settings::BenchSettings;
 
 /// The interval between writes. Each has its own connection, so none waits for an earlier one.
 const WRITE_INTERVAL: Duration = Duration::from_millis(10);
-/// How long writes run before the leader is killed.
+/// How long writes run before the signal.
 const WARMUP: Duration = Duration::from_secs(1);
-/// This many writes after the kill show that the cluster has recovered.
+/// This many writes after the signal show that the cluster has recovered.
 const RECOVERY_WRITES: usize = 200;
 const RECOVERY_TIMEOUT: Duration = Duration::from_secs(60);
 
-pub(super) fn experiment() -> Experiment {
-    let title = "longest gap of writes after SIGKILL of the leader, 3 members";
-    let rows = vec![MetricSpec::new(title, MetricUnit::Seconds, Comparison::LowerIsBetter)];
-    Experiment::new("leader", rows, measure)
+/// The kernel closes the connections of a killed process. A stopped one falls silent, like a machine
+/// that has lost its power.
+pub(super) fn all() -> [Experiment; 2] {
+    [("leader-killed", "SIGKILL", Signal::KILL), ("leader-silent", "SIGSTOP", Signal::STOP)].map(
+        |(name, signal_name, signal)| {
+            let title =
+                format!("longest gap of writes after {signal_name} of the leader, 3 members");
+            let rows = vec![MetricSpec::new(title, MetricUnit::Seconds, Comparison::LowerIsBetter)];
+            Experiment::new(name, rows, move |contender, _| measure(contender, signal))
+        },
+    )
 }
 
-fn measure(contender: &Contender, _: &BenchSettings) -> MeasureResult {
-    let (mut servers, _) = BenchCluster::start(contender, 3, &[])?;
-    let (leaders, followers): (Vec<_>, Vec<_>) =
-        servers.addresses().into_iter().partition(is_leader);
-    let [leader] = leaders[..] else { return Err("the members do not agree on a leader".into()) };
+fn measure(contender: &Contender, signal: Signal) -> MeasureResult {
+    let (servers, _) = BenchCluster::start(contender, 3, &[])?;
+    let mut followers = servers.addresses();
+    let leader = followers.iter().position(is_leader).ok_or("no member leads")?;
+    followers.remove(leader);
+    let leader = Pid::from_raw(servers.pid(leader)?.try_into()?).ok_or("the leader has no ID")?;
     let (sender, acks) = mpsc::channel();
     let started = Instant::now();
-    let mut acks_before_kill = None;
+    let mut acks_before_signal = None;
     let mut acked_at = Vec::new();
     for (number, address) in (0..).zip(followers.into_iter().cycle()) {
         let sender = sender.clone();
@@ -46,10 +55,10 @@ fn measure(contender: &Contender, _: &BenchSettings) -> MeasureResult {
         });
         thread::sleep(WRITE_INTERVAL);
         acked_at.extend(acks.try_iter());
-        match acks_before_kill {
+        match acks_before_signal {
             None if started.elapsed() > WARMUP => {
-                servers.kill(leader);
-                acks_before_kill = Some(acked_at.len());
+                kill_process(leader, signal)?;
+                acks_before_signal = Some(acked_at.len());
             }
             Some(before) if acked_at.len() > before + RECOVERY_WRITES => break,
             _ if started.elapsed() > RECOVERY_TIMEOUT => {
@@ -58,7 +67,8 @@ fn measure(contender: &Contender, _: &BenchSettings) -> MeasureResult {
             _ => {}
         }
     }
-    let before = acks_before_kill.unwrap_or_default().saturating_sub(1);
+    acked_at.sort();
+    let before = acks_before_signal.unwrap_or_default().saturating_sub(1);
     let gaps = acked_at[before..].windows(2).map(|pair| pair[1] - pair[0]);
     Ok(vec![gaps.max().unwrap_or_default().as_secs_f64()])
 }
