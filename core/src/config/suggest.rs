@@ -22,20 +22,21 @@ pub fn closest<'a>(word: &str, known: impl Iterator<Item = &'a str>) -> Option<&
         if length_difference > allowed {
             return None;
         }
-        let distance = distance(&word, &other);
-        (distance <= allowed).then_some(distance)
+        distance(&word, &other, allowed)
     };
     known.filter_map(|other| Some((rank(other)?, other))).min().map(|(_, other)| other)
 }
 
 /// The edit distance, counting insertions, deletions, substitutions and adjacent transpositions.
-fn distance(a: &str, b: &str) -> usize {
+/// `None` if it exceeds `limit`.
+fn distance(a: &str, b: &str, limit: usize) -> Option<usize> {
     let b: Vec<char> = b.chars().collect();
     let mut two_rows_up: Vec<usize> = Vec::new();
     let mut previous_row: Vec<usize> = (0..=b.len()).collect();
     let mut previous_letter = None;
     for (row, letter) in a.chars().enumerate() {
-        let mut costs = Vec::from([row + 1]);
+        let mut costs = Vec::with_capacity(b.len() + 1);
+        costs.push(row + 1);
         for (column, other) in b.iter().enumerate() {
             let changed = previous_row[column] + usize::from(letter != *other);
             let mut cost = changed.min(previous_row[column + 1] + 1).min(costs[column] + 1);
@@ -45,10 +46,14 @@ fn distance(a: &str, b: &str) -> usize {
             }
             costs.push(cost);
         }
+        // No later row has a smaller minimum.
+        if costs.iter().all(|cost| *cost > limit) {
+            return None;
+        }
         two_rows_up = core::mem::replace(&mut previous_row, costs);
         previous_letter = Some(letter);
     }
-    previous_row[b.len()]
+    previous_row.pop().filter(|distance| *distance <= limit)
 }
 
 #[cfg(test)]
@@ -61,7 +66,14 @@ mod tests {
         for (a, b, expected) in
             [("", "", 0), ("", "ab", 2), ("ab", "ba", 1), ("abc", "ac", 1), ("name", "game", 1)]
         {
-            assert_eq!((distance(a, b), distance(b, a)), (expected, expected), "{a} {b}");
+            for limit in 0..4 {
+                let expected = (expected <= limit).then_some(expected);
+                assert_eq!(
+                    [distance(a, b, limit), distance(b, a, limit)],
+                    [expected; 2],
+                    "{a} {b}"
+                );
+            }
         }
     }
 
