@@ -68,7 +68,8 @@ mod tests {
             let error = check_port(taken).expect_err("the port is in use");
             assert_eq!(error.kind(), io::ErrorKind::AddrInUse, "{taken}");
         }
-        drop(listener);
+        // A closed socket would keep listening in any child process that another test is starting.
+        rustix::net::shutdown(&listener, rustix::net::Shutdown::Read).unwrap();
         assert!(check_port(at).is_ok() && check_port(at).is_ok());
         let foreign = check_port("192.0.2.1:1".parse().expect("an address"))
             .expect_err("the address does not belong to this machine");

@@ -80,6 +80,8 @@ fn bind_error(path: &str, cause: &str) -> ListenError {
 
 #[cfg(test)]
 mod tests {
+    use rustix::net::{self, AddressFamily, SocketAddrUnix, SocketType};
+
     use super::*;
 
     async fn error_of(path: &str) -> String {
@@ -90,7 +92,9 @@ mod tests {
     async fn only_a_stale_socket_is_replaced() {
         let dir = tempfile::tempdir().unwrap();
         let path = format!("{}/socket", dir.path().display());
-        drop(std::os::unix::net::UnixListener::bind(&path).unwrap());
+        // It never listens, because a child process that another test is starting may keep it open.
+        let stale = net::socket(AddressFamily::UNIX, SocketType::STREAM, None).unwrap();
+        net::bind(stale, &SocketAddrUnix::new(&path).unwrap()).unwrap();
         let listening = SocketFile::bind(&path).await.unwrap();
         assert!(error_of(&path).await.contains("address already in use"));
         drop(listening);
