@@ -30,6 +30,11 @@ pub struct Entry {
 }
 
 impl Entry {
+    /// What the entry counts against the size of a batch. etcd's encoding adds roughly 24 bytes.
+    pub(crate) const fn batch_bytes(&self) -> usize {
+        self.data.len() + 24
+    }
+
     /// The term and index of the entry.
     pub const fn id(&self) -> id::LogId {
         id::LogId { term: self.term, index: self.index }

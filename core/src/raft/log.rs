@@ -125,8 +125,7 @@ impl Log {
         let mut size = 0_usize;
         let fits = |entry: &&Entry| {
             let is_first = size == 0;
-            // etcd's encoding adds roughly 24 bytes to each entry.
-            size = size.saturating_add(entry.data.len() + 24);
+            size = size.saturating_add(entry.batch_bytes());
             is_first || size <= bytes
         };
         let count = self.entries.range(first..).take(max_count).take_while(fits).count();

@@ -51,7 +51,11 @@ impl Replica {
 
     /// Applies what is brief, or adopts what the task has applied.
     pub(super) fn apply_brief(&mut self, fx: &mut Effects<'_>) {
-        if self.cx.background_apply.as_ref().is_none_or(|task| task.results.is_some()) {
+        let has_work = match &self.cx.background_apply {
+            Some(task) => task.results.is_some(),
+            None => self.cx.raft.has_to_apply(),
+        };
+        if has_work {
             let keys = self.cx.thresholds().get(Threshold::ApplyKeys);
             let keys = keys.min(self.cx.config.bounds.apply_bytes / BYTES_PER_KEY);
             self.apply_batch(Some(WorkLimit::for_node(keys, self.snapshots.saved_revision())), fx);
@@ -292,6 +296,6 @@ fn next_batch(cx: &Context) -> Vec<Entry> {
     let max_entries = cx.thresholds().get(Threshold::ApplyEntries);
     cx.thresholds().mark_if(Threshold::ApplyEntries, commit > applied + max_entries as u64);
     let indexes = (applied + 1..=commit).take(max_entries);
-    let sizes = indexes.filter_map(|index| Some(cx.raft.log().get(index)?.data.len()));
+    let sizes = indexes.filter_map(|index| cx.raft.log().get(index)).map(Entry::batch_bytes);
     cx.raft.to_apply(cx.config.bounds.apply_bytes.min(sizes.sum()))
 }

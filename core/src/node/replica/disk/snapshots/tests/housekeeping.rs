@@ -83,8 +83,20 @@ fn backlog_is_applied_in_bounded_batches() {
     let mut member = follower(&keys(1));
     commit(&mut member, vec![put(); 4 * limit]);
     assert_eq!(member.view.applied, LAST.index + 4 * limit as u64);
-    let largest = largest_step(&member, |view| view.applied as usize);
-    assert!((2..=limit).contains(&largest), "{largest}");
+    assert_eq!(largest_step(&member, |view| view.applied as usize), limit);
+}
+
+#[test]
+fn batch_takes_all_entries_that_fit_into_its_bytes() {
+    let limit = crate::config::Bounds::default().apply_bytes;
+    for (value_bytes, expected) in [(1, 5), (limit / 3, 2), (limit, 1)] {
+        let value = vec![1; value_bytes].into();
+        let put = Proposal::Put(PutRequest { key: "k".into(), value, ..PutRequest::default() });
+        let mut member = follower(&keys(1));
+        commit(&mut member, vec![put; 5]);
+        assert_eq!(member.view.applied, LAST.index + 5);
+        assert_eq!(largest_step(&member, |view| view.applied as usize), expected, "{value_bytes}");
+    }
 }
 
 #[test]
