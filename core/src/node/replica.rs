@@ -357,6 +357,9 @@ impl Replica {
     }
 
     fn dial_founders(&mut self, fx: &mut Effects<'_>) {
+        if !self.founders.is_enabled() {
+            return;
+        }
         let cx = &self.cx;
         let local = LocalMember {
             member: cx.owner.member,
@@ -643,9 +646,15 @@ impl Replica {
             Timer::DataLoss | Timer::DirectoryCheck | Timer::LogComparison => (None, timer),
             _ => (at, timer),
         }));
-        let timers = timers.into_iter().filter_map(|(at, timer)| Some((at?, timer)));
-        let raft = cx.raft.deadline().map(|(at, timer)| (at, timer.into()));
-        raft.into_iter().chain(timers).min_by_key(|(at, _)| *at)
+        let mut first = cx.raft.deadline().map(|(at, timer)| (at, timer.into()));
+        for &(at, timer) in &timers {
+            if let Some(at) = at
+                && first.is_none_or(|(earliest, _)| at < earliest)
+            {
+                first = Some((at, timer));
+            }
+        }
+        first
     }
 
     /// Records that peers could connect while this member was starting.

@@ -58,6 +58,11 @@ impl FounderDialer {
         }
     }
 
+    /// Whether the member has `-auto-join` and a list.
+    pub(crate) const fn is_enabled(&self) -> bool {
+        !self.listed.is_empty() || self.lookup.is_some()
+    }
+
     pub(crate) fn deadline(&self) -> Option<Instant> {
         let lookup = self.lookup.as_ref().and_then(FounderLookup::deadline);
         self.poll.deadline().into_iter().chain(lookup).min()

@@ -22,7 +22,7 @@ use crate::peer::poll::PeerPoll;
 pub(crate) struct LearnerLinks {
     /// Whether the last response at each URL of a learner has shown enough links.
     poll: PeerPoll<(MemberId, Url), bool>,
-    /// The voters with which the responses were compared.
+    /// The voters with which the responses were compared. Empty while no poll runs.
     voters: BTreeSet<MemberId>,
 }
 
@@ -35,6 +35,9 @@ impl LearnerLinks {
     pub(crate) fn advance(&mut self, cx: &mut Context, fx: &mut Effects<'_>) {
         let conf = cx.raft.conf();
         let is_needed = cx.raft.leads() && !conf.learners.is_empty() && cx.mode().is_pure();
+        if !is_needed && self.voters.is_empty() {
+            return;
+        }
         if !is_needed || self.voters != conf.voters {
             *self = Self::new(cx);
             cx.links.linked_learners.clear();

@@ -208,14 +208,15 @@ impl Space {
     fn raise_alarm_if_exceeded(&mut self, cx: &mut Context, bytes: u64) {
         let keys = cx.state.keys.as_image();
         let previous = core::mem::replace(&mut self.checked_revision, keys.revision());
+        if keys.revision() <= previous || !self.quota.is_exceeded(bytes) {
+            return;
+        }
         // A member that replays its log, or has yet to sweep, counts compacted history.
         let is_current = cx.ready && !keys.needs_sweep();
         // A learner on trial among etcd members must not stop the writes of the cluster.
         let is_on_trial = cx.is_migrating() && !cx.raft.conf().is_voter(cx.owner.member);
-        if keys.revision() > previous
-            && is_current
+        if is_current
             && !is_on_trial
-            && self.quota.is_exceeded(bytes)
             && !cx.state.alarms.has(AlarmType::Nospace)
             && cx.now >= self.raise_at
         {

@@ -1,30 +1,29 @@
 //! Keeps the [roster](crate::storage::roster) current.
 
-use alloc::vec::Vec;
+use alloc::sync::Arc;
 
 use serde::{Deserialize, Serialize};
 
 use crate::base::disk::{DiskOps, Op, OpResult};
-use crate::base::member::Member;
 use crate::base::retry::Retry;
 use crate::base::time::Instant;
 use crate::node::replica::context::Context;
 use crate::node::replica::durable_file::{DurableFile, DurableFileKind};
 use crate::state::cluster::identity::{Incarnation, Nonce};
-use crate::state::cluster::json;
+use crate::state::cluster::{Cluster, json};
 use crate::storage::roster::{PATH, Roster};
 
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub(crate) struct RosterFile {
-    /// The members that the file has, or will have once it is saved.
-    members: Vec<Member>,
+    /// The file has the members of this cluster, or will have them once it is saved.
+    cluster: Arc<Cluster>,
     pub(super) file: DurableFile,
 }
 
 impl Default for RosterFile {
     fn default() -> Self {
         let file = DurableFile::new(DurableFileKind::Roster, Retry::default());
-        Self { members: Vec::new(), file }
+        Self { cluster: Arc::default(), file }
     }
 }
 
@@ -43,12 +42,14 @@ impl RosterFile {
     ) {
         let Some(nonce) = current_nonce(cx) else { return };
         let cluster = &cx.state.cluster;
-        plant!(KeepOutdatedRoster if !self.members.is_empty(), {
-            self.members = cluster.iter().cloned().collect();
+        plant!(KeepOutdatedRoster if !self.cluster.members.is_empty(), {
+            self.cluster = Arc::clone(cluster);
         });
-        if !cluster.iter().eq(&self.members) {
-            self.file.mark_dirty();
-            self.members = cluster.iter().cloned().collect();
+        if !Arc::ptr_eq(cluster, &self.cluster) {
+            if cluster.members != self.cluster.members {
+                self.file.mark_dirty();
+            }
+            self.cluster = Arc::clone(cluster);
         }
         if !self.file.is_due(cx.now) {
             return;
@@ -57,7 +58,7 @@ impl RosterFile {
             self.file.mark_clean();
             return ops.push(Op::Remove { path: PATH.into() });
         }
-        let members = json::encode_members(&self.members);
+        let members = json::encode_members(cluster.iter());
         let wal_dir = cx.config.storage.wal_dir.clone();
         let roster = Roster {
             owner: cx.owner,
