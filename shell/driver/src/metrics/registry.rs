@@ -251,12 +251,13 @@ impl MetricsRegistry {
         self.peer_failed.with_label_values(&[&peer.to_string()]).inc();
     }
 
-    pub(crate) fn record_peer_sent(&self, peer: MemberId, bytes: usize) {
-        self.peer_sent.with_label_values(&[&peer.to_string()]).inc_by(bytes as u64);
+    /// A stream keeps this counter, because the lookup costs more than a small message.
+    pub(crate) fn bytes_sent_to(&self, peer: MemberId) -> IntCounter {
+        self.peer_sent.with_label_values(&[&peer.to_string()])
     }
 
-    pub(crate) fn record_peer_received(&self, peer: MemberId, bytes: usize) {
-        self.peer_received.with_label_values(&[&peer.to_string()]).inc_by(bytes as u64);
+    pub(crate) fn bytes_received_from(&self, peer: MemberId) -> IntCounter {
+        self.peer_received.with_label_values(&[&peer.to_string()])
     }
 
     /// Drops the series of a removed member. Each scrape does, as a late message brings them back.

@@ -252,6 +252,7 @@ async fn read_stream<P: Platform>(
 ) -> DialOutcome {
     let read_timeout = link.context.shared.peer_links.read_timeout;
     let platform = &link.context.platform;
+    let received_bytes = link.context.shared.metrics.registry.bytes_received_from(link.peer);
     let mut timer = DeadlineTimer::new();
     loop {
         timer.set(Some(platform.mono() + read_timeout));
@@ -268,7 +269,7 @@ async fn read_stream<P: Platform>(
             Some(Err(error)) => return DialOutcome::Closed(error.to_string()),
             None => return DialOutcome::Closed("closed by the peer".to_owned()),
         };
-        link.context.shared.metrics.registry.record_peer_received(link.peer, data.len());
+        received_bytes.inc_by(data.len() as u64);
         platform.record_peer_bytes(data.len());
         match &mut verifier {
             None => decoder.push(&data),

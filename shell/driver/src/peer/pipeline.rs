@@ -91,7 +91,7 @@ async fn post<P: Platform>(
     let view = link.context.shared.published.wait_for_member_id().await;
     let url = picker.url(&link.urls.get()).ok_or_else(|| "the peer has no known URL".to_owned())?;
     let body = encode_message(message);
-    link.context.shared.metrics.registry.record_peer_sent(link.peer, body.len());
+    link.context.shared.metrics.registry.bytes_sent_to(link.peer).inc_by(body.len() as u64);
     let local = view.local_member().ok_or_else(|| "no member ID yet".to_owned())?;
     loop {
         let idle = connection.take().filter(ClientConnection::is_open);

@@ -5,6 +5,7 @@ use std::pin::Pin;
 use std::task::{Context, Poll};
 
 use bytes::{Bytes, BytesMut};
+use prometheus::IntCounter;
 use quorate_core::base::id::MemberId;
 use quorate_core::interface::LinkEvent;
 use quorate_core::internal::{CHUNK_HEADER_BYTES, Input, StreamDirection, Threshold, seal_chunk};
@@ -28,6 +29,7 @@ pub(super) struct StreamBody<P: Platform> {
     encoder: StreamEncoder,
     buffer: BytesMut,
     heartbeat: Pin<Box<P::Sleep>>,
+    sent_bytes: IntCounter,
     has_checksums: bool,
     replaced: bool,
     _open: Option<OpenStream>,
@@ -43,6 +45,7 @@ impl<P: Platform> StreamBody<P> {
         let heartbeat = Box::pin(context.platform.sleep(HEARTBEAT_INTERVAL));
         Self {
             _open: OpenStream::report(&context.shared, peer, kind, StreamDirection::Incoming),
+            sent_bytes: context.shared.metrics.registry.bytes_sent_to(peer),
             context,
             peer,
             messages,
@@ -102,7 +105,7 @@ impl<P: Platform> BodyStream for StreamBody<P> {
             seal_chunk(&mut self.buffer);
         }
         let chunk = self.buffer.split().freeze();
-        self.context.shared.metrics.registry.record_peer_sent(self.peer, chunk.len());
+        self.sent_bytes.inc_by(chunk.len() as u64);
         self.context.platform.record_peer_bytes(chunk.len());
         Poll::Ready(Some(Ok(chunk)))
     }

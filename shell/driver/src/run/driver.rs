@@ -1,6 +1,7 @@
 //! Sets up the driver of one node, and runs its event loop.
 
 use std::future::poll_fn;
+use std::mem;
 use std::sync::{Arc, Mutex};
 use std::task::Poll;
 
@@ -247,20 +248,20 @@ async fn run_loop<P: Platform, M: Machine>(
         if !effects.has_feedback() {
             timer.set(machine.next_timer().map(|(at, _)| at));
             let mut due = false;
-            let mut yielded = false;
+            let mut was_polled = false;
             poll_fn(|cx| {
                 let has_input =
                     inbox.poll_batch(cx, &mut batch, effects.thresholds()) || effects.has_backlog();
                 due = due || !has_input && timer.poll(platform, cx).is_ready();
+                let has_yielded = mem::replace(&mut was_polled, true);
                 if !has_input && !due {
                     return Poll::Pending;
                 }
-                if yielded {
+                if has_yielded {
                     return Poll::Ready(());
                 }
-                // Yield once, so that the other tasks of this thread can add their inputs to this
-                // batch. Many writes then share one sync.
-                yielded = true;
+                // A loop that need not wait yields once, so that the other tasks of this thread can add
+                // their inputs to this batch. Many writes then share one sync.
                 cx.waker().wake_by_ref();
                 Poll::Pending
             })
