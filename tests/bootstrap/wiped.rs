@@ -32,7 +32,10 @@ fn wiped_member_is_refused_as_already_bootstrapped() {
         log.contains(&format!("quorate: member {id} has already been bootstrapped\n")),
         "{log}"
     );
-    assert!(log.contains("  hint: if its data is lost, remove the member"), "{log}");
+    assert!(
+        log.contains("  hint: if its data is lost, start it with 'quorate join -replace"),
+        "{log}"
+    );
     cluster.mark_exited(2);
 
     // The other remedy: the directory was only elsewhere.
@@ -273,7 +276,7 @@ fn wiped_member_is_detected_by_incarnation_under_majority_forming() {
     assert_eq!(cluster.process(2).wait().code(), Some(1));
     let log = cluster.process(2).log();
     assert!(log.contains(" had another data directory before\n"), "{log}");
-    assert!(log.contains("  hint: if its data is lost, remove the member"), "{log}");
+    assert!(log.contains("  hint: if its data is lost, move the directory away"), "{log}");
     cluster.mark_exited(2);
     assert_eq!(cluster.get_quorum(1, "/kept").at("/node/value"), "yes");
 }
