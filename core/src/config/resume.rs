@@ -35,6 +35,14 @@ impl SavedFlags {
         self.values.get(STATE).is_some_and(|state| state == "existing")
     }
 
+    /// Whether a start with these flags writes its log without waiting for a peer or for its list.
+    fn forms_at_once(&self) -> bool {
+        let value = |flag| self.values.get(flag).map(String::as_str);
+        value("initial-cluster").is_some()
+            && value("initial-cluster-form") == Some("majority")
+            && matches!(value(STATE), None | Some("new"))
+    }
+
     /// Whether none of these flags selects another cluster than the `earlier` ones.
     pub(crate) fn agrees_with(&self, earlier: &Self) -> bool {
         SOURCE_FLAGS.into_iter().chain(SELECTORS).all(|flag| {
@@ -84,8 +92,10 @@ impl Config {
             resumed.remove("auto-join");
         }
         if stays_founder {
-            // The operator may also have added this member meanwhile, and `auto` fits both cases.
-            resumed.insert(STATE.into(), "auto".into());
+            // The operator may have added a waiting member meanwhile, and `auto` fits both cases. But
+            // `auto` waits for all founders, which a start that was only interrupted did not ask for.
+            let state = if saved.forms_at_once() { "new" } else { "auto" };
+            resumed.insert(STATE.into(), state.into());
         }
         resumed.into_iter().collect()
     }
@@ -98,4 +108,27 @@ pub fn with_resumed_flags(config: &Config, flags: &[(String, String)]) -> Config
         config.first_start = config.first_start.flag(flag, value);
     }
     config
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::config::Settings;
+
+    #[test]
+    fn only_a_founder_that_never_waits_resumes_as_new() {
+        let config = |settings| Config::validate(settings, [0; 32]).unwrap();
+        let list = ("initial-cluster", "default=http://localhost:2380,b=http://b:2380");
+        for ((source, value), form, state, expected) in [
+            (list, "majority", "new", "new"),
+            (list, "majority", "auto", "auto"),
+            (list, "unanimous", "new", "auto"),
+            (("discovery-srv", "example.com"), "majority", "new", "auto"),
+        ] {
+            let flags = Settings::new().flag(source, value).flag("initial-cluster-form", form);
+            let saved = config(flags.clone().flag(STATE, state)).flags_to_save();
+            let resumed = config(flags.flag(STATE, "existing")).flags_to_resume(&saved, true);
+            assert_eq!(resumed, [(STATE.into(), expected.into())], "{source} {form} {state}");
+        }
+    }
 }
