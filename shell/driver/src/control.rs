@@ -1,6 +1,5 @@
 //! Handles with which an application stops a running node and checks its liveness.
 
-pub(crate) mod effective_config;
 pub(crate) mod readiness;
 
 use std::sync::Arc;

@@ -4,7 +4,7 @@
 //! **This module is no part of the API.** It changes with any release. Programs use
 //! [`Driver`](crate::Driver), which is an adapter around it.
 
-pub use crate::control::effective_config::EffectiveConfig;
+pub use crate::channels::effective_config::EffectiveConfig;
 pub use crate::control::readiness::{ServiceListener, ServiceStatus};
 pub use crate::grpc_client::call::is_not_http2;
 pub use crate::http::client::client_error_kind;

@@ -16,10 +16,10 @@ use quorate_core::state::v3::auth::jwt::JwtOptions;
 use quorate_core::tools::backup::continuous::ChangeFeed;
 
 use crate::channels::audit::AuditQueue;
+use crate::channels::effective_config::EffectiveConfig;
 use crate::channels::mailbox::Mailbox;
 use crate::channels::node_client::NodeClient;
 use crate::channels::published::PublishedView;
-use crate::control::effective_config::EffectiveConfig;
 use crate::metrics::NodeMetrics;
 use crate::platform::Platform;
 
