@@ -144,8 +144,13 @@ impl EncoderState {
         };
         let section_at = self.header().len() as u64 + self.data.len;
         let content_at = section_at + self.section.header(&self.state, 0).len() as u64;
+        let expected = match self.section {
+            SectionEncoder::Store(..) => self.state.store.bytes(),
+            SectionEncoder::Keys(_) => self.state.bytes(),
+            SectionEncoder::Manifest(_) | SectionEncoder::Users | SectionEncoder::Alarms => 0,
+        };
         // The last key may exceed `limit`.
-        let capacity = limit.saturating_add(limit / 8).min(self.state.bytes() as usize);
+        let capacity = limit.saturating_add(limit / 8).min(expected as usize);
         let mut bytes = Vec::with_capacity(capacity);
         let done = self.section.write(&self.state, None, limit, &mut bytes);
         let at = content_at + self.content.len;

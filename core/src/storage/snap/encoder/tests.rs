@@ -141,3 +141,12 @@ proptest! {
         prop_assert!(disk.read(&snap::path(LAST, "snap")) == encode_whole(&dump));
     }
 }
+
+#[test]
+fn small_sections_reserve_no_memory_for_v3_values() {
+    let state = StateSnapshot { store: Store::new().image(), ..many_keys(1000) };
+    for FileWrite { bytes, .. } in chunks(&state, 32 << 20).flat_map(|chunk| chunk.writes) {
+        let buffer = Vec::from(bytes);
+        assert!(buffer.len() > 100_000 || buffer.capacity() < 10_000, "{}", buffer.capacity());
+    }
+}
