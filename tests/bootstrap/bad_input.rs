@@ -364,8 +364,11 @@ fn wal_corruption_before_the_tail_is_refused() {
         .display()
         .to_string();
     let intact = fs::read(&log).expect("the log is read");
-    // Damages the first batch and one in the middle, then the header and the magic number.
-    for at in [256 + 40, (256 + written_len(&log)) / 2] {
+    // Any byte would not do: a member needs no hard state that a later one has replaced.
+    let mut puts = (0..written_len(&log)).filter(|at| intact[*at..].starts_with(b"/key"));
+    let tenth_put = puts.nth(9).expect("the log has the puts");
+    // Damages the first batch and an entry in the middle, then the header and the magic number.
+    for at in [256 + 40, tenth_put] {
         overwrite(&log, at, &[intact[at] ^ 1]);
         let exit =
             assert_start_refused(&cluster, &format!("{name}: the log is damaged at offset "));
