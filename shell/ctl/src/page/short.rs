@@ -32,7 +32,7 @@ snapshot status snapshot.db --write-out table
 snapshot restore snapshot.db --name a --data-dir a.quorate \
     --initial-advertise-peer-urls http://10.0.1.10:2380 \
     --initial-cluster a=http://10.0.1.10:2380,b=http://10.0.1.11:2380,c=http://10.0.1.12:2380
-move-leader 8e9e05c52164694d
+move-leader infra1
 defrag --cluster
 downgrade validate 3.5
 downgrade enable 3.5
@@ -50,7 +50,7 @@ role get app
 role list
 role delete app
 role revoke-permission app /app/ --prefix
-auth enable --create-root
+auth enable --create-root --user root
 auth disable --user root
 auth status
 status --endpoints http://10.0.1.10:2379
@@ -81,7 +81,7 @@ replay recording --until 'became the leader' --state
 join --endpoints http://10.0.1.10:2379 --name infra3 \
     --listen-peer-urls http://10.0.1.13:2380 --initial-advertise-peer-urls http://10.0.1.13:2380 \
     --listen-client-urls http://10.0.1.13:2379 --advertise-client-urls http://10.0.1.13:2379
-completions bash >~/.local/share/bash-completion/completions/quorate
+completions bash >>~/.bash_completion
 man | man -l -
 version
 help member add
