@@ -56,8 +56,10 @@ impl PeerAccess {
     /// The reply that rejects the request, with a status after which etcd keeps retrying.
     pub fn check_member(self, certificate: Option<&Certificate>, view: &View) -> Result<(), Reply> {
         // Without the check of hosts, the certificates of real members need not match their URLs.
-        let is_checked = self.checks_hosts && self.may_admit_clients(view);
-        let Some(certificate) = certificate.filter(|_| is_checked) else { return Ok(()) };
+        if !self.checks_hosts || !self.may_admit_clients(view) {
+            return Ok(());
+        }
+        let Some(certificate) = certificate else { return Ok(()) };
         let mut urls = view.cluster.iter().flat_map(|member| &member.peer_urls);
         if urls.any(|url| certificate.is_valid_for(url)) {
             return Ok(());

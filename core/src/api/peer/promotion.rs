@@ -39,8 +39,10 @@ impl<'a> PromotionQuery<'a> {
     /// # Errors
     /// The reply to a malformed request, or if the cluster is not migrating.
     pub fn read(head: &'a RequestHead, view: &View) -> Result<Self, Reply> {
-        let id = head.path.strip_prefix(PROMOTE_PREFIX).filter(|_| view.migration().is_some());
-        let id = id.ok_or_else(reply::not_found)?;
+        if view.migration().is_none() {
+            return Err(reply::not_found());
+        }
+        let id = head.path.strip_prefix(PROMOTE_PREFIX).ok_or_else(reply::not_found)?;
         if head.method != Method::Post {
             return Err(reply::method_not_allowed(&[Method::Post]));
         }

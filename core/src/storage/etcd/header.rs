@@ -24,7 +24,7 @@ pub(crate) struct DatabaseHeader {
 }
 
 #[derive(Deserialize)]
-struct ConfState {
+struct StoredConfState {
     learners: Option<Vec<u64>>,
 }
 
@@ -34,7 +34,7 @@ impl DatabaseHeader {
         let meta = read_bucket(&database, "meta")?;
         let index = meta.get(&b"consistent_index"[..]).and_then(|bytes| bytes.first_chunk());
         let conf = meta.get(&b"confState"[..]).map(|json| serde_json::from_slice(json));
-        let conf: Option<ConfState> = conf.transpose().map_err(corrupt)?;
+        let conf: Option<StoredConfState> = conf.transpose().map_err(corrupt)?;
         let learners = conf.and_then(|conf| conf.learners).unwrap_or_default();
         Ok(Self {
             index: index.copied().map_or(0, u64::from_be_bytes),

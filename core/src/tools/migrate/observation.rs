@@ -56,7 +56,7 @@ pub struct ObservedMember {
     pub status: Result<StatusResponse, String>,
     /// Its hash at [`Observation::hashed_revision`], if it was asked.
     pub hash: Option<Result<HashKvResponse, String>>,
-    vars: DebugVars,
+    vars: ObservedVars,
     /// Whether it has refused an HTTP request as only Quorate does.
     is_quorate_grpc_port: bool,
     compact_revision: Option<i64>,
@@ -67,7 +67,7 @@ pub struct ObservedMember {
 
 #[derive(Clone, Debug, Default, Deserialize)]
 #[serde(default)]
-struct DebugVars {
+struct ObservedVars {
     cmdline: Vec<String>,
     quorate: Option<MemberCondition>,
     #[serde(rename = "quorate.capacity")]
@@ -86,7 +86,7 @@ impl ObservedMember {
             listed,
             status,
             hash: None,
-            vars: DebugVars::default(),
+            vars: ObservedVars::default(),
             is_quorate_grpc_port: false,
             compact_revision: None,
             has_v2_keys: false,

@@ -39,7 +39,7 @@ use crate::base::url::Url;
 use crate::internal::Effects;
 use crate::state::cluster::list::InitialCluster;
 use crate::state::cluster::version::{FIRST_UNSUPPORTED, Version};
-use api::{ApiError, EnrollRejection, ListedMember, MembersApi};
+use api::{ApiError, EnrollRejection, ExistingMember, MembersApi};
 
 const ETCD_3_5: Version = Version::new(3, 5, 0);
 const ETCD_3_6: Version = Version::new(3, 6, 0);
@@ -100,12 +100,12 @@ enum EnrollStep {
     /// Waits for the addresses of the namesakes, and then lists the members again.
     Resolving,
     /// Checks whether the member to be replaced is still running, at its peer URL with this index.
-    Probing(ListedMember, usize),
+    Probing(ExistingMember, usize),
     /// Checks whether the endpoint is still connected to that member.
-    CheckingLink(ListedMember),
-    Removing(ListedMember),
+    CheckingLink(ExistingMember),
+    Removing(ExistingMember),
     /// Adds this member to the cluster of these members.
-    Adding(Vec<ListedMember>),
+    Adding(Vec<ExistingMember>),
 }
 
 impl Enrollment {
@@ -264,7 +264,7 @@ impl Enrollment {
             return false;
         };
         let members = self.api.members(list.clone()).unwrap_or_default();
-        let is_replaced = |member: &&ListedMember| self.is_replaced(member);
+        let is_replaced = |member: &&ExistingMember| self.is_replaced(member);
         members.iter().filter(is_replaced).any(|old| ids.split(',').any(|id| id == old.id))
     }
 
@@ -336,7 +336,7 @@ impl Enrollment {
 
     fn handle_list(
         &mut self,
-        members: Vec<ListedMember>,
+        members: Vec<ExistingMember>,
         fx: &mut Effects<'_>,
     ) -> Result<Option<InitialCluster>, Failure> {
         if let Some(old) = self.find_replaced(&members)? {
@@ -372,11 +372,11 @@ impl Enrollment {
         Ok(None)
     }
 
-    fn is_name_shared(&self, members: &[ListedMember]) -> bool {
+    fn is_name_shared(&self, members: &[ExistingMember]) -> bool {
         members.iter().filter(|member| member.name == self.name).count() > 1
     }
 
-    fn resolve_namesakes(&mut self, members: &[ListedMember], fx: &mut Effects<'_>) {
+    fn resolve_namesakes(&mut self, members: &[ExistingMember], fx: &mut Effects<'_>) {
         let namesakes = members.iter().filter(|member| member.name == self.name);
         let hosts = namesakes
             .filter_map(|member| Some(list_of(member)?.hosts_to_resolve(&member.id, &self.urls)));
@@ -388,7 +388,7 @@ impl Enrollment {
     }
 
     /// Whether `member` has this member's name, and also its address if that name is shared.
-    fn is_identified_by_name(&self, member: &ListedMember) -> bool {
+    fn is_identified_by_name(&self, member: &ExistingMember) -> bool {
         let has_local_address = |lookups: &HostLookups| {
             list_of(member).is_some_and(|list| {
                 list.advertised_matches(&member.id, &self.urls, &lookups.resolved).is_ok()
@@ -399,7 +399,7 @@ impl Enrollment {
 
     /// Whether `-replace` has yet to remove this member. One without a name has never started, so it
     /// has lost nothing.
-    fn is_replaced(&self, member: &ListedMember) -> bool {
+    fn is_replaced(&self, member: &ExistingMember) -> bool {
         match &self.replacement {
             Replacement::Off => false,
             Replacement::Searching => {
@@ -411,7 +411,7 @@ impl Enrollment {
         }
     }
 
-    fn find_replaced(&self, members: &[ListedMember]) -> Result<Option<ListedMember>, Refusal> {
+    fn find_replaced(&self, members: &[ExistingMember]) -> Result<Option<ExistingMember>, Refusal> {
         let mut candidates = members.iter().filter(|member| self.is_replaced(member));
         match (candidates.next(), candidates.next()) {
             (Some(one), Some(other)) => Err(Refusal::new("-replace matches more than one member")
@@ -423,7 +423,7 @@ impl Enrollment {
     }
 
     /// Probes the old member's peer URL with this index. After the last one, it moves on to the removal.
-    fn probe(&mut self, old: ListedMember, index: usize, fx: &mut Effects<'_>) {
+    fn probe(&mut self, old: ExistingMember, index: usize, fx: &mut Effects<'_>) {
         if let Some(url) = old.peer_urls.get(index) {
             let url = Url::parse(url).map_or_else(|_| url.clone(), |url| url.join("/members"));
             self.call = fx.http(Call::get(url, TlsRole::Peer, PROBE_TIMEOUT));
@@ -437,7 +437,7 @@ impl Enrollment {
         }
     }
 
-    fn remove(&mut self, old: ListedMember, fx: &mut Effects<'_>) {
+    fn remove(&mut self, old: ExistingMember, fx: &mut Effects<'_>) {
         self.replacement = Replacement::Requested(old.id.clone());
         self.attempts += 1;
         self.call = fx.http(self.api.remove(&self.endpoint, &old.id));
@@ -446,7 +446,7 @@ impl Enrollment {
 
     /// The full member list, including this member. Peers are listed by ID, because their names
     /// may be missing or not unique.
-    fn initial_cluster(&self, members: &[ListedMember]) -> Result<InitialCluster, Failure> {
+    fn initial_cluster(&self, members: &[ExistingMember]) -> Result<InitialCluster, Failure> {
         let others = members.iter().filter(|member| !self.has_local_urls(member));
         let others = others
             .flat_map(|member| member.peer_urls.iter().map(|url| format!("{}={url}", member.id)));
@@ -455,22 +455,22 @@ impl Enrollment {
         Ok(InitialCluster::parse(&pairs.join(","))?)
     }
 
-    fn has_local_urls(&self, member: &ListedMember) -> bool {
+    fn has_local_urls(&self, member: &ExistingMember) -> bool {
         let is_listed = |url: &Url| member.peer_urls.iter().any(|other| other == url.as_str());
         member.peer_urls.len() == self.urls.len() && self.urls.iter().all(is_listed)
     }
 
     /// Describes this member's flags beside the `listed` members.
-    fn compare_with<'a>(&self, listed: impl IntoIterator<Item = &'a ListedMember>) -> String {
+    fn compare_with<'a>(&self, listed: impl IntoIterator<Item = &'a ExistingMember>) -> String {
         let urls = Vec::from_iter(self.urls.iter().map(Url::without_userinfo)).join(",");
-        let listed = listed.into_iter().map(|ListedMember { id, name, peer_urls }| {
+        let listed = listed.into_iter().map(|ExistingMember { id, name, peer_urls }| {
             format!("{name:?} ({id}) at {}", redact(&peer_urls.join(",")))
         });
         let listed = Vec::from_iter(listed).join(", ");
         format!("the flags give {:?} at {urls}; the cluster lists {listed}", self.name)
     }
 
-    fn nothing_to_replace(&self, members: &[ListedMember]) -> Refusal {
+    fn nothing_to_replace(&self, members: &[ExistingMember]) -> Refusal {
         Refusal::new("-replace matches no member")
             .hint(self.compare_with(members))
             .hint("nothing was changed; if the lost member is listed, use its usual flags")
@@ -478,7 +478,7 @@ impl Enrollment {
             .hint("on a new address, first run quorate member remove ID, and omit -replace")
     }
 
-    fn still_connected(&self, old: &ListedMember) -> Failure {
+    fn still_connected(&self, old: &ExistingMember) -> Failure {
         let endpoint = self.endpoint.without_userinfo();
         Refusal::new(format!("member {} is running: {endpoint} is in contact with it", old.id))
             .hint(self.compare_with([old]))
@@ -487,8 +487,8 @@ impl Enrollment {
             .with_kind(FailureKind::Enrollment)
     }
 
-    fn already_started(&self, local: &ListedMember) -> Failure {
-        let ListedMember { id, name, peer_urls } = local;
+    fn already_started(&self, local: &ExistingMember) -> Failure {
+        let ExistingMember { id, name, peer_urls } = local;
         let endpoint = self.endpoint.without_userinfo();
         let removal = match self.api {
             MembersApi::V2 => {
@@ -538,12 +538,12 @@ impl Enrollment {
 }
 
 /// A list of only this member, under its ID.
-fn list_of(member: &ListedMember) -> Option<InitialCluster> {
+fn list_of(member: &ExistingMember) -> Option<InitialCluster> {
     let pairs = member.peer_urls.iter().map(|url| format!("{}={url}", member.id));
     InitialCluster::parse(&Vec::from_iter(pairs).join(",")).ok()
 }
 
-fn still_running(old: &ListedMember) -> Failure {
+fn still_running(old: &ExistingMember) -> Failure {
     let urls = old.peer_urls.join(",");
     Refusal::new(format!("member {} is running: it responds at {}", old.id, redact(&urls)))
         .hint("only a member that has stopped can be replaced; nothing was changed")

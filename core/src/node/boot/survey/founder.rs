@@ -162,10 +162,14 @@ impl Founder {
         info: &'a ClusterInfo,
     ) -> Option<(&'a Member, Option<OtherList>)> {
         let own = info.member(self.local.id);
-        if let Some(own) = own.filter(|_| self.has_id(info.cluster)) {
+        if let Some(own) = own
+            && self.has_id(info.cluster)
+        {
             return Some((own, None));
         }
-        if let Some(added) = self.entry_at_own_urls(info).filter(|_| self.may_join) {
+        if self.may_join
+            && let Some(added) = self.entry_at_own_urls(info)
+        {
             return Some((added, Some(OtherList::Current(JoinInfo::new(info, added.id)))));
         }
         Some((own?, Some(OtherList::Earlier(self.earlier_list(info)?))))

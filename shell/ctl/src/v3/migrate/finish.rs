@@ -30,7 +30,7 @@ This closes the way back to etcd, and cannot be undone:
 
 /// The part of `/debug/vars` that tells what a member runs.
 #[derive(Deserialize)]
-struct DebugVars {
+struct MigrationVars {
     quorate: Option<IgnoredAny>,
     #[serde(rename = "quorate.migration")]
     migration: Option<MigrationReport>,
@@ -51,7 +51,7 @@ pub(super) async fn run<P: Platform>(context: &Context<'_, P>) -> Result<(), Cli
     let request = Request::get("/debug/vars");
     let responses = join_all(urls.iter().map(|url| http.send_to(url, &request))).await;
     let vars = urls.iter().zip(&responses).filter_map(|(url, response)| {
-        Some((url, serde_json::from_slice::<DebugVars>(&response.as_ref().ok()?.body).ok()?))
+        Some((url, serde_json::from_slice::<MigrationVars>(&response.as_ref().ok()?.body).ok()?))
     });
     let (quorate, etcd): (Vec<_>, Vec<_>) = vars.partition(|(_, vars)| vars.quorate.is_some());
     let migrating = quorate.iter().find(|(_, vars)| vars.migration.is_some());

@@ -46,7 +46,7 @@ const LOGIN_ERRORS: [&str; 4] =
 
 /// A member as the cluster lists it.
 #[derive(Clone, Debug, Deserialize)]
-pub(super) struct ListedMember {
+pub(super) struct ExistingMember {
     pub(super) id: String,
     #[serde(default)]
     pub(super) name: String,
@@ -145,10 +145,10 @@ impl MembersApi {
     pub(super) fn members(
         &self,
         result: Result<CallResponse, String>,
-    ) -> Result<Vec<ListedMember>, ApiError> {
+    ) -> Result<Vec<ExistingMember>, ApiError> {
         #[derive(Deserialize)]
         struct Body {
-            members: Vec<ListedMember>,
+            members: Vec<ExistingMember>,
         }
         let body = self.body(result, 200)?;
         let members = match self {
@@ -157,7 +157,7 @@ impl MembersApi {
                 .map_err(|error| error.to_string()),
             Self::V3(_) => {
                 MembersResponse::decode(body).map_err(|error| error.to_string()).map(|list| {
-                    let listed = list.members.into_iter().map(|member| ListedMember {
+                    let listed = list.members.into_iter().map(|member| ExistingMember {
                         id: MemberId(member.id).to_string(),
                         name: member.name,
                         peer_urls: member.peer_ur_ls,
