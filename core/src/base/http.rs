@@ -101,7 +101,7 @@ impl RequestHead {
     /// The user that the connection's certificate, with `common_name`, names for this request. The
     /// certificate of a proxy does not identify the proxy's clients.
     pub fn certified_user<'a>(&self, common_name: Option<&'a str>) -> Option<&'a str> {
-        common_name.filter(|_| self.header(PROXY_HEADER).is_none())
+        if self.header(PROXY_HEADER).is_some() { None } else { common_name }
     }
 }
 

@@ -4,7 +4,7 @@ mod cluster;
 pub(crate) mod discovery;
 mod transport_error;
 
-pub(crate) use cluster::{ClusterClient, Member};
+pub(crate) use cluster::{ClusterClient, ErrorBody, Member};
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;

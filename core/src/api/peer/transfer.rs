@@ -70,9 +70,10 @@ pub(super) fn chunk(head: &RequestHead, name: &str, view: &View) -> Result<Reply
         });
     }
     let transfers = view.transfers();
-    let offered = transfers.offered.as_ref().filter(|_| transfers.outgoing(from).is_some());
-    let offered = offered.filter(|_| !view.is_out_of_service());
-    let file = offered.and_then(|files| files.get(name)).ok_or_else(not_offered)?;
+    if transfers.outgoing(from).is_none() || view.is_out_of_service() {
+        return Err(not_offered());
+    }
+    let file = transfers.offered.as_ref().and_then(|it| it.get(name)).ok_or_else(not_offered)?;
     let range = requested_range(&head.query).filter(|range| range.end <= file.len());
     let range = range.ok_or_else(|| reply::text(416, "offset and length are out of range\n"))?;
     let headers = vec![

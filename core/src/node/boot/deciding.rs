@@ -94,12 +94,12 @@ impl BootSequence {
         stored: StoredMember,
         fx: &mut Effects<'_>,
     ) -> BootStage {
-        match self.restarter(&stored).filter(|_| !stored.is_forced) {
-            Some(restarter) => {
+        match self.restarter(&stored) {
+            Some(restarter) if !stored.is_forced => {
                 self.begin_survey(now, Role::Restarter(restarter));
                 BootStage::Restarting(Box::new(stored))
             }
-            None => BootStage::Loading(Recovery::begin(&self.config, stored, fx)),
+            _ => BootStage::Loading(Recovery::begin(&self.config, stored, fx)),
         }
     }
 
@@ -121,7 +121,8 @@ impl BootSequence {
         let force = ForceNewCluster::prepare(&self.config, loaded, stored.roster_after_reset())?;
         let is_duplicate =
             self.origin.as_ref().is_some_and(|it| matches!(it.kind, OriginKind::Duplicate(_)));
-        let fallback = self.restarter(stored).filter(|_| !is_duplicate && !stored.needs_peers());
+        let fallback =
+            if is_duplicate || stored.needs_peers() { None } else { self.restarter(stored) };
         let (owner, incarnation) = (force.loaded.owner, stored.identity.incarnation);
         let forcer = Forcer::new(owner, incarnation, force.nonce, &force.peers, fallback);
         self.begin_survey(now, Role::Forcer(Box::new(forcer)));

@@ -229,7 +229,9 @@ impl BootSurvey {
             }
             (Role::Applicant(applicant, _), BootQuery::Place) => {
                 applicant.remember(now, url, &report);
-                if let Some(info) = report.running().filter(|_| !applicant.is_own(url)) {
+                if let Some(info) = report.running()
+                    && !applicant.is_own(url)
+                {
                     let search = applicant.search(now, &self.seen, founding.as_ref());
                     if doubt(&search, &applicant.offer(now, &self.seen, url, info)).is_none() {
                         applicant.add_members(now, info);

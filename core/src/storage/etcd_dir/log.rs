@@ -35,7 +35,7 @@ struct Metadata {
 
 /// `walpb.Snapshot`
 #[derive(Clone, PartialEq, prost::Message)]
-struct SnapshotMark {
+struct EtcdSnapshotMark {
     #[prost(uint64, required, tag = "1")]
     index: u64,
     #[prost(uint64, required, tag = "2")]
@@ -151,7 +151,8 @@ impl EtcdLog {
             ENTRY_TYPE => self.append_entry(or_decode_error(decode_entry(data))?)?,
             STATE_TYPE => self.apply_hard_state(&data)?,
             SNAPSHOT_TYPE => {
-                let SnapshotMark { index, term } = or_decode_error(SnapshotMark::decode(data))?;
+                let EtcdSnapshotMark { index, term } =
+                    or_decode_error(EtcdSnapshotMark::decode(data))?;
                 self.snapshots.push(LogId { term, index });
             }
             other => return Err(corrupt(format_args!("unknown record type {other}"))),

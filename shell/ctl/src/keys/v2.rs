@@ -115,7 +115,7 @@ pub(crate) fn clean_path(key: &str) -> String {
 /// The body of a v2 error response.
 #[derive(Debug, Default, Deserialize)]
 #[serde(default, rename_all = "camelCase")]
-struct ErrorBody {
+struct KeysErrorBody {
     error_code: i64,
     message: String,
     cause: String,
@@ -134,8 +134,8 @@ pub(crate) fn parse_response(http: &CallResponse) -> Result<Option<KeysResponse>
         )
     };
     if !matches!(http.status, 200 | 201) {
-        let body: ErrorBody = serde_json::from_slice(&http.body).map_err(|_| invalid_json())?;
-        let ErrorBody { error_code, message, cause, index } = body;
+        let body: KeysErrorBody = serde_json::from_slice(&http.body).map_err(|_| invalid_json())?;
+        let KeysErrorBody { error_code, message, cause, index } = body;
         return Err(RequestError::of_keys_api(error_code, &message, &cause, index));
     }
     if http.body.is_empty() {

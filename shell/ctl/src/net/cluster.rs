@@ -38,10 +38,11 @@ struct MemberList {
     members: Vec<Member>,
 }
 
+/// The body of an error response of any route but those of the v2 keys.
 #[derive(Default, Deserialize)]
 #[serde(default)]
-struct ErrorBody {
-    message: String,
+pub(crate) struct ErrorBody {
+    pub(crate) message: String,
 }
 
 /// An HTTP client for all endpoints of a cluster.

@@ -12,7 +12,7 @@ use super::client::{CallError, Client};
 use super::error::{FAILED, UNSUPPORTED, bad_arguments, error};
 use super::key_range::{open_range, prefix_range};
 use super::report::Report;
-use super::settings::Format;
+use super::settings::WriteOut;
 use super::{CommandLine, Context, go, lookup, process};
 use crate::args::ParsedArgs;
 use crate::failure::CliError;
@@ -69,10 +69,10 @@ pub(super) async fn get<P: Platform>(context: &Context<'_, P>) -> Result<(), Cli
     let request = range_request(context.line)?;
     let values_only = context.line.flags.is_set("print-value-only");
     let format = context.printer.format;
-    if request.count_only && format != Format::Fields {
+    if request.count_only && format != WriteOut::Fields {
         return Err(bad_arguments("--count-only is only for `--write-out=fields`"));
     }
-    if values_only && format != Format::Simple {
+    if values_only && format != WriteOut::Simple {
         return Err(bad_arguments("print-value-only is only for `--write-out=simple`"));
     }
     let response = read_range(&context.client, request).await?;

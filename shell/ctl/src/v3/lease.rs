@@ -14,7 +14,7 @@ use tokio::time::sleep;
 use super::client::{CallError, Client};
 use super::error::{BAD_CONNECTION, bad_arguments, error};
 use super::report::Report;
-use super::settings::Format;
+use super::settings::WriteOut;
 use super::{CommandLine, Context, go};
 use crate::failure::CliError;
 
@@ -77,7 +77,7 @@ async fn keep_alive<P: Platform>(context: &Context<'_, P>) -> Result<(), CliErro
     }
     match printer.format {
         _ if once => Err(error(BAD_CONNECTION, RpcError::LeaseNotFound.text())),
-        Format::Simple => printer.line(format!("lease {id:016x} expired or revoked.")),
+        WriteOut::Simple => printer.line(format!("lease {id:016x} expired or revoked.")),
         _ => Ok(()),
     }
 }

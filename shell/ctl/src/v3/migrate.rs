@@ -23,7 +23,7 @@ use tokio::signal::ctrl_c;
 pub use super::commands::migrate::command;
 use super::commands::migrate::{BLOCKED, DEFAULT_IMAGE, FAILED, MIGRATE, USAGE};
 use super::error::{bad_arguments, error, silent};
-use super::settings::Format;
+use super::settings::WriteOut;
 use super::{CommandLine, Context, V3Settings};
 use crate::Host;
 use crate::console::Console;
@@ -73,7 +73,7 @@ async fn start(
     }
     let environment = Environment::new(variables.clone());
     let mut settings = V3Settings::new(&line.global, &environment).map_err(usage)?;
-    if !matches!(settings.format, Format::Simple | Format::Json) {
+    if !matches!(settings.format, WriteOut::Simple | WriteOut::Json) {
         return Err(error(USAGE, "unsupported output format").hint("use simple or json"));
     }
     let takes_settings = command != Some("finish");
@@ -125,7 +125,7 @@ async fn check<P: Platform>(
     options.image = line.flags.value("image").unwrap_or(DEFAULT_IMAGE).trim().to_owned();
     let assessment = Assessment::of(&observation, given, &options);
     match printer.format {
-        Format::Json => print_json(context, &assessment)?,
+        WriteOut::Json => print_json(context, &assessment)?,
         _ => printer.line(render::assessment(&assessment, client.platform().wall()).trim_end())?,
     }
     if assessment.verdict == Readiness::Blocked { Err(silent(BLOCKED)) } else { Ok(()) }

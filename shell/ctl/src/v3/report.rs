@@ -27,7 +27,7 @@ use quorate_core::state::v3::keyspace::KvHash;
 use quorate_core::tools::backup::SnapshotStatus;
 
 use super::error::{UNSUPPORTED, error};
-use super::settings::Format;
+use super::settings::WriteOut;
 use crate::ProgramName;
 use crate::console::Console;
 use crate::failure::CliError;
@@ -122,7 +122,7 @@ pub(super) struct EndpointHealth {
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Printer {
     pub(super) console: Console,
-    pub(super) format: Format,
+    pub(super) format: WriteOut,
     pub(super) hex: bool,
 }
 
@@ -134,17 +134,17 @@ impl Printer {
     pub(super) fn print(self, report: &Report<'_>) -> Result<(), CliError> {
         let mut out = Output::new(self.console);
         let printed = match self.format {
-            Format::Simple => {
+            WriteOut::Simple => {
                 simple::print(&mut out, report, self.hex);
                 Some(())
             }
-            Format::Json => {
+            WriteOut::Json => {
                 json::print(&mut out, report, self.hex);
                 Some(())
             }
-            Format::Fields => fields::print(&mut out, report),
-            Format::Table => table::Table::of(report).map(|table| table.print(&mut out)),
-            Format::Protobuf => protobuf(report).map(|message| out.push(message)),
+            WriteOut::Fields => fields::print(&mut out, report),
+            WriteOut::Table => table::Table::of(report).map(|table| table.print(&mut out)),
+            WriteOut::Protobuf => protobuf(report).map(|message| out.push(message)),
         };
         printed.ok_or_else(|| {
             error(UNSUPPORTED, format!("{} not supported as output format", self.format.name()))

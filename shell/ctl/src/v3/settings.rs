@@ -27,7 +27,7 @@ const SYNONYMS: [(&str, &str); 9] = [
 
 /// The value of `--write-out`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Format {
+pub(super) enum WriteOut {
     Simple,
     Json,
     Table,
@@ -35,7 +35,7 @@ pub(super) enum Format {
     Protobuf,
 }
 
-impl Format {
+impl WriteOut {
     pub(super) fn parse(name: &str) -> Option<Self> {
         let all = [Self::Simple, Self::Json, Self::Table, Self::Fields, Self::Protobuf];
         all.into_iter().find(|format| format.name().eq_ignore_ascii_case(name))
@@ -54,7 +54,7 @@ impl Format {
 
 /// Whether a word is `-w` joined with a format, such as `-wjson`.
 pub(crate) fn is_format_shorthand(word: &str) -> bool {
-    word.strip_prefix("-w").and_then(Format::parse).is_some()
+    word.strip_prefix("-w").and_then(WriteOut::parse).is_some()
 }
 
 /// Returns the index of the first word that is no flag, if only flags of the client precede it. Flags
@@ -80,7 +80,7 @@ pub(crate) struct V3Settings {
     pub(crate) common: Settings,
     /// The endpoints as they were given, which is how the output names them.
     pub(super) endpoint_names: Vec<String>,
-    pub(super) format: Format,
+    pub(super) format: WriteOut,
     pub(super) hex: bool,
     pub(super) limits: Limits,
     /// Whether `--command-timeout` was given. Only then does it limit `snapshot save`.
@@ -92,7 +92,7 @@ impl V3Settings {
         let flags = merge(given, environment)?;
         let text = |flag| flags.value(flag).unwrap_or_default().to_owned();
         let format =
-            Format::parse(flags.value("write-out").unwrap_or("simple")).ok_or_else(|| {
+            WriteOut::parse(flags.value("write-out").unwrap_or("simple")).ok_or_else(|| {
                 error(UNSUPPORTED, "unsupported output format")
                     .hint("use simple, json, table, fields or protobuf")
             })?;
@@ -125,9 +125,9 @@ impl V3Settings {
         let common = Settings {
             api: Api::V3,
             format: match format {
-                Format::Simple => settings::Format::Simple,
-                Format::Json => settings::Format::Json,
-                Format::Fields => settings::Format::Extended,
+                WriteOut::Simple => settings::Format::Simple,
+                WriteOut::Json => settings::Format::Json,
+                WriteOut::Fields => settings::Format::Extended,
                 other => settings::Format::Unknown(other.name().to_owned()),
             },
             endpoints: names.iter().map(|name| settings::endpoint_url(name, scheme)).collect(),

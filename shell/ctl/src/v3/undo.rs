@@ -18,15 +18,15 @@ use quorate_shell::Platform;
 use super::error::{FAILED, UNSUPPORTED, bad_arguments, error};
 use super::key_range::prefix_range;
 use super::report::Printer;
-use super::settings::Format;
+use super::settings::WriteOut;
 use super::{CommandLine, Context, go};
 use crate::failure::CliError;
 
 /// The keys that the command line selects.
 fn selected_keys(
     line: &CommandLine,
-    format: Format,
-    formats: &[Format],
+    format: WriteOut,
+    formats: &[WriteOut],
 ) -> Result<RangeRequest, CliError> {
     let name = line.name();
     if !formats.contains(&format) {

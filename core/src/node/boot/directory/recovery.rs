@@ -159,7 +159,7 @@ impl Recovery {
 
     /// A forced start declares the peers lost, so it must not wait for their repair.
     fn roster(&self) -> Option<&Roster> {
-        self.stored.roster.as_ref().filter(|_| !self.stored.is_forced)
+        if self.stored.is_forced { None } else { self.stored.roster.as_ref() }
     }
 
     /// The roster, unless the flags suggest that the directory or the log is another member's.
@@ -224,7 +224,8 @@ impl Recovery {
                     return Ok(Some(LoadResult::Member(loaded)));
                 }
                 Err(cause) if cause.is_damage() && self.resets < MAX_RESETS => {
-                    let own = self.rebuilt.snapshot.filter(|_| self.rebuilt.adopted.is_none());
+                    let own =
+                        if self.rebuilt.adopted.is_some() { None } else { self.rebuilt.snapshot };
                     let incomplete = loader.incomplete.or(own);
                     self.may_adopt &= self.rebuilt.adopted.is_none();
                     let owner = self.usable_roster().map(|it| it.owner).or(self.stored.known_owner);
@@ -292,7 +293,7 @@ impl Recovery {
         let last = inventory.log.as_ref().map(|log| log.last).unwrap_or_default();
         let offer =
             |it: &Roster| Arc::new(OfferedEntries { nonce: it.nonce.to_string(), last, copies });
-        self.entries = roster.filter(|_| may_serve).map(offer);
+        self.entries = if may_serve { roster.map(offer) } else { None };
         self.records = may_serve.then(|| Arc::new(inventory.records.clone()));
         let repair = PeerRepair::new(now, self.config.peer_slack(), inventory, poll);
         self.step = RecoveryStep::Deciding(Box::new(repair));

@@ -95,13 +95,11 @@ impl Joiner {
                 let resolved = self.resolved.get(url).unwrap_or(&unresolved);
                 list.match_running(&info.members, &self.name, resolved)
             }
-            Locator::Found(JoinInfo { owner, .. }) => info
-                .member(owner.member)
-                .filter(|_| info.cluster == owner.cluster)
-                .ok_or_else(|| {
-                    refusals::no_longer_member(*owner, &info.members)
-                        .hint("add the member again, then start it")
-                }),
+            Locator::Found(JoinInfo { owner, .. }) => match info.member(owner.member) {
+                Some(member) if info.cluster == owner.cluster => Ok(member),
+                _ => Err(refusals::no_longer_member(*owner, &info.members)
+                    .hint("add the member again, then start it")),
+            },
         }
     }
 

@@ -56,7 +56,7 @@ impl Restarter {
     pub(super) fn moved_to(&self) -> Option<&[Url]> {
         let mut members = self.peers.iter().chain([&self.recorded]);
         let is_renamed = members.all(|it| it.has_started() && it.name != self.name);
-        self.new_urls.as_deref().filter(|_| is_renamed)
+        if is_renamed { self.new_urls.as_deref() } else { None }
     }
 
     pub(super) fn targets(&self) -> Vec<Target> {

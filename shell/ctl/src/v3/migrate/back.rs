@@ -20,7 +20,7 @@ use crate::failure::CliError;
 use crate::layout;
 use crate::v3::Context;
 use crate::v3::error::error;
-use crate::v3::settings::Format;
+use crate::v3::settings::WriteOut;
 
 /// More than the header of a segment.
 const HEADER_BYTES: u64 = 64 << 10;
@@ -65,7 +65,7 @@ pub(super) async fn run<P: Platform>(
         }
     }
     match (context.printer.format, plan.map(|plan| plan.next_step)) {
-        (Format::Json, step) => print_json(context, &json!({"nextStep": step})),
+        (WriteOut::Json, step) => print_json(context, &json!({"nextStep": step})),
         (_, Some(step)) => context.printer.line(layout::next_step(&step).trim_end()),
         (_, None) => context.printer.line("Nothing to do: this member runs etcd."),
     }

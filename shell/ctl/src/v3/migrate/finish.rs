@@ -15,11 +15,11 @@ use serde_json::json;
 use super::observe::http_client;
 use super::{BLOCKED, FAILED, print_json};
 use crate::failure::CliError;
-use crate::net::{Request, basic_auth};
+use crate::net::{ErrorBody, Request, basic_auth};
 use crate::v3::Context;
 use crate::v3::confirm::confirm;
 use crate::v3::error::error;
-use crate::v3::settings::Format;
+use crate::v3::settings::WriteOut;
 
 const CONSEQUENCES: &str = "\
 This closes the way back to etcd, and cannot be undone:
@@ -34,11 +34,6 @@ struct MigrationVars {
     quorate: Option<IgnoredAny>,
     #[serde(rename = "quorate.migration")]
     migration: Option<MigrationReport>,
-}
-
-#[derive(Default, Deserialize)]
-struct ErrorBody {
-    message: String,
 }
 
 pub(super) async fn run<P: Platform>(context: &Context<'_, P>) -> Result<(), CliError> {
@@ -83,7 +78,7 @@ pub(super) async fn run<P: Platform>(context: &Context<'_, P>) -> Result<(), Cli
     })?;
     check(&response)?;
     match (context.printer.format, &vars.migration) {
-        (Format::Json, migration) => {
+        (WriteOut::Json, migration) => {
             print_json(context, &json!({"finished": true, "changed": migration.is_some()}))
         }
         (_, Some(_)) => context.printer.line("The migration is finished: the way back is closed."),

@@ -15,7 +15,7 @@ use crate::v3::CommandLine;
 use crate::v3::error::bad_arguments;
 use crate::v3::key_range::OPEN_END;
 use crate::v3::report::Printer;
-use crate::v3::settings::Format;
+use crate::v3::settings::WriteOut;
 
 const SHOWN_VALUE_BYTES: usize = 60;
 const SHOWN_PREFIXES: usize = 8;
@@ -66,7 +66,7 @@ fn slashes(key: &[u8]) -> impl Iterator<Item = usize> {
 
 impl<'a> Listing<'a> {
     pub(super) fn new(line: &'a CommandLine, printer: Printer) -> Result<Self, CliError> {
-        let keys = selected_keys(line, printer.format, &[Format::Simple, Format::Json])?;
+        let keys = selected_keys(line, printer.format, &[WriteOut::Simple, WriteOut::Json])?;
         let min_deletions =
             match line.flags.value("deletions").map(|_| line.flags.number("deletions")) {
                 Some(..=0) => return Err(bad_arguments("--deletions needs a count of 1 or more")),
@@ -109,7 +109,7 @@ impl<'a> Listing<'a> {
     pub(super) fn describe(&self, kv: &KeyValue, time: Option<ChangeTime>) -> String {
         let KeyValue { key, value, mod_revision: revision, version, lease, .. } = kv;
         let kind = if *version == 0 { "DELETE" } else { "PUT" };
-        if self.printer.format == Format::Json {
+        if self.printer.format == WriteOut::Json {
             let [key, value] = [key, value].map(|bytes| STANDARD.encode(bytes));
             let object = json!({
                 "revision": revision, "type": kind, "key": key, "value": value,
@@ -131,7 +131,7 @@ impl<'a> Listing<'a> {
         let Deletion { revision, time, groups, .. } = deletion;
         let total: u64 = groups.values().map(|(_, count)| count).sum();
         self.min_deletions.filter(|min| total >= *min)?;
-        if self.printer.format == Format::Json {
+        if self.printer.format == WriteOut::Json {
             let prefixes = groups
                 .values()
                 .map(|(it, count)| json!({"prefix": STANDARD.encode(it), "deleted": count}));

@@ -23,7 +23,7 @@ use crate::progress::{Progress, Unit};
 use crate::v3::Context;
 use crate::v3::confirm::confirm;
 use crate::v3::error::{bad_arguments, error};
-use crate::v3::settings::Format;
+use crate::v3::settings::WriteOut;
 
 /// The exit status if some keys were not reverted, or have not stayed so.
 const SKIPPED: u8 = 3;
@@ -163,7 +163,7 @@ pub(in crate::v3) async fn run<P: Platform>(
     host: &impl Host,
 ) -> Result<(), CliError> {
     let Context { client, printer, line, .. } = context;
-    let keys = selected_keys(line, printer.format, &[Format::Simple])?;
+    let keys = selected_keys(line, printer.format, &[WriteOut::Simple])?;
     let point =
         RestorePoint::parse(line.flags.value("rev"), line.flags.value("time")).map_err(refused)?;
     // A backup is loaded up to any other point, so its newest keys are read: those at revision 0.

@@ -89,8 +89,11 @@ impl PeerRepair {
         result: &Result<CallResponse, String>,
     ) -> Option<(usize, Snapshot)> {
         let peer = self.state_calls.remove(&call)?;
-        let is_needed = self.rebuilder.is_some() || self.missing_entry().is_some();
-        let (_, state) = snap::decode(self.body_of(result).filter(|_| is_needed)?).ok()?;
+        let body = self.body_of(result)?;
+        if self.rebuilder.is_none() && self.missing_entry().is_none() {
+            return None;
+        }
+        let (_, state) = snap::decode(body).ok()?;
         (self.inventory.log.as_ref()?.id_at(state.last.index)? == state.last)
             .then_some((peer, state))
     }
@@ -314,5 +317,5 @@ impl PeerRepair {
 /// The log in a response, if it comes from another voter.
 pub(super) fn voter_log(info: &ClusterInfo, local: MemberId) -> Option<&LogSummary> {
     let peer = info.member(info.responder?)?;
-    info.log.as_ref().filter(|_| peer.id != local && !peer.learner)
+    if peer.id == local || peer.learner { None } else { info.log.as_ref() }
 }

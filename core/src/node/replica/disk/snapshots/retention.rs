@@ -74,10 +74,12 @@ impl Snapshots {
             Some(memory) => (memory / MEMORY_DIVISOR).max(base_limit * 2),
             None => base_limit.saturating_mul(CATCH_UP_FACTOR),
         };
+        if log.memory() as u64 > limit {
+            return None;
+        }
         let needed = [cx.raft.compaction_limit(), self.offered_index(cx)].into_iter().flatten();
         let needed = needed.chain(self.etcd_uploads.indexes());
-        let needed = needed.filter(|index| *index >= log.base().index).min();
-        needed.filter(|_| log.memory() as u64 <= limit)
+        needed.filter(|index| *index >= log.base().index).min()
     }
 }
 
