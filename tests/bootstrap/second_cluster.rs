@@ -5,6 +5,7 @@ use std::fs;
 
 use crate::support::cluster::Cluster;
 use crate::support::membership::{add, join, learner_count, list_members};
+use crate::support::refusal::run_explain;
 use crate::support::wait::wait_until;
 use crate::support::{etcd, raw};
 
@@ -120,8 +121,8 @@ fn restarted_founder_names_both_clusters_and_keeps_its_data() {
     assert_eq!(cluster.get_quorum(0, "/kept").at("/node/value"), "maybe the real data");
 }
 
-#[test]
-fn wiped_founder_learns_of_a_survivor_that_is_being_forced() {
+/// Both founders have lost their data, and the first waits for the second. Member 2 has data, but is down.
+fn wait_beside_a_stopped_survivor() -> Cluster {
     let mut cluster = Cluster::new(3).with_initial(&[0, 1]);
     cluster.start(0);
     cluster.start(1);
@@ -140,11 +141,26 @@ fn wiped_founder_learns_of_a_survivor_that_is_being_forced() {
     wait_until("the founder waits", || {
         cluster.client.get(&members).is_ok_and(|it| it.status == 200)
     });
+    cluster
+}
+
+#[test]
+fn wiped_founder_learns_of_a_survivor_that_is_being_forced() {
+    let mut cluster = wait_beside_a_stopped_survivor();
     cluster.start_with_args(2, &["-force-new-cluster"]);
     cluster.await_member(2);
     // Only the dials of the forced start can have led the founder to this cluster.
     assert!(await_refusal(&mut cluster).contains("is no longer in cluster"));
     assert_eq!(cluster.get_quorum(2, "/kept").at("/node/value"), "yes");
+}
+
+#[test]
+fn explain_of_a_forced_start_does_not_stop_a_founder() {
+    let mut cluster = wait_beside_a_stopped_survivor();
+    let report = run_explain(cluster.command(2).arg("-force-new-cluster")).expect("a report");
+    assert_eq!(report["decision"], "force", "{report:#}");
+    cluster.start(1);
+    cluster.await_member(0);
 }
 
 #[test]

@@ -37,6 +37,7 @@ use crate::config::Config;
 use crate::interface::{ListenError, View};
 use crate::internal::{DecisionEvent, Exit, Input, Output, StopCause, Timer};
 use crate::node::Node;
+use crate::peer::headers::STREAM_PREFIX;
 use crate::proto::call::GrpcCall;
 use crate::state::cluster::Cluster;
 use crate::storage::{disk_state, etcd_files};
@@ -214,6 +215,8 @@ impl Explainer {
             Output::Http { ref request, .. } if is_write(request) => {
                 self.findings.conclude(BootState::Writing);
             }
+            // An empty founder remembers a dial, and then forms no cluster. No decision needs the response.
+            Output::Http { ref request, .. } if request.url.contains(STREAM_PREFIX) => {}
             Output::Decision(event) => {
                 if let DecisionEvent::Start(decision) = event {
                     self.findings.observed.decision = Some(decision);
