@@ -185,7 +185,7 @@ fn applicants() -> Situations {
     vec![
         ("It is listed, and all listed members are empty", found(search(&[]))),
         (
-            "The same, but a member that has dialled has shown data",
+            "The same, but a member with data has contacted it",
             found(Search { has_seen_data: true, ..search(&[]) }),
         ),
         (
