@@ -65,7 +65,8 @@ impl Config {
         for (flag, given) in self.first_start.iter() {
             let is_saved = matches!(flag, "auto-join" | "peer-addr")
                 || flags::find(flag).is_some_and(Flag::is_ignored_with_data);
-            if !is_saved {
+            // A script may pass a variable that it has not set. Such a flag names no other members.
+            if !is_saved || given.text.is_empty() && SOURCE_FLAGS.contains(&flag) {
                 continue;
             }
             let has_password = self.first_start.expose(flag) != given.text;
@@ -86,7 +87,9 @@ impl Config {
     ) -> Vec<(String, String)> {
         let given = self.flags_to_save();
         let mut resumed = saved.values.clone();
-        resumed.retain(|flag, _| !given.values.contains_key(flag));
+        // Without a source, an empty token is such an unset variable too.
+        let overrides = |value: &String| !value.is_empty() || given.has_source();
+        resumed.retain(|flag, _| !given.values.get(flag).is_some_and(overrides));
         if given.has_source() {
             // A start that repeats the list has dropped this flag on purpose.
             resumed.remove("auto-join");

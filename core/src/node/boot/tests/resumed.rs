@@ -34,8 +34,10 @@ fn second_start_resumes_unless_it_names_other_members() {
     const TOKEN: &str = "initial-cluster-token=t";
     const JOINS: &str = "auto-join=true";
     let reordered = "initial-cluster=b=http://b:1,default=http://localhost:2380";
-    let table: [[&[&str]; 3]; 9] = [
+    let table: [[&[&str]; 3]; 11] = [
         [&[LIST, TOKEN], &[], &["waits", LIST, TOKEN]],
+        [&[LIST, TOKEN], &["initial-cluster=", "initial-cluster-token="], &["waits", LIST, TOKEN]],
+        [&[LIST], &["discovery="], &["waits", LIST]],
         [&[LIST], &[EXISTING], &["waits", LIST, AUTO]],
         [&[LIST, TOKEN], &[reordered, EXISTING], &["waits", AUTO, TOKEN]],
         [&[LIST, TOKEN], &[LIST], &["waits"]],
