@@ -244,5 +244,6 @@ fn explain_uses_the_flags_that_a_waiting_founder_remembers() {
     let report = run_explain(&cluster.command(0)).expect("explain prints a report");
     assert_eq!(report["decision"], "wait", "{report:#}");
     assert_eq!(report["peers"][0]["url"], cluster.peer_url(1), "{report:#}");
+    assert!(report["settings"].to_string().contains(&cluster.peer_url(1)), "{report:#}");
     assert_eq!(dir_contents(&cluster.data_dir(0)), before);
 }

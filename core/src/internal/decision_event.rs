@@ -19,6 +19,8 @@ pub enum DecisionEvent {
         /// Whether another founder has a different list or token.
         lists_differ: bool,
     },
+    /// A founder asks no peer before it forms, because of `-initial-cluster-form majority`.
+    SkipConfirmations,
     /// A founder continues with another member list.
     ReplaceList(ListSource),
     /// A joining voter opens its ports early, to tell its peers that it has no data.

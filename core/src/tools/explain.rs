@@ -218,8 +218,11 @@ impl Explainer {
             // An empty founder remembers a dial, and then forms no cluster. No decision needs the response.
             Output::Http { ref request, .. } if request.url.contains(STREAM_PREFIX) => {}
             Output::Decision(event) => {
-                if let DecisionEvent::Start(decision) = event {
-                    self.findings.observed.decision = Some(decision);
+                let observed = &mut self.findings.observed;
+                match event {
+                    DecisionEvent::Start(decision) => observed.decision = Some(decision),
+                    DecisionEvent::SkipConfirmations => observed.asks_no_peer = true,
+                    _ => {}
                 }
                 out.push(output);
             }

@@ -11,7 +11,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use quorate_core::base::error::Refusal;
 use quorate_core::base::time::{Instant, Now};
 use quorate_core::config::Settings;
-use quorate_core::internal::{Input, Output, Timer, escape_controls};
+use quorate_core::internal::{Input, Notice, Output, Timer, escape_controls};
 use quorate_core::tools::explain::{Explainer, Findings};
 use quorate_shell::Platform as _;
 use quorate_shell::internal::{Machine, NodeDriver};
@@ -30,7 +30,7 @@ pub(crate) fn run(mut cli: CommandLine) -> ExitCode {
         warn!(event = "config_warning", "{notice}");
     }
     serve::probe_host(&mut cli.settings);
-    let findings = dry_run(&cli).unwrap_or_else(Findings::refused);
+    let findings = dry_run(&mut cli).unwrap_or_else(Findings::refused);
     let output = if cli.is_subcommand_flag_set("json") {
         as_json(&findings, &log.lines(), &cli.settings)
     } else {
@@ -42,11 +42,11 @@ pub(crate) fn run(mut cli: CommandLine) -> ExitCode {
     }
 }
 
-/// Runs the startup without side effects.
+/// Runs the startup without side effects, and adds the flags that it resumes to the settings.
 ///
 /// # Errors
 /// The settings are invalid.
-fn dry_run(cli: &CommandLine) -> Result<Findings, Refusal> {
+fn dry_run(cli: &mut CommandLine) -> Result<Findings, Refusal> {
     let config = serve::config(cli)?;
     let runtime = threads::runtime()?;
     let add_signer = serve::load_signer(&config)?;
@@ -56,11 +56,16 @@ fn dry_run(cli: &CommandLine) -> Result<Findings, Refusal> {
     if database.is_ok_and(|file| matches!(file.try_lock_shared(), Err(TryLockError::WouldBlock))) {
         explainer.assume_etcd_stops();
     }
-    let shared = SharedExplainer(Arc::new(Mutex::new(explainer)));
+    let shared =
+        SharedExplainer(Arc::new(Mutex::new(DryRun { explainer, resumed_flags: Vec::new() })));
     let driver = NodeDriver::from_config(platform.clone(), shared.clone(), &config, add_signer);
     runtime.block_on(driver.run());
-    let silent = shared.explainer().silent_peers();
-    let mut findings = shared.explainer().findings().clone();
+    let DryRun { explainer, resumed_flags } = &*shared.lock();
+    for (flag, value) in resumed_flags {
+        cli.settings = cli.settings.clone().flag(flag, value);
+    }
+    let silent = explainer.silent_peers();
+    let mut findings = explainer.findings().clone();
     // A silent peer would only cost another timeout.
     for peer in findings.peers.iter_mut().filter(|peer| !silent.contains(&peer.url)) {
         if let Some(certificate) = runtime.block_on(platform.certificate_at(&peer.url)) {
@@ -70,23 +75,36 @@ fn dry_run(cli: &CommandLine) -> Result<Findings, Refusal> {
     Ok(findings)
 }
 
+#[derive(Debug)]
+struct DryRun {
+    explainer: Explainer,
+    /// The bootstrap flags that the start takes from its directory.
+    resumed_flags: Vec<(String, String)>,
+}
+
 /// Shares the explainer with the driver, so that its findings can be read after the run.
 #[derive(Clone, Debug)]
-struct SharedExplainer(Arc<Mutex<Explainer>>);
+struct SharedExplainer(Arc<Mutex<DryRun>>);
 
 impl SharedExplainer {
-    fn explainer(&self) -> MutexGuard<'_, Explainer> {
+    fn lock(&self) -> MutexGuard<'_, DryRun> {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
 impl Machine for SharedExplainer {
     fn step(&mut self, now: Now, input: Input, out: &mut Vec<Output>) {
-        self.explainer().step(now, input, out);
+        let mut run = self.lock();
+        run.explainer.step(now, input, out);
+        for output in out {
+            if let Output::Notice(Notice::BootstrapResumed { flags }) = output {
+                run.resumed_flags.clone_from(flags);
+            }
+        }
     }
 
     fn next_timer(&self) -> Option<(Instant, Timer)> {
-        self.explainer().next_timer()
+        self.lock().explainer.next_timer()
     }
 }
 

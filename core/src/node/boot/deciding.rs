@@ -67,7 +67,10 @@ impl BootSequence {
         };
         match &mut self.survey {
             Some(survey) if auto_joins => survey.set_founder(founder),
-            _ if is_hasty => self.begin_survey(now, Role::HastyFounder),
+            _ if is_hasty => {
+                fx.report(DecisionEvent::SkipConfirmations);
+                self.begin_survey(now, Role::HastyFounder);
+            }
             _ => self.begin_survey(now, Role::Founder(founder)),
         }
         BootStage::Forming(cluster, identity)

@@ -95,7 +95,7 @@ impl From<ListenError> for Refusal {
         match error {
             ListenError::Address(cause) => Self::new(cause)
                 .hint("another process may use the port, or the address is not on this machine")
-                .hint("check -listen-peer-urls and -listen-client-urls"),
+                .hint("check -listen-peer-urls, -listen-client-urls and -listen-metrics-urls"),
             ListenError::Overlap(cause) => {
                 Self::new(cause).hint("use a different port for each of them, or omit one")
             }

@@ -90,6 +90,8 @@ pub(super) enum BootState {
 pub(super) struct ObservedStart {
     /// The last decision. A restart that has no peer to ask needs none.
     pub(super) decision: Option<Decision>,
+    /// Whether the start would form its cluster without a confirmation from its peers.
+    pub(super) asks_no_peer: bool,
     pub(super) takes_over: bool,
     pub(super) has_etcd_data: bool,
     /// Whether `-migrate-from-etcd` is set.
@@ -287,6 +289,9 @@ impl Findings {
             (.., Some(Decision::Force)) => (Force, "-force-new-cluster is set".into()),
             (.., Some(Decision::Join(_))) => (Join, empty("the cluster lists this member")),
             (.., Some(Decision::StartLate)) => (Form, empty("its peers list it as never started")),
+            (.., Some(Decision::Form)) if self.observed.asks_no_peer => {
+                (Form, empty("-initial-cluster-form majority does not ask the other members"))
+            }
             (.., Some(Decision::Form)) => (Form, empty("all initial members are ready")),
             _ => {
                 let reason =
@@ -297,7 +302,7 @@ impl Findings {
         if verdict != Wait {
             self.hints.clear();
         }
-        if self.observed.decision == Some(Decision::Form) {
+        if self.observed.decision == Some(Decision::Form) && !self.observed.asks_no_peer {
             self.hints.push("a real start first listens for members of an earlier cluster".into());
         }
         self.decision = Some(verdict);

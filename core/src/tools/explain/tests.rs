@@ -196,6 +196,15 @@ fn late_founder_would_form_no_new_cluster() {
 }
 
 #[test]
+fn founder_that_asks_no_peer_does_not_call_its_peers_ready() {
+    let list = ("initial-cluster", "default=http://localhost:2380,b=http://b:2380");
+    let findings = explain(&[list, ("initial-cluster-form", "majority")], &[], |_| None);
+    assert_eq!(findings.decision, Some(StartDecision::Form));
+    assert!(findings.reason.ends_with("does not ask the other members"), "{}", findings.reason);
+    assert!(findings.hints.is_empty(), "{:?}", findings.hints);
+}
+
+#[test]
 fn listening_time_is_no_wait() {
     let findings = explain(&[("auto-join", "true")], &[], |_| None);
     assert_eq!(findings.decision, Some(StartDecision::Form));

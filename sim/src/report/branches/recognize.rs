@@ -169,6 +169,7 @@ impl BootObserver {
                     return;
                 }
             },
+            DecisionEvent::SkipConfirmations => return,
             DecisionEvent::AnnounceJoin => Branch::AnnounceJoin,
             DecisionEvent::DataLost(cause) => match cause {
                 DataLossCause::UnknownBoot => Branch::LoseBoot,
