@@ -37,7 +37,8 @@ fn second_start_resumes_unless_it_names_other_members() {
     let table: [[&[&str]; 3]; 11] = [
         [&[LIST, TOKEN], &[], &["waits", LIST, TOKEN]],
         [&[LIST, TOKEN], &["initial-cluster=", "initial-cluster-token="], &["waits", LIST, TOKEN]],
-        [&[LIST], &["discovery="], &["waits", LIST]],
+        // As in etcd, even an empty flag conflicts with a list. Alone, it would form a cluster of one.
+        [&[LIST], &["discovery="], &["exits", LIST]],
         [&[LIST], &[EXISTING], &["waits", LIST, AUTO]],
         [&[LIST, TOKEN], &[reordered, EXISTING], &["waits", AUTO, TOKEN]],
         [&[LIST, TOKEN], &[LIST], &["waits"]],
