@@ -113,9 +113,13 @@ pub(super) async fn serve_http2<P: Platform, S: Service>(
     let socket = CoalescingStream::new(AuthorityRewriter::new(stream, &buffered));
     let socket = GoAwayWriter::new(socket, go_away.clone());
     drop(buffered);
+    let usual = usual_window(&admission.limits);
+    let window_permit =
+        if usual < MAX_STREAM_WINDOW { WindowPermit::for_new_connection(&account) } else { None };
+    let window = if window_permit.is_some() { MAX_STREAM_WINDOW } else { usual };
     let handshake = tokio::select! {
         biased;
-        handshake = builder(&admission.limits).handshake(socket) => handshake.map_err(BodyError::from),
+        handshake = builder(&admission.limits, window).handshake(socket) => handshake.map_err(BodyError::from),
         () = platform.sleep(admission.limits.head_timeout) => Err(BodyError::timed_out()),
     };
     let served = async {
@@ -126,8 +130,8 @@ pub(super) async fn serve_http2<P: Platform, S: Service>(
             streams: InlineStreams::default(),
             client: Arc::new((Arc::clone(&server), caller, state)),
             meter,
-            window: usual_window(&admission.limits),
-            window_permit: None,
+            window,
+            window_permit,
             liveness: Liveness::new(admission.limits, platform.mono()),
             timer: DeadlineTimer::new(),
             partial_head: account.charge(0),
@@ -163,16 +167,16 @@ pub(super) async fn serve_http2<P: Platform, S: Service>(
     }
 }
 
-/// The window of a stream, unless a large request has its memory, or many requests wait for theirs.
+/// The window of a stream, unless its connection has a large one, or many requests wait for memory.
 fn usual_window(limits: &PortLimits) -> usize {
     let window = limits.resources.map_or(usize::MAX, |it| it.memory_bytes / WINDOWS_PER_BUDGET);
     1 << window.clamp(MIN_STREAM_WINDOW, MAX_STREAM_WINDOW).ilog2()
 }
 
-fn builder(limits: &PortLimits) -> Builder {
+fn builder(limits: &PortLimits, window: usize) -> Builder {
     let mut builder = Builder::new();
     builder
-        .initial_window_size(usual_window(limits) as u32)
+        .initial_window_size(window as u32)
         .initial_connection_window_size(CONNECTION_WINDOW)
         .data_frame_budget(SMALL_FRAME_BYTES)
         .max_pending_accept_reset_streams(MAX_RESET_STREAMS)

@@ -150,12 +150,18 @@ async fn stalled_streams_leave_the_connection_usable() {
     called.expect("the stalled streams do not block the call").unwrap();
 }
 
-/// Puts 1 MB beside `idle_streams`, twice. Returns how many windows each put has needed.
-async fn windows_for_large_puts(idle_streams: usize) -> [usize; 2] {
+/// Puts 1 MB twice, on a connection with `idle_streams` that follows `idle_connections` others. Returns
+/// how many windows each put has needed.
+async fn windows_for_large_puts(idle_connections: usize, idle_streams: usize) -> [usize; 2] {
     let mut resources = Resources::default();
     resources.memory_bytes = 128 << 20;
     let running = start(&Network::default(), Script { resources, ..Script::default() });
     running.inputs.wait("listening Ok", 1).await;
+    let mut others = Vec::new();
+    for _ in 0..idle_connections {
+        others.push(connect(&running).await);
+        sleep(Duration::from_millis(1)).await;
+    }
     let socket = running.platform.dial(client_port(0)).await;
     let mut builder = h2::client::Builder::new();
     builder.max_send_buffer_size(2 << 20);
@@ -186,13 +192,18 @@ async fn windows_for_large_puts(idle_streams: usize) -> [usize; 2] {
 }
 
 #[tokio::test(start_paused = true)]
+async fn first_connections_begin_with_a_large_window() {
+    assert_eq!(windows_for_large_puts(3, 16).await, [1, 1]);
+}
+
+#[tokio::test(start_paused = true)]
 async fn large_request_gets_a_window_of_its_size_which_the_connection_keeps() {
-    assert_eq!(windows_for_large_puts(15).await, [2, 1]);
+    assert_eq!(windows_for_large_puts(4, 15).await, [2, 1]);
 }
 
 #[tokio::test(start_paused = true)]
 async fn large_request_keeps_the_usual_window_among_many_streams() {
-    let counts = windows_for_large_puts(16).await;
+    let counts = windows_for_large_puts(4, 16).await;
     assert!(counts.iter().all(|count| *count >= 16), "{counts:?}");
 }
 
