@@ -39,11 +39,12 @@ fn cluster_that_formed_again_is_backed_up_beside_the_lost_one() {
     cluster.start_and_await_all();
     for _ in 0..3 {
         put(&cluster, "k", "empty");
+        // A member sends one backup at a time, and the follower asks for a new base.
+        await_base(&cluster, "lineage-2");
         run(&cluster, "backup -to-dir scheduled -keep 1", 0);
     }
     let left = files(&cluster.dir().join("scheduled"), ".backup");
     assert_eq!((&left[..2], left.len()), (&saved[..], 3));
-    await_base(&cluster, "lineage-2");
     assert_prints(&cluster, "restore -from scheduled", 1, &saved[1]);
     assert_prints(&cluster, "restore -from archive", 1, "archive/lineage-1: revisions 3 to 3");
     run(&cluster, "restore -check -from archive/lineage-2", 0);
