@@ -14,36 +14,26 @@ const LARGE_WINDOWS_DIVISOR: usize = 16;
 /// One connection may keep a large window for each so many bytes of the budget.
 const BUDGET_BYTES_PER_KEPT_WINDOW: usize = 8 << 20;
 
-/// New connections may never send a large request, so they get at most this fraction of the permits.
-const NEW_CONNECTIONS_DIVISOR: usize = 4;
-
 /// A connection's permission to keep a large window between its large requests.
 ///
-/// The HTTP/2 clients of the JDK and of httpx fail requests if the window changes often. But a client
-/// can fill its window at any time without a reservation, so only a few connections get this.
+/// Growing the window again would cost each large request a round trip. But a client can fill its
+/// window at any time without a reservation, so only a few connections get this.
 #[derive(Debug)]
 pub struct WindowPermit(Budget);
 
 impl WindowPermit {
-    /// Returns a permit with which a connection can begin, so that its window never has to grow.
-    ///
-    /// Even a single change can stall a request of the JDK's client that is half sent.
-    pub fn for_new_connection(account: &Account) -> Option<Self> {
-        if account.is_memory_scarce() { None } else { Self::take(account, NEW_CONNECTIONS_DIVISOR) }
-    }
-
     /// Returns the connection's `current` permit or a new one, unless memory is scarce or none is left.
     pub fn renew(current: Option<Self>, account: &Account) -> Option<Self> {
-        if account.is_memory_scarce() { None } else { current.or_else(|| Self::take(account, 1)) }
-    }
-
-    /// Takes a permit, unless one in `divisor` is taken already.
-    fn take(account: &Account, divisor: usize) -> Option<Self> {
-        let budget = &account.connection.budget;
-        let limit = budget.limit() / BUDGET_BYTES_PER_KEPT_WINDOW / divisor;
-        let take = |kept: usize| (kept < limit).then_some(kept + 1);
-        budget.0.kept_windows.fetch_update(Relaxed, Relaxed, take).ok()?;
-        Some(Self(budget.clone()))
+        if account.is_memory_scarce() {
+            return None;
+        }
+        current.or_else(|| {
+            let budget = &account.connection.budget;
+            let limit = budget.limit() / BUDGET_BYTES_PER_KEPT_WINDOW;
+            let take = |kept: usize| (kept < limit).then_some(kept + 1);
+            budget.0.kept_windows.fetch_update(Relaxed, Relaxed, take).ok()?;
+            Some(Self(budget.clone()))
+        })
     }
 }
 

@@ -113,13 +113,9 @@ pub(super) async fn serve_http2<P: Platform, S: Service>(
     let socket = CoalescingStream::new(AuthorityRewriter::new(stream, &buffered));
     let socket = GoAwayWriter::new(socket, go_away.clone());
     drop(buffered);
-    let usual = usual_window(&admission.limits);
-    let window_permit =
-        if usual < MAX_STREAM_WINDOW { WindowPermit::for_new_connection(&account) } else { None };
-    let window = if window_permit.is_some() { MAX_STREAM_WINDOW } else { usual };
     let handshake = tokio::select! {
         biased;
-        handshake = builder(&admission.limits, window).handshake(socket) => handshake.map_err(BodyError::from),
+        handshake = builder(&admission.limits).handshake(socket) => handshake.map_err(BodyError::from),
         () = platform.sleep(admission.limits.head_timeout) => Err(BodyError::timed_out()),
     };
     let served = async {
@@ -130,8 +126,9 @@ pub(super) async fn serve_http2<P: Platform, S: Service>(
             streams: InlineStreams::default(),
             client: Arc::new((Arc::clone(&server), caller, state)),
             meter,
-            window,
-            window_permit,
+            window: usual_window(&admission.limits),
+            window_permit: None,
+            has_grpc_client: false,
             liveness: Liveness::new(admission.limits, platform.mono()),
             timer: DeadlineTimer::new(),
             partial_head: account.charge(0),
@@ -173,10 +170,10 @@ fn usual_window(limits: &PortLimits) -> usize {
     1 << window.clamp(MIN_STREAM_WINDOW, MAX_STREAM_WINDOW).ilog2()
 }
 
-fn builder(limits: &PortLimits, window: usize) -> Builder {
+fn builder(limits: &PortLimits) -> Builder {
     let mut builder = Builder::new();
     builder
-        .initial_window_size(window as u32)
+        .initial_window_size(usual_window(limits) as u32)
         .initial_connection_window_size(CONNECTION_WINDOW)
         .data_frame_budget(SMALL_FRAME_BYTES)
         .max_pending_accept_reset_streams(MAX_RESET_STREAMS)
@@ -197,6 +194,9 @@ struct Http2Connection<P: Platform, S> {
     /// The flow-control window of each stream.
     window: usize,
     window_permit: Option<WindowPermit>,
+    /// Only then may the window grow. gRPC servers resize windows all the time, so their clients expect
+    /// it. But a single change can stall a half-sent request of the JDK's HTTP client.
+    has_grpc_client: bool,
     liveness: Liveness,
     timer: DeadlineTimer<P>,
     account: Account,
@@ -216,6 +216,7 @@ impl<P: Platform, S: Service> Http2Connection<P, S> {
         while let Poll::Ready(next) = self.connection.poll_accept(cx) {
             let Some((request, respond)) = next.transpose()? else { return Poll::Ready(Ok(())) };
             accepted += 1;
+            self.has_grpc_client = self.has_grpc_client || stream::is_grpc(request.headers());
             match stream::admit(&self.client, &self.account, request, respond) {
                 Some((future, body)) if !body.is_detached() && self.streams.has_room() => {
                     self.streams.push(future, body);
@@ -268,7 +269,7 @@ impl<P: Platform, S: Service> Http2Connection<P, S> {
             self.window_permit = WindowPermit::renew(permit, &self.account);
         }
         let window = match self.account.large_request_window() {
-            Some(large) if self.open_streams() <= MAX_LARGE_WINDOWS => {
+            Some(large) if self.has_grpc_client && self.open_streams() <= MAX_LARGE_WINDOWS => {
                 large.max(self.window).clamp(usual, MAX_STREAM_WINDOW)
             }
             _ if self.window_permit.is_some() => self.window,

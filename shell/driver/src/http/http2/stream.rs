@@ -80,7 +80,7 @@ pub(super) fn admit<P: Platform, S: Service>(
     Some((future, body))
 }
 
-fn is_grpc(headers: &HeaderMap) -> bool {
+pub(super) fn is_grpc(headers: &HeaderMap) -> bool {
     let content_type = headers.get(CONTENT_TYPE);
     content_type.is_some_and(|kind| kind.as_bytes().starts_with(frame::CONTENT_TYPE.as_bytes()))
 }

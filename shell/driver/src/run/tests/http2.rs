@@ -150,33 +150,32 @@ async fn stalled_streams_leave_the_connection_usable() {
     called.expect("the stalled streams do not block the call").unwrap();
 }
 
-/// Puts 1 MB twice, on a connection with `idle_streams` that follows `idle_connections` others. Returns
-/// how many windows each put has needed.
-async fn windows_for_large_puts(idle_connections: usize, idle_streams: usize) -> [usize; 2] {
+/// Puts 1 MB with gRPC beside `idle_streams`, twice. Returns how many windows each put has needed.
+async fn windows_for_large_puts(idle_streams: usize) -> [usize; 2] {
+    let body = framed(&put("a", vec![0; 1_000_000]));
+    windows_for_posts(RpcMethod::Put.path(), "application/grpc", body, idle_streams).await
+}
+
+async fn windows_for_posts(path: &str, kind: &str, body: Bytes, idle_streams: usize) -> [usize; 2] {
     let mut resources = Resources::default();
     resources.memory_bytes = 128 << 20;
     let running = start(&Network::default(), Script { resources, ..Script::default() });
     running.inputs.wait("listening Ok", 1).await;
-    let mut others = Vec::new();
-    for _ in 0..idle_connections {
-        others.push(connect(&running).await);
-        sleep(Duration::from_millis(1)).await;
-    }
     let socket = running.platform.dial(client_port(0)).await;
     let mut builder = h2::client::Builder::new();
     builder.max_send_buffer_size(2 << 20);
     let (client, connection) = builder.handshake::<_, Bytes>(socket).await.unwrap();
     tokio::spawn(connection);
     let open = || {
-        let request = hyper::Request::post(format!("http://member{}", RpcMethod::Put.path()));
-        let request = request.header("content-type", "application/grpc").body(()).unwrap();
-        client.clone().send_request(request, false).unwrap()
+        let request = hyper::Request::post(format!("http://member{path}"));
+        let request = request.header("content-type", kind).header("content-length", body.len());
+        client.clone().send_request(request.body(()).unwrap(), false).unwrap()
     };
     let _idle: Vec<_> = (0..idle_streams).map(|_| open()).collect();
     let mut counts = [0; 2];
     for count in &mut counts {
         let (response, mut stream) = open();
-        let mut data = framed(&put("a", vec![0; 1_000_000]));
+        let mut data = body.clone();
         while !data.is_empty() {
             stream.reserve_capacity(data.len());
             // The paused clock advances only after both sides have handled all frames.
@@ -185,25 +184,28 @@ async fn windows_for_large_puts(idle_connections: usize, idle_streams: usize) ->
             stream.send_data(chunk, data.is_empty()).unwrap();
             *count += 1;
         }
-        let mut body = response.await.unwrap().into_body();
-        body.data().await.expect("the put succeeds").unwrap();
+        let response = response.await.unwrap();
+        assert_eq!(response.status(), 200);
+        response.into_body().data().await.expect("the put succeeds").unwrap();
     }
     counts
 }
 
 #[tokio::test(start_paused = true)]
-async fn first_connections_begin_with_a_large_window() {
-    assert_eq!(windows_for_large_puts(3, 16).await, [1, 1]);
-}
-
-#[tokio::test(start_paused = true)]
 async fn large_request_gets_a_window_of_its_size_which_the_connection_keeps() {
-    assert_eq!(windows_for_large_puts(4, 15).await, [2, 1]);
+    assert_eq!(windows_for_large_puts(15).await, [2, 1]);
 }
 
 #[tokio::test(start_paused = true)]
 async fn large_request_keeps_the_usual_window_among_many_streams() {
-    let counts = windows_for_large_puts(4, 16).await;
+    let counts = windows_for_large_puts(16).await;
+    assert!(counts.iter().all(|count| *count >= 16), "{counts:?}");
+}
+
+#[tokio::test(start_paused = true)]
+async fn window_of_a_plain_http_client_does_not_grow() {
+    let body = format!(r#"{{"key":"YQ==","value":"{}"}}"#, "A".repeat(1_000_000));
+    let counts = windows_for_posts("/v3/kv/put", "application/json", body.into(), 0).await;
     assert!(counts.iter().all(|count| *count >= 16), "{counts:?}");
 }
 
