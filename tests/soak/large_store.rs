@@ -129,8 +129,7 @@ fn transfer_resumes_after_the_follower_is_killed() {
     });
 }
 
-/// The allocator maps memory in blocks of 128 MiB, and `ulimit -d` counts mapped memory. So the
-/// default limit of 320 MiB allows two such blocks.
+/// `ulimit -d` counts mapped memory, so the default limit of 320 MiB leaves a member 256 MiB.
 fn heap_limit() -> u64 {
     default_or_full(320 * MIB, 1024 * MIB)
 }

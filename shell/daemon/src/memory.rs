@@ -9,10 +9,9 @@ use procfs::{Current as _, Meminfo};
 
 const CGROUP_MOUNT: &str = "/sys/fs/cgroup";
 
-/// mimalloc maps its heap in blocks of this size, if larger ones are refused.
-const HEAP_BLOCK_BYTES: u64 = 128 << 20;
-/// The stacks of the threads, and the other mappings beside the heap.
-const OTHER_MAPPED_BYTES: u64 = 32 << 20;
+/// What a busy member has mapped but does not use: the stacks of its threads, and the allocator's
+/// partly filled pages and blocks.
+const UNUSED_MAPPED_BYTES: u64 = 128 << 20;
 
 /// Returns the limit in bytes, or `None` if the system reports none.
 pub(crate) fn limit() -> Option<u64> {
@@ -29,11 +28,10 @@ pub(crate) fn limit() -> Option<u64> {
     machine.into_iter().chain(groups).chain(rlimits).min()
 }
 
-/// An rlimit counts mapped memory, used or not, so only whole blocks of the heap can be relied on.
-/// The budgets of a member add up to three quarters of the result, and must fit into those blocks.
+/// An rlimit counts mapped memory, used or not. The budgets of a member add up to three quarters of
+/// the result, and must fit into the part that can be used.
 fn usable_under_rlimit(bytes: u64) -> u64 {
-    let blocks = bytes.saturating_sub(OTHER_MAPPED_BYTES) / HEAP_BLOCK_BYTES;
-    let heap_bytes = if blocks == 0 { bytes / 2 } else { blocks * HEAP_BLOCK_BYTES };
+    let heap_bytes = bytes.saturating_sub(UNUSED_MAPPED_BYTES).max(bytes / 4);
     bytes.min(heap_bytes.saturating_add(heap_bytes / 3))
 }
 
@@ -96,8 +94,8 @@ mod tests {
 
     #[test]
     fn only_a_small_rlimit_is_reduced() {
-        let usable = [128, 256, 320, 512, 4096].map(|it| usable_under_rlimit(it << 20) >> 20);
-        assert_eq!(usable, [85, 170, 320, 512, 4096]);
+        let usable = [128, 192, 256, 320, 512, 4096].map(|it| usable_under_rlimit(it << 20) >> 20);
+        assert_eq!(usable, [42, 85, 170, 256, 512, 4096]);
     }
 
     #[test]
