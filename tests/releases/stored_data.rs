@@ -135,6 +135,11 @@ fn data_of_0_9_0_opens() {
     assert_opens("0.9.0");
 }
 
+#[test]
+fn data_of_0_9_1_opens() {
+    assert_opens("0.9.1");
+}
+
 fn assert_opens(release: &str) {
     let mut restarted = Cluster::new(1);
     let files = restarted.dir().to_owned();
