@@ -32,11 +32,11 @@ snapshot status snapshot.db --write-out table
 snapshot restore snapshot.db --name a --data-dir a.quorate \
     --initial-advertise-peer-urls http://10.0.1.10:2380 \
     --initial-cluster a=http://10.0.1.10:2380,b=http://10.0.1.11:2380,c=http://10.0.1.12:2380
-move-leader infra1
+move-leader infra1 --endpoints 10.0.1.10:2379,10.0.1.11:2379,10.0.1.12:2379
 defrag --cluster
-downgrade validate 3.5
-downgrade enable 3.5
-downgrade cancel
+downgrade validate 3.5 --endpoints etcd-member:2379
+downgrade enable 3.5 --endpoints etcd-member:2379
+downgrade cancel --endpoints etcd-member:2379
 user add alice
 user grant-role alice app
 user get alice --detail
@@ -58,6 +58,42 @@ history --prefix /app/
 revert --prefix /app/ --rev 4711 --dry-run
 ctl set /greeting hello
 ctl --endpoints http://10.0.1.10:2379 ls /
+ctl status --watch
+ctl backup
+ctl cluster-health
+ctl mk /jobs/nightly running --ttl 60
+ctl mkdir /app
+ctl rm /app --recursive
+ctl rmdir /app
+ctl get /greeting
+ctl ls / --recursive
+ctl setdir /sessions --ttl 3600
+ctl update /greeting goodbye
+ctl updatedir /sessions --ttl 7200
+ctl watch /app --recursive --forever
+ctl exec-watch /app --recursive -- ./reload.sh
+ctl export /app --to app.json
+ctl import app.json --into /copy
+ctl member list
+ctl member add infra3 http://10.0.1.13:2380
+ctl member remove 8e9e05c52164694d
+ctl member update 8e9e05c52164694d http://10.0.1.23:2380
+ctl user add alice
+ctl user grant alice --roles app
+ctl user get alice
+ctl user list
+ctl user remove alice
+ctl user revoke alice --roles app
+ctl user passwd alice
+ctl role add app
+ctl role grant app --path '/app/*' --readwrite
+ctl role get app
+ctl role list
+ctl role remove app
+ctl role revoke app --path '/app/*' --write
+ctl auth enable
+ctl auth disable --username root
+ctl help set
 migrate check --manifest /etc/kubernetes/manifests/etcd.yaml
 migrate finish --endpoints http://10.0.1.10:2379
 migrate back --endpoints http://10.0.1.11:2379 --manifest etcd.yaml.orig
@@ -93,7 +129,7 @@ const MAX_EXAMPLES: usize = 2;
 const CONNECTION_FLAGS: &str = "--endpoints --write-out --user --cacert --cert --key";
 
 /// Returns the examples of a command, as indented lines.
-pub(super) fn examples(command: &str) -> String {
+pub(crate) fn examples(command: &str) -> String {
     let lines = EXAMPLES.replace("\\\n", "\\");
     let is_of_command = |line: &&str| format!("{line} ").starts_with(&format!("{command} "));
     let lines = lines.lines().filter(is_of_command).take(MAX_EXAMPLES);
@@ -109,7 +145,9 @@ pub(super) fn common_flags(command: &str) -> (bool, &'static str) {
         "explain" => (true, "--initial-cluster --initial-advertise-peer-urls"),
         "grpc-proxy" => (false, "--listen-addr --cacert --cert --key --cert-file --key-file"),
         "join" => (true, "--data-dir --user --cacert --cert --key"),
-        "restore" => (false, "--rev --time --initial-cluster-token"),
+        "restore" => {
+            (false, "--rev --time --bump-revision --mark-compacted --initial-cluster-token")
+        }
         "snapshot restore" | "snapshot status" => (true, ""),
         _ => (true, CONNECTION_FLAGS),
     }

@@ -437,7 +437,7 @@ const DEFAULTS: Subcommand = Subcommand {
 static DEV: Subcommand = Subcommand {
     name: "dev",
     about: "Run a cluster of three members on this machine, to try Quorate. The directory is \
-            that of --dir.",
+            that of --dir. Unless you set a flag for the log, it has only warnings and errors.",
     own_flags: &DEV_FLAGS,
     accepts: |name| DEV_MEMBER_FLAGS.contains(&name),
     operands: Operands::Flag { synopsis: "[dir]", flag: "dir" },
