@@ -91,6 +91,9 @@ pub(crate) async fn run(
     }
     check_readable(&settings.common.tls)?;
     let (client, has_prompted) = connect(&mut settings, host, console).await?;
+    if has_prompted && line.flags.is_set("create-root") {
+        auth::confirm_root_password(&settings, console).await?;
+    }
     let context = Context { line, settings: &settings, environment, client, printer };
     // A prompt has replaced the default action of Ctrl-C. Some commands handle it themselves.
     let needs_handler = has_prompted && !matches!(&*name, "lock" | "elect" | "snapshot save");

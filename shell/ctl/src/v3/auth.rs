@@ -1,5 +1,7 @@
 //! `user`, `role` and `auth`: the users of the v3 API, and their permissions.
 
+use std::io::{IsTerminal as _, stdin};
+
 use bytes::Bytes;
 use quorate_core::api::v3::{RpcError, RpcRequest};
 use quorate_core::proto::auth::{
@@ -14,7 +16,8 @@ use quorate_shell::Platform;
 use super::error::bad_arguments;
 use super::key_range::{OPEN_END, open_range, prefix_range};
 use super::report::Report;
-use super::{CommandLine, Context, args, process};
+use super::{CommandLine, Context, V3Settings, args, process};
+use crate::console::Console;
 use crate::failure::CliError;
 use crate::password;
 
@@ -117,11 +120,28 @@ async fn read_new_password<P>(context: &Context<'_, P>, name: &str) -> Result<St
     if password.is_empty() {
         return Err(bad_arguments("empty password"));
     }
-    let confirmation = format!("Type password of {name} again for confirmation: ");
-    if is_interactive && password::prompt(console, &confirmation).await? != password {
-        return Err(bad_arguments("given passwords are different"));
+    if is_interactive {
+        confirm_password(console, name, &password).await?;
     }
     Ok(password)
+}
+
+/// Asks again for the password that `--create-root` will set, because a typing mistake would lock the
+/// operator out. A script that pipes the password gives it only once.
+pub(super) async fn confirm_root_password(
+    settings: &V3Settings,
+    console: Console,
+) -> Result<(), CliError> {
+    let Some((name, Some(typed))) = &settings.common.user else { return Ok(()) };
+    if stdin().is_terminal() { confirm_password(console, name, typed).await } else { Ok(()) }
+}
+
+async fn confirm_password(console: Console, name: &str, typed: &str) -> Result<(), CliError> {
+    let confirmation = format!("Type password of {name} again for confirmation: ");
+    if password::prompt(console, &confirmation).await? != typed {
+        return Err(bad_arguments("given passwords are different"));
+    }
+    Ok(())
 }
 
 pub(super) async fn role<P: Platform>(
