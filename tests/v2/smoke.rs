@@ -182,6 +182,7 @@ fn dev_reports_a_busy_port_instead_of_its_banner() {
     let exit = run(command);
     let message = format!("listen tcp {}: bind: address already in use", DEV_ADDRS[1][0]);
     exit.assert_refused(1, &message);
+    assert!(exit.output.contains("hint: quorate dev has fixed ports"), "{exit:?}");
     assert!(!exit.output.contains("A cluster of three members"), "{exit:?}");
 }
 

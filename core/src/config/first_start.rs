@@ -180,11 +180,11 @@ impl Config {
     /// There is no endpoint, or one is not a URL.
     pub fn joining(mut self, endpoints: &str, replaces: bool) -> Result<Self, Refusal> {
         let remedy = "specify client URLs of running members: -endpoints http://10.0.1.10:2379";
-        self.endpoints = grammar::urls(endpoints)
-            .map_err(|cause| flag_error(&format!("-endpoints: {cause}")).hint(remedy))?;
-        if self.endpoints.is_empty() {
+        if endpoints.trim().is_empty() {
             return Err(flag_error("-endpoints is missing").hint(remedy));
         }
+        self.endpoints = grammar::urls(endpoints)
+            .map_err(|cause| flag_error(&format!("-endpoints: {cause}")).hint(remedy))?;
         // A member's usual flags lead to the founders, but only the cluster knows its members.
         let kept = self.first_start.only(|flag| match flag {
             "initial-cluster" | "initial-cluster-form" => false,

@@ -80,8 +80,12 @@ impl Grammar {
                 format!("-{flag} takes URLs of the form http://HOST:PORT, separated by commas")
             }
             Self::Members => format!("-{flag} takes NAME=http://HOST:PORT, separated by commas"),
-            Self::Number | Self::Integer => format!("-{flag} takes a whole decimal number"),
-            Self::Duration => format!("-{flag} takes a duration, such as 10s or 5m"),
+            Self::Number | Self::Integer => {
+                format!("-{flag} takes a whole decimal number, without a unit")
+            }
+            Self::Duration => {
+                format!("-{flag} takes a duration in ms, s, m or h, such as 10s, 5m or 24h")
+            }
             Self::Bool => format!("-{flag} takes true or false, as in -{flag}=false"),
             Self::OneOf(words) => format!("-{flag} must be {}", words.join(" or ")),
             Self::Address => format!("-{flag} takes HOST:PORT, without http://"),

@@ -67,7 +67,13 @@ pub(super) fn check_value(
     if !suspicious.is_empty() {
         refusal = refusal.hint(format!("the value contains {suspicious}"));
     }
-    Err(refusal.hint(flag.grammar.remedy(flag.name)))
+    refusal = refusal.hint(flag.grammar.remedy(flag.name));
+    if matches!(flag.grammar, Grammar::Number | Grammar::Integer) {
+        // The first sentence of the help says what the number counts.
+        let meaning = flag.help.split(". ").next().unwrap_or_default().trim_end_matches('.');
+        refusal = refusal.hint(format!("from its help: {meaning}"));
+    }
+    Err(refusal)
 }
 
 fn describe_suspicious(text: &str) -> String {

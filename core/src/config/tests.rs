@@ -186,6 +186,16 @@ fn flags_of_missing_features_are_refused_by_name() {
 }
 
 #[test]
+fn number_with_a_unit_is_refused_with_the_unit_of_its_flag() {
+    for (flag, value, unit) in
+        [("election-timeout", "1s", "in milliseconds"), ("quota-backend-bytes", "8GB", "in bytes")]
+    {
+        let hints = validate(from_env(flag, value)).unwrap_err().hints;
+        assert!(hints.last().is_some_and(|hint| hint.ends_with(unit)), "{hints:?}");
+    }
+}
+
+#[test]
 fn command_line_error_is_reported_first() {
     let mut settings = from_env("election-timeout", "x").flag("proxy", "q");
     assert!(refusal_message(settings.clone()).contains("-proxy"));

@@ -1,5 +1,7 @@
 //! `quorate dev`: an [embedded](crate::embed) cluster of three members, on fixed ports.
 
+use std::io::ErrorKind;
+use std::net::{Ipv4Addr, SocketAddr, TcpListener};
 use std::process::ExitCode;
 use std::sync::Arc;
 use std::time::Duration;
@@ -30,6 +32,7 @@ pub(crate) fn run(mut cli: CommandLine) -> Result<ExitCode, Refusal> {
     // The members do not get the flags for the log, so they would not report a wrong value.
     Config::validate(cli.settings.clone(), [0; 32])?;
     start_log(&cli)?;
+    check_ports()?;
     let dir = cli.subcommand_flag("dir").unwrap_or(DEFAULT_DIR);
     let builder = ClusterBuilder::persistent(dir, &PORTS).start_timeout(Duration::MAX);
     let cluster = builder.spawn().map_err(|error| error.0)?;
@@ -57,6 +60,18 @@ pub(crate) fn run(mut cli: CommandLine) -> Result<ExitCode, Refusal> {
         );
     }
     Ok(exits.iter().rev().max_by_key(|exit| exit.code()).map_or(ExitCode::SUCCESS, print_exit))
+}
+
+/// A member would report a busy port too, but its hints name flags that this command does not have.
+fn check_ports() -> Result<(), Refusal> {
+    let ports = PORTS.iter().flat_map(|ports| [ports.client, ports.peer]);
+    let mut addresses = ports.map(|port| SocketAddr::from((Ipv4Addr::LOCALHOST, port)));
+    let is_busy = |address: &SocketAddr| {
+        TcpListener::bind(address).is_err_and(|error| error.kind() == ErrorKind::AddrInUse)
+    };
+    let Some(address) = addresses.find(is_busy) else { return Ok(()) };
+    Err(Refusal::new(format!("listen tcp {address}: bind: address already in use"))
+        .hint("quorate dev has fixed ports: stop the etcd or the other Quorate that uses this one"))
 }
 
 fn print_welcome(cluster: &Cluster) {

@@ -61,7 +61,8 @@ impl FindingList {
     /// Reports a process that waits to join. It relays no reports from members with another cluster ID
     /// than its own, so their cluster may well work.
     fn add_joining(&mut self, problem: String) {
-        let remedy = "start the members if they are down, or add their client URLs to --endpoints";
+        let remedy = "start the members if they are down, or add their client URLs to --endpoints. \
+                      If all of them have lost their data, restore a backup";
         self.add(Severity::Error, problem, remedy);
         self.quorum_remedy = Some(QuorumRemedy::StartAwaited);
     }

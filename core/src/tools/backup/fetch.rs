@@ -6,6 +6,7 @@ use alloc::vec::Vec;
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
+use serde::Deserialize;
 
 use super::{BackupError, refusals};
 use crate::api::router::BACKUP_PATH;
@@ -122,6 +123,30 @@ pub(super) fn refusal_cause(response: &CallResponse) -> String {
         404 => {
             format!("it does not serve {BACKUP_PATH}, so it is not a client port, or it runs etcd")
         }
-        _ => response.summary(),
+        _ => match serde_json::from_slice::<ErrorBody>(&response.body) {
+            Ok(ErrorBody { cause }) if !cause.is_empty() => cause.replace(char::is_control, " "),
+            _ => response.summary(),
+        },
+    }
+}
+
+/// The part of a v2 error that tells an operator something. The other fields only name its code.
+#[derive(Deserialize)]
+struct ErrorBody {
+    cause: String,
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn v2_error_is_reduced_to_its_cause() {
+        let cause = |body: &'static str| {
+            refusal_cause(&CallResponse { status: 500, headers: Vec::new(), body: body.into() })
+        };
+        let error = r#"{"errorCode":300,"message":"Raft Internal Error","cause":"no\nleader"}"#;
+        assert_eq!(cause(error), "no leader");
+        assert_eq!(cause("out of order\n"), "status 500: out of order");
     }
 }

@@ -395,6 +395,8 @@ fn join_accepts_the_usual_flags_and_ignores_discovery() {
         let bootstrap = config.joining("http://h:1", true).unwrap().bootstrap().unwrap();
         assert!(matches!(bootstrap.members, MemberSource::Existing(_)), "{one}");
     }
+    let config = Config::validate(parse_args(&["join"]).unwrap().settings, [0; 32]).unwrap();
+    assert!(config.joining("", false).unwrap_err().message.ends_with("-endpoints is missing"));
     for flag in ["-proxy=on", "-force-new-cluster", "-force-new-cluster='true'"] {
         assert!(parse_args(&["join", flag]).unwrap_err().syntax, "{flag}");
     }

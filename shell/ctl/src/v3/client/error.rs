@@ -40,6 +40,20 @@ const DOWNGRADE_IN_PROGRESS: &str = "etcdserver: cluster has a downgrade job in 
 /// A part of each of gRPC's errors for a message that exceeds a limit.
 const MESSAGE_TOO_LARGE: &str = "larger than max";
 
+/// Hints for the errors whose text does not say what to do.
+const REMEDIES: [(RpcError, &str); 4] = [
+    (
+        RpcError::NotForLearners,
+        "this member is not promoted yet; wait, or add a voter to --endpoints",
+    ),
+    (RpcError::EmptyUserName, "if auth is enabled, log in with --user or ETCDCTL_USER"),
+    (RpcError::NoRootUser, "create root first, with 'user add root'"),
+    (
+        RpcError::InvalidDowngradeTarget,
+        "only a member of etcd can begin a downgrade, and only to the minor version before its own",
+    ),
+];
+
 /// A failed call.
 #[derive(Clone, Debug)]
 pub(in crate::v3) struct CallError {
@@ -225,10 +239,8 @@ impl From<GrpcError> for CallError {
                     UNAVAILABLE | CANCELED => Kind::Uncertain,
                     _ => Kind::Final,
                 };
-                let hint = (message == RpcError::NotForLearners.text()).then(|| {
-                    "this member is not promoted yet; wait, or add a voter to --endpoints"
-                        .to_owned()
-                });
+                let remedy = REMEDIES.iter().find(|(error, _)| message == error.text());
+                let hint = remedy.map(|(_, remedy)| (*remedy).to_owned());
                 Self { origin: Origin::Server, ..Self::new(kind, Some(code), message) }
                     .with_hints(hint)
             }
@@ -272,6 +284,13 @@ mod tests {
         let local = CallError::from(GrpcError::Unsent(denied.into()));
         assert!(!local.is_permission_denied() && !local.is(RpcError::PermissionDenied));
         assert!(!CallError::timed_out().with_hints([denied.into()]).is_permission_denied());
+    }
+
+    #[test]
+    fn missing_login_has_a_remedy() {
+        let error = status(GrpcCode::InvalidArgument, RpcError::EmptyUserName.text());
+        assert!(error.hints().contains("--user"), "{error:?}");
+        assert_eq!(status(GrpcCode::InvalidArgument, RpcError::EmptyKey.text()).hints(), "");
     }
 
     #[test]

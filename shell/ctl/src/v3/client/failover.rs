@@ -128,7 +128,9 @@ impl<P: Platform> Client<P> {
         options.confirms = true;
         let server = self.server(endpoint)?;
         let channel = GrpcChannel::connect(&self.platform, &server.endpoint, &options).await;
-        let channel = channel.map_err(|cause| GrpcError::Unsent(describe_connect_error(&cause)))?;
+        let lacks_port = lacks_port(&self.settings.endpoints[endpoint], &server);
+        let channel = channel
+            .map_err(|cause| GrpcError::Unsent(describe_connect_error(&cause, lacks_port)))?;
         if self.current.get() == endpoint {
             self.channel.replace(Some(channel.clone()));
         }
@@ -175,7 +177,16 @@ impl<P: Platform> Client<P> {
     }
 }
 
-fn describe_connect_error(error: &io::Error) -> String {
+/// Whether the port is that of the URL's scheme, only because the URL has none.
+fn lacks_port(url: &str, server: &Server) -> bool {
+    let port = server.endpoint.port;
+    matches!(port, 80 | 443) && !url.contains(&format!(":{port}"))
+}
+
+fn describe_connect_error(error: &io::Error, lacks_port: bool) -> String {
+    if lacks_port && error.kind() == io::ErrorKind::ConnectionRefused {
+        return format!("{error}; the endpoint has no port, and the usual one is 2379");
+    }
     if !is_not_http2(error) {
         return error.to_string();
     }
