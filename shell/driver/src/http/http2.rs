@@ -194,8 +194,8 @@ struct Http2Connection<P: Platform, S> {
     /// The flow-control window of each stream.
     window: usize,
     window_permit: Option<WindowPermit>,
-    /// Only then may the window grow. gRPC servers resize windows all the time, so their clients expect
-    /// it. But a single change can stall a half-sent request of the JDK's HTTP client.
+    /// Only then may the window change. gRPC servers resize windows all the time, so their clients expect
+    /// it. But a single change can stall or reset a half-sent request of the JDK's HTTP client.
     has_grpc_client: bool,
     liveness: Liveness,
     timer: DeadlineTimer<P>,
@@ -227,7 +227,9 @@ impl<P: Platform, S: Service> Http2Connection<P, S> {
         }
         // A stream that responds wakes this task, and the next poll writes all responses at once.
         self.streams.poll(cx, spawn);
-        self.adjust_window(cx);
+        if self.has_grpc_client {
+            self.adjust_window(cx);
+        }
         let traffic = self.meter.take();
         self.reserve(&traffic, accepted)?;
         let platform = &self.client.0.platform;
@@ -269,7 +271,7 @@ impl<P: Platform, S: Service> Http2Connection<P, S> {
             self.window_permit = WindowPermit::renew(permit, &self.account);
         }
         let window = match self.account.large_request_window() {
-            Some(large) if self.has_grpc_client && self.open_streams() <= MAX_LARGE_WINDOWS => {
+            Some(large) if self.open_streams() <= MAX_LARGE_WINDOWS => {
                 large.max(self.window).clamp(usual, MAX_STREAM_WINDOW)
             }
             _ if self.window_permit.is_some() => self.window,
