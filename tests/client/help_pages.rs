@@ -131,16 +131,6 @@ fn short_help_of_each_command_fits_on_two_screens_and_has_an_example() {
 }
 
 #[test]
-fn help_of_each_v2_command_has_an_example() {
-    let commands = commands_below("ctl", &printed("ctl --help"), "V2 COMMANDS");
-    assert!(commands.len() > 30, "{commands:?}");
-    for (name, help) in commands {
-        let examples = section(&help, "EXAMPLES").unwrap_or_default();
-        assert!(examples.contains(&format!("\n   quorate {name}")), "{help}");
-    }
-}
-
-#[test]
 fn missing_argument_is_refused_with_a_hint() {
     for (name, prefix, expected) in [
         ("backup", "quorate: ", 2),

@@ -5,25 +5,13 @@ use std::fmt::Write as _;
 use crate::ProgramName;
 use crate::args::{Command, Flag, FlagKind};
 use crate::commands::{HELP, visible};
-use crate::page;
 
 /// Returns the help of a command. `path` is its full name, such as `member list`.
 pub(crate) fn command(program: ProgramName, path: &str, command: &'static Command) -> String {
-    let mut text = match command.commands {
-        [] => leaf(program.as_str(), path, command),
-        _ => group(program.as_str(), command),
-    };
-    if program == ProgramName::QuorateCtl {
-        text.truncate(text.trim_end().len());
-        text += "\n\nEXAMPLES:\n";
-        for line in page::examples(&format!("ctl {path}")).lines() {
-            let _ = writeln!(text, " {line}");
-        }
+    let program = program.as_str();
+    if !command.commands.is_empty() {
+        return group(program, command);
     }
-    text
-}
-
-fn leaf(program: &str, path: &str, command: &'static Command) -> String {
     let Command { usage, arguments, description, flags, .. } = command;
     let options_hint = if flags.is_empty() { "" } else { " [command options]" };
     let mut text = format!(

@@ -4,8 +4,6 @@ mod short;
 
 use std::fmt::{self, Display, Formatter};
 
-pub(crate) use short::examples;
-
 /// The length of a line, unless one word is longer.
 const WIDTH: usize = 100;
 /// A longer name gets a line of its own, so that it does not squeeze the text of all rows.

@@ -58,42 +58,6 @@ history --prefix /app/
 revert --prefix /app/ --rev 4711 --dry-run
 ctl set /greeting hello
 ctl --endpoints http://10.0.1.10:2379 ls /
-ctl status --watch
-ctl backup
-ctl cluster-health
-ctl mk /jobs/nightly running --ttl 60
-ctl mkdir /app
-ctl rm /app --recursive
-ctl rmdir /app
-ctl get /greeting
-ctl ls / --recursive
-ctl setdir /sessions --ttl 3600
-ctl update /greeting goodbye
-ctl updatedir /sessions --ttl 7200
-ctl watch /app --recursive --forever
-ctl exec-watch /app --recursive -- ./reload.sh
-ctl export /app --to app.json
-ctl import app.json --into /copy
-ctl member list
-ctl member add infra3 http://10.0.1.13:2380
-ctl member remove 8e9e05c52164694d
-ctl member update 8e9e05c52164694d http://10.0.1.23:2380
-ctl user add alice
-ctl user grant alice --roles app
-ctl user get alice
-ctl user list
-ctl user remove alice
-ctl user revoke alice --roles app
-ctl user passwd alice
-ctl role add app
-ctl role grant app --path '/app/*' --readwrite
-ctl role get app
-ctl role list
-ctl role remove app
-ctl role revoke app --path '/app/*' --write
-ctl auth enable
-ctl auth disable --username root
-ctl help set
 migrate check --manifest /etc/kubernetes/manifests/etcd.yaml
 migrate finish --endpoints http://10.0.1.10:2379
 migrate back --endpoints http://10.0.1.11:2379 --manifest etcd.yaml.orig
@@ -129,7 +93,7 @@ const MAX_EXAMPLES: usize = 2;
 const CONNECTION_FLAGS: &str = "--endpoints --write-out --user --cacert --cert --key";
 
 /// Returns the examples of a command, as indented lines.
-pub(crate) fn examples(command: &str) -> String {
+pub(super) fn examples(command: &str) -> String {
     let lines = EXAMPLES.replace("\\\n", "\\");
     let is_of_command = |line: &&str| format!("{line} ").starts_with(&format!("{command} "));
     let lines = lines.lines().filter(is_of_command).take(MAX_EXAMPLES);
