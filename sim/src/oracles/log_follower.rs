@@ -100,9 +100,23 @@ impl<T> LoggedWrites<T> {
         has_request: impl Fn(&T) -> bool,
         has_response: impl Fn(&T) -> bool,
     ) -> Result<(), Vec<&T>> {
+        self.claim_lowest(called, has_request, has_response, |_| 0)
+    }
+
+    /// Like [`Self::claim`], but removes the first of the matching writes with the lowest `rank`.
+    pub(super) fn claim_lowest(
+        &mut self,
+        called: u64,
+        has_request: impl Fn(&T) -> bool,
+        has_response: impl Fn(&T) -> bool,
+        rank: impl Fn(&T) -> i64,
+    ) -> Result<(), Vec<&T>> {
         let first = self.0.partition_point(|(time, _)| *time < called);
-        let mut slots = self.0[first..].iter_mut().map(|(_, write)| write);
-        if slots.any(|slot| slot.take_if(|it| has_request(it) && has_response(it)).is_some()) {
+        let slots = self.0[first..].iter_mut().map(|(_, write)| write);
+        let matches = |write: &T| has_request(write) && has_response(write);
+        let matching = slots.filter(|slot| slot.as_ref().is_some_and(matches));
+        if let Some(slot) = matching.min_by_key(|slot| slot.as_ref().map(&rank)) {
+            *slot = None;
             return Ok(());
         }
         let writes = self.0[first..].iter().filter_map(|(_, write)| write.as_ref());

@@ -147,7 +147,12 @@ impl KeyspaceOracle {
         };
         let has_request =
             |write: &Write| is_logged_as(request, &write.proposal) || lacks_reads(write);
-        let claimed = self.writes.claim(called, has_request, has_response);
+        // A short TTL matches any entry up to `MAX_MIN_TTL`, but must leave a longer one to its own request.
+        let ttl = |write: &Write| match &write.proposal {
+            Proposal::LeaseGrant(grant) => grant.ttl,
+            _ => 0,
+        };
+        let claimed = self.writes.claim_lowest(called, has_request, has_response, ttl);
         claimed.map_err(|writes| format!("the log has {writes:?}"))
     }
 
