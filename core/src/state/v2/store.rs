@@ -87,7 +87,12 @@ impl Store {
     pub(crate) fn restart_at(&mut self, index: u64) {
         let state = self.image.state_mut();
         state.index = index;
-        state.history = StoreHistory::empty_at(index);
+        state.history.restart_at(index);
+    }
+
+    /// Keeps at most this many bytes of past events, if that is less than the default.
+    pub(crate) fn limit_history(&mut self, max_bytes: u64) {
+        self.image.state_mut().history.limit(max_bytes);
     }
 
     /// Sets the last logged reading of the leader's TTL clock. It is stored like the identity.

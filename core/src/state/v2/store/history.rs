@@ -5,27 +5,31 @@ use alloc::format;
 use alloc::sync::Arc;
 use alloc::vec::Vec;
 
-use super::{Action, StoreError, StoreErrorCode, StoreEvent, path};
+use super::{Action, NodeView, StoreError, StoreErrorCode, StoreEvent, path};
 
 /// The maximum number of events. etcd cannot read a dump with another capacity.
 pub(crate) const CAPACITY: u64 = 1000;
 
 /// The maximum size of the paths and values in the events, which the quota does not count. Without
-/// it, 1000 writes of one large key could exhaust the memory. All members must use the same limit.
-const CAPACITY_BYTES: usize = 64 << 20;
+/// it, 1000 writes of one large key could exhaust the memory. A small member has a lower limit.
+const CAPACITY_BYTES: u64 = 64 << 20;
 
 const CHUNK_EVENTS: usize = 16;
 
+/// An event is `None` if it was dropped for its size.
+type Chunk = Arc<Vec<Option<Arc<StoreEvent>>>>;
+
 /// The last 1000 events of the store, or fewer if they are large, including refreshes. The history
-/// is replicated state, and has exactly one event per store index. Cloning is O(1).
+/// has exactly one event per store index. All members have the same events, but a member with little
+/// memory drops large ones sooner. Cloning is O(1).
 ///
 /// Readers share nearly every version of the history. So it is stored in chunks, and an append has
 /// to copy only the short last chunk.
 #[derive(Clone)]
 pub struct StoreHistory {
     /// Oldest first. The first chunk may begin with events before `start`.
-    full_chunks: Arc<VecDeque<Arc<Vec<Arc<StoreEvent>>>>>,
-    tail: Arc<Vec<Arc<StoreEvent>>>,
+    full_chunks: Arc<VecDeque<Chunk>>,
+    tail: Chunk,
     /// The index of the first event in the first chunk.
     first: u64,
     /// The index of the oldest retained event, or `last + 1` if there is none.
@@ -33,14 +37,32 @@ pub struct StoreHistory {
     /// The index of the latest event, retained or not.
     last: u64,
     /// The total [`event_bytes`] of the retained events.
-    bytes: usize,
+    bytes: u64,
+    max_bytes: u64,
 }
 
 impl StoreHistory {
     /// Creates an empty history for a store at index `last`.
     pub(crate) fn empty_at(last: u64) -> Self {
         let (full_chunks, tail) = Default::default();
-        Self { full_chunks, tail, first: last + 1, start: last + 1, last, bytes: 0 }
+        let (first, start) = (last + 1, last + 1);
+        Self { full_chunks, tail, first, start, last, bytes: 0, max_bytes: CAPACITY_BYTES }
+    }
+
+    /// Drops all events, and continues at the index `last`.
+    pub(super) fn restart_at(&mut self, last: u64) {
+        *self = Self { max_bytes: self.max_bytes, ..Self::empty_at(last) };
+    }
+
+    /// Lowers the limit on the size of the events.
+    pub(super) fn limit(&mut self, max_bytes: u64) {
+        self.max_bytes = max_bytes.min(CAPACITY_BYTES);
+        self.drop_excess();
+    }
+
+    /// Returns the size of the paths and values in the retained events.
+    pub(crate) const fn bytes(&self) -> u64 {
+        self.bytes
     }
 
     /// Returns the index of the oldest retained event, or [`last`](Self::last) + 1 if there is
@@ -60,13 +82,16 @@ impl StoreHistory {
             return None;
         }
         let at = usize::try_from(index - self.first).ok()?;
-        self.full_chunks.get(at / CHUNK_EVENTS).unwrap_or(&self.tail).get(at % CHUNK_EVENTS)
+        self.full_chunks
+            .get(at / CHUNK_EVENTS)
+            .unwrap_or(&self.tail)
+            .get(at % CHUNK_EVENTS)?
+            .as_ref()
     }
 
     /// Returns the retained events in order.
     pub(crate) fn events(&self) -> impl Iterator<Item = &Arc<StoreEvent>> {
-        let skipped = usize::try_from(self.start - self.first).unwrap_or(usize::MAX);
-        self.full_chunks.iter().chain([&self.tail]).flat_map(|chunk| chunk.iter()).skip(skipped)
+        (self.start..=self.last).filter_map(|index| self.event(index))
     }
 
     /// Returns the slots of etcd's ring buffer, where index `i` is in slot `(i - 1) % CAPACITY`.
@@ -112,22 +137,21 @@ impl StoreHistory {
     pub(crate) fn push(&mut self, event: Arc<StoreEvent>) {
         assert!(event.index == self.last + 1, "each index has one event");
         self.bytes += event_bytes(&event);
-        while (event.index - self.start >= CAPACITY || self.bytes > CAPACITY_BYTES)
-            && let Some(oldest) = self.event(self.start)
-        {
-            self.bytes -= event_bytes(oldest);
+        if event.index - self.start >= CAPACITY {
+            self.bytes -= self.event(self.start).map_or(0, |oldest| event_bytes(oldest));
             self.start += 1;
         }
         self.last = event.index;
         match Arc::get_mut(&mut self.tail) {
-            Some(tail) => tail.push(event),
+            Some(tail) => tail.push(Some(event)),
             None => {
                 let mut tail = Vec::with_capacity(CHUNK_EVENTS);
                 tail.extend_from_slice(&self.tail);
-                tail.push(event);
+                tail.push(Some(event));
                 self.tail = Arc::new(tail);
             }
         }
+        self.drop_excess();
         if self.tail.len() == CHUNK_EVENTS {
             let full = Arc::make_mut(&mut self.full_chunks);
             full.push_back(core::mem::take(&mut self.tail));
@@ -137,11 +161,25 @@ impl StoreHistory {
             }
         }
     }
+
+    /// Drops the oldest events until the rest fits, but never the latest. They are freed at once, because
+    /// one chunk of large events can exceed the limit many times.
+    fn drop_excess(&mut self) {
+        while self.bytes > self.max_bytes && self.start < self.last {
+            let at = (self.start - self.first) as usize;
+            let full_chunks = Arc::make_mut(&mut self.full_chunks);
+            let chunk = full_chunks.get_mut(at / CHUNK_EVENTS).unwrap_or(&mut self.tail);
+            let oldest = Arc::make_mut(chunk)[at % CHUNK_EVENTS].take();
+            self.bytes -= oldest.map_or(0, |oldest| event_bytes(&oldest));
+            self.start += 1;
+        }
+    }
 }
 
-fn event_bytes(event: &StoreEvent) -> usize {
+fn event_bytes(event: &StoreEvent) -> u64 {
     let nodes = [Some(&event.node), event.prev.as_ref()].into_iter().flatten();
-    nodes.map(|node| node.path.len() + node.value.as_ref().map_or(0, |value| value.len())).sum()
+    let len = |node: &NodeView| node.path.len() + node.value.as_ref().map_or(0, |it| it.len());
+    nodes.map(len).sum::<usize>() as u64
 }
 
 /// Returns the ring buffer slot of the event with this index.

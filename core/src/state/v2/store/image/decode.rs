@@ -4,6 +4,7 @@
 //! in the length of the input.
 
 use alloc::borrow::Cow;
+use alloc::collections::BTreeMap;
 use alloc::string::String;
 use alloc::sync::Arc;
 use alloc::vec::Vec;
@@ -31,7 +32,16 @@ pub(super) fn decode(dump: &[u8]) -> Result<StoreImage, ParseError> {
         match name {
             "Root" => tree = Some(read_tree(json)?),
             "WatcherHub" => {
-                read_nested_events(json, &["EventHistory", "Queue", "Events"], &mut events)?;
+                let mut values = SharedValues { tree: tree.as_ref(), earlier: BTreeMap::new() };
+                read_nested_events(
+                    json,
+                    &["EventHistory", "Queue", "Events"],
+                    &mut |mut event| {
+                        values.share(&mut event.node);
+                        event.prev.iter_mut().for_each(|prev| values.share(prev));
+                        events.push(Arc::new(event));
+                    },
+                )?;
             }
             "CurrentIndex" => index = Some(json.number()?),
             "Stats" => stats = read_stats(json)?,
@@ -73,6 +83,27 @@ fn build_history(index: u64, mut events: Vec<Arc<StoreEvent>>) -> StoreHistory {
         history.push(event);
     }
     history
+}
+
+/// A dump has a value up to three times: in the tree, in its event, and in the event that has replaced
+/// it. The store that wrote the dump had one copy, and the decoded store must not take more memory.
+struct SharedValues<'a> {
+    tree: Option<&'a NodeTree>,
+    /// The values of the events so far, by the index of their write.
+    earlier: BTreeMap<u64, Bytes>,
+}
+
+impl SharedValues<'_> {
+    fn share(&mut self, node: &mut NodeView) {
+        let Some(value) = &mut node.value else { return };
+        let known = self.earlier.entry(node.modified_index).or_insert_with(|| {
+            let current = self.tree.and_then(|tree| tree.lookup(&node.path).ok()?.shared_value());
+            current.filter(|current| current == value).unwrap_or_else(|| value.clone())
+        });
+        if known == value {
+            value.clone_from(known);
+        }
+    }
 }
 
 /// A node that is still being parsed.
@@ -197,23 +228,22 @@ fn read_members(
     Ok(())
 }
 
-/// Replaces `events` by the array that is nested in objects under the member names `path`.
+/// Visits the events in the array that is nested in objects under the member names `path`.
 fn read_nested_events(
     json: &mut DumpReader<'_>,
     path: &[&str],
-    events: &mut Vec<Arc<StoreEvent>>,
+    visit: &mut dyn FnMut(StoreEvent),
 ) -> Result<(), ParseError> {
     if let Some((member, rest)) = path.split_first() {
         return read_members(json, |json, name| {
-            if name == *member { read_nested_events(json, rest, events) } else { json.skip() }
+            if name == *member { read_nested_events(json, rest, visit) } else { json.skip() }
         });
     }
-    events.clear();
     json.expect(b'[', "expected an array of events")?;
     let mut first = true;
     while json.next_item(core::mem::take(&mut first))? {
         if !json.eat_null() {
-            events.push(Arc::new(read_event(json)?));
+            visit(read_event(json)?);
         }
     }
     Ok(())

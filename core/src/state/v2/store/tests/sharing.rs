@@ -1,4 +1,4 @@
-//! Tests that images of the v2 store are unaffected by later writes.
+//! Tests what the images, nodes and events of the v2 store share, and that later writes do not affect it.
 
 use super::*;
 
@@ -96,4 +96,41 @@ fn deep_tree_does_not_overflow_the_stack() {
     assert_eq!(store.apply(&delete).changes.len(), 1);
     assert!(store.image().read("/1/d", false).is_err());
     drop(old);
+}
+
+/// Two writes to each of twenty keys, with values of 1,000 bytes.
+fn overwritten_store() -> Store {
+    let write = |number: u8| Command {
+        value: alloc::vec![b'A' + number; 1000].into(),
+        ..Command::new(Verb::Put, format!("/1/{}", number % 20))
+    };
+    store_after(&Vec::from_iter((0..40).map(write)))
+}
+
+#[test]
+fn decoded_store_has_each_value_once() {
+    let image = StoreImage::decode(&overwritten_store().image().encode()).unwrap();
+    let address = |node: &NodeView| node.value.as_ref().unwrap().as_ptr();
+    for index in 1..=20 {
+        let [first, second] = [index, index + 20].map(|it| image.history().event(it).unwrap());
+        assert_eq!(address(&first.node), address(second.prev.as_ref().unwrap()));
+        assert_eq!(address(&second.node), image.file(&second.node.path).unwrap().0.as_ptr());
+    }
+}
+
+#[test]
+fn history_frees_the_events_beyond_its_limit_at_once() {
+    let mut store = overwritten_store();
+    let held = store.image();
+    store.limit_history(5000);
+    assert_eq!((held.history().start(), store.as_image().history().start()), (1, 39));
+    drop(held);
+
+    let oldest = Arc::downgrade(store.as_image().history().event(39).unwrap());
+    let value = alloc::vec![b'x'; 9000].into();
+    store.apply(&Command { value, ..Command::new(Verb::Put, "/1/large") });
+    assert!(oldest.upgrade().is_none());
+    assert_eq!(store.as_image().history().start(), 41, "the latest event always stays");
+    let decoded = StoreImage::decode(&store.image().encode()).unwrap();
+    assert_eq!(decoded.digest(), store.as_image().digest());
 }
