@@ -74,6 +74,32 @@ fn members_repair_the_gaps_in_each_others_logs() {
     }
 }
 
+/// The peer's start keeps none of the entries that its snapshots cover, so it must read them again.
+#[test]
+fn member_repairs_its_log_with_entries_before_the_checkpoint_of_its_peer() {
+    let mut cluster = cluster_with_keys(2);
+    assert!(cluster.terminate(1).success());
+    let mut saves_often = cluster.command(1);
+    saves_often.args(["-snapshot-count", "10"]);
+    cluster.start_with(1, saves_often);
+    cluster.await_ready();
+    wait_until("the peer has a snapshot", || {
+        files_in(&cluster, 1, "snap").iter().any(|it| it.extension().is_some_and(|it| it == "snap"))
+    });
+    // Its log now has the mark of that snapshot too.
+    (KEYS..KEYS + 2).for_each(|key| drop(cluster.put(1, &format!("/{key}"), &value(key))));
+    cluster.kill_all();
+    damage(&cluster, 0, 5, b"?");
+
+    cluster.start_and_await_all();
+    assert_keys(&cluster, KEYS + 2);
+    assert!(cluster.process(1).log().contains("after the snapshot at entry"));
+    let log = cluster.process(0).log();
+    assert!(log.contains("repair: fetched") && !log.contains("lost data"), "{log}");
+    assert!(!cluster.member_file(0, "unconfirmed-copy").exists(), "it has copied the whole state");
+    assert_verified(&mut cluster);
+}
+
 /// A rewritten log has its commit index only in the last batch. A member that loses this batch
 /// applies nothing without a leader, so only its roster has the nonce of the cluster.
 #[test]

@@ -20,6 +20,7 @@ pub(crate) enum Owner {
     DirectoryCheck,
     Scrubber,
     ValueRepair,
+    EntryOffer,
     Roster,
     RestartCheck,
     // May this member take part?

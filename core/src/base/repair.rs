@@ -5,7 +5,9 @@ use alloc::string::String;
 use alloc::vec::Vec;
 use core::num::NonZeroU64;
 
+use archery::ArcTK;
 use bytes::Bytes;
+use rpds::RedBlackTreeMap;
 
 use super::id::LogId;
 
@@ -76,29 +78,59 @@ pub(crate) struct EntryCopy {
     pub(crate) data: Bytes,
 }
 
-/// Copies of log entries by index and term, even of those that a later leader has replaced.
+/// About the memory of a copy besides its data, with its place in a rebuilt log, in bytes.
+pub(crate) const COPY_OVERHEAD: u64 = 256;
+
+impl EntryCopy {
+    const fn memory_bytes(&self) -> u64 {
+        self.data.len() as u64 + COPY_OVERHEAD
+    }
+}
+
+/// Copies of log entries by index and term, even of those that a later leader has replaced. Clones
+/// share their memory.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct EntryCopies(BTreeMap<(u64, u64), EntryCopy>);
+pub(crate) struct EntryCopies {
+    copies: RedBlackTreeMap<(u64, u64), EntryCopy, ArcTK>,
+    bytes: u64,
+}
 
 impl EntryCopies {
     pub(crate) fn insert(&mut self, copy: EntryCopy) {
-        let previous_term = copy.previous_term;
-        let known = self.0.entry((copy.index, copy.term)).or_insert(copy);
-        known.previous_term = known.previous_term.or(previous_term);
+        let key = (copy.index, copy.term);
+        if let Some(known) = self.copies.get_mut(&key) {
+            known.previous_term = known.previous_term.or(copy.previous_term);
+        } else {
+            self.bytes += copy.memory_bytes();
+            self.copies.insert_mut(key, copy);
+        }
+    }
+
+    /// Drops the oldest copies before the index `keep_from`, until all take at most `max_bytes`.
+    /// Returns whether it has dropped any.
+    pub(crate) fn trim(&mut self, max_bytes: u64, keep_from: u64) -> bool {
+        let before = self.bytes;
+        while self.bytes > max_bytes
+            && let Some((&key, oldest)) = self.copies.first().filter(|(_, it)| it.index < keep_from)
+        {
+            self.bytes -= oldest.memory_bytes();
+            self.copies.remove_mut(&key);
+        }
+        self.bytes < before
     }
 
     pub(crate) fn get(&self, id: LogId) -> Option<&EntryCopy> {
-        self.0.get(&(id.index, id.term))
+        self.copies.get(&(id.index, id.term))
     }
 
     /// Yields the copies up to the index `last`, the newest first.
     pub(crate) fn down_from(&self, last: u64) -> impl Iterator<Item = &EntryCopy> {
-        self.0.range(..=(last, u64::MAX)).rev().map(|(_, copy)| copy)
+        self.copies.range(..=(last, u64::MAX)).rev().map(|(_, copy)| copy)
     }
 }
 
 /// The entries that a member serves to peers with damaged logs.
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub(crate) struct OfferedEntries {
     /// The nonce of their cluster.
     pub(crate) nonce: String,

@@ -205,7 +205,7 @@ impl internal::Output {
             Self::Publish(view) => Output::Publish(view),
             Self::Route(routes) => Output::Route(routes),
             Self::Note(note) => Output::Note(note),
-            Self::Notice(notice) => Output::Note(notice.into()),
+            Self::Notice(notice) => return out.extend(notice.into_note().map(Output::Note)),
             // A released driver gets the notes that describe the decision.
             Self::Decision(_) => return,
             Self::Restart(_) => Output::Note(RESTART_NOTE),
@@ -215,33 +215,33 @@ impl internal::Output {
     }
 }
 
-impl From<Notice> for Note {
-    fn from(notice: Notice) -> Self {
-        match notice {
-            Notice::FoundersMissing { missing, .. } | Notice::FormingBlocked { missing } => Self::WaitingToForm { missing },
-            Notice::NewestLogWins { warning } => Self::PeerRefused { peer: None, cause: warning },
-            Notice::ForceDeclined { data_dir, .. } => {
-                Self::FlagIgnored { flag: "force-new-cluster", data_dir }
-            }
-            Notice::FoundersAbsent { founders, members } => {
-                Self::ListDiffers { listed: founders, known: members, quorum: false }
-            }
-            Notice::BootstrapResumed { .. } => {
-                let cause = "it resumes with the bootstrap flags of an earlier start";
-                Self::WaitingToForm { missing: [("this member".into(), cause.into())].into() }
-            }
-            Notice::AuthLeftOff => {
-                Self::RootUnchanged { cause: "root exists, and auth is disabled".into() }
-            }
-            Notice::MemoryFull { bytes, limit } => Self::StoreFull { bytes, limit },
-            Notice::MemoryFilling { bytes, limit, largest } => {
-                Self::StoreFilling { bytes, limit, largest }
-            }
-        }
-    }
-}
-
 impl Notice {
+    /// The released note that comes closest, if there is one.
+    pub fn into_note(self) -> Option<Note> {
+        Some(match self {
+            Self::ReplayingLog { .. } => return None,
+            Self::FoundersMissing { missing, .. } | Self::FormingBlocked { missing } => Note::WaitingToForm { missing },
+            Self::NewestLogWins { warning } => Note::PeerRefused { peer: None, cause: warning },
+            Self::ForceDeclined { data_dir, .. } => {
+                Note::FlagIgnored { flag: "force-new-cluster", data_dir }
+            }
+            Self::FoundersAbsent { founders, members } => {
+                Note::ListDiffers { listed: founders, known: members, quorum: false }
+            }
+            Self::BootstrapResumed { .. } => {
+                let cause = "it resumes with the bootstrap flags of an earlier start";
+                Note::WaitingToForm { missing: [("this member".into(), cause.into())].into() }
+            }
+            Self::AuthLeftOff => {
+                Note::RootUnchanged { cause: "root exists, and auth is disabled".into() }
+            }
+            Self::MemoryFull { bytes, limit } => Note::StoreFull { bytes, limit },
+            Self::MemoryFilling { bytes, limit, largest } => {
+                Note::StoreFilling { bytes, limit, largest }
+            }
+        })
+    }
+
     /// The notice that a released note stands for, if its words show that.
     pub fn in_released_note(note: &Note) -> Option<Self> {
         let Note::WaitingToForm { missing } = note else { return None };

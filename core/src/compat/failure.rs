@@ -125,7 +125,10 @@ impl RecoveredWal {
     /// # Errors
     /// Entries are missing between the snapshot and the log, or their terms conflict.
     pub fn log_after(&mut self, snapshot: LogId) -> Result<Vec<Entry>, Refusal> {
-        self.try_log_after(snapshot).map_err(Failure::into_refusal)
+        self.check_continues(snapshot).map_err(Failure::into_refusal)?;
+        let mut entries = core::mem::take(&mut self.entries);
+        entries.retain(|entry| entry.index > snapshot.index);
+        Ok(entries)
     }
 }
 

@@ -4,6 +4,12 @@ use super::Config;
 use super::corruption::CorruptionChecks;
 use super::resources::store_memory_limit;
 
+/// A repair runs without a leader, so it takes the share of the memory that clients have otherwise.
+const REPAIR_DIVISOR: u64 = 4;
+
+const HISTORY_DIVISOR: u64 = 16;
+const MIN_HISTORY_BYTES: u64 = 4 << 20;
+
 /// The settings of a running member that are not fields of its [`Config`].
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) struct RuntimeFlags {
@@ -50,6 +56,16 @@ impl RuntimeFlags {
             extended_quota: machine.extended_quota(config.storage.quota),
             has_default_quota: parsed.has_default_quota,
         }
+    }
+
+    /// The bytes that a repair may take for one kind of copies: segments, or entries for peers.
+    pub(crate) fn repair_bytes(&self) -> u64 {
+        self.memory.map_or(u64::MAX, |memory| memory / REPAIR_DIVISOR)
+    }
+
+    /// The bytes of past events that this member can afford to keep for v2 watches.
+    pub(crate) fn v2_history_bytes(&self) -> u64 {
+        self.memory.map_or(u64::MAX, |memory| (memory / HISTORY_DIVISOR).max(MIN_HISTORY_BYTES))
     }
 
     /// The bytes that the store may take on the heap, if the memory is known.

@@ -45,6 +45,15 @@ pub enum Notice {
         /// The name and the value of each of those flags. They contain no password.
         flags: Vec<(String, String)>,
     },
+    /// A start has verified the log. It now loads its newest snapshot, and the entries after that.
+    ReplayingLog {
+        /// The last entry of that snapshot, or 0 if there is none.
+        snapshot_index: u64,
+        /// The number of entries after it.
+        entries: u64,
+        /// About the bytes of their data.
+        bytes: u64,
+    },
     /// `-root-password-file` has no effect, because root is set up already and auth is disabled.
     AuthLeftOff,
     /// The store has reached the memory limit, so writes that would grow it are refused.
@@ -77,6 +86,7 @@ impl Notice {
             | Self::ForceDeclined { .. }
             | Self::FoundersAbsent { .. }
             | Self::BootstrapResumed { .. }
+            | Self::ReplayingLog { .. }
             | Self::AuthLeftOff
             | Self::MemoryFull { .. }
             | Self::MemoryFilling { .. } => None,

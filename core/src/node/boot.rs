@@ -63,7 +63,7 @@ use crate::storage::checkpoint::StoredFile;
 use crate::storage::origin::{self, ClusterOrigin, MemberFlags};
 use decision::outcome::WaitCause;
 use directory::earlier_start::FlagRecord;
-pub(crate) use outcome::{BootOutcome, BootRepairs, BootResult, RestoredSnapshot};
+pub(crate) use outcome::{BootOutcome, BootRepairs, BootResult, RestoredSnapshot, RestoredState};
 use sources::srv::SrvRefresh;
 use stage::BootStage;
 pub(crate) use survey::BootWait;

@@ -60,7 +60,7 @@ use crate::config::{Config, RuntimeFlags};
 use crate::interface::View;
 use crate::interface::progress::Progress;
 use crate::internal::{Effects, Exit, Output, Timer};
-use crate::node::boot::{BootOutcome, RestoredSnapshot};
+use crate::node::boot::{BootOutcome, RestoredState};
 use crate::peer::headers::LocalMember;
 use crate::raft::{Body, InitialState, Message, Raft, RaftSettings};
 use crate::state::cluster::boots::AckPosition;
@@ -148,25 +148,20 @@ impl Replica {
             heartbeat_interval: config.heartbeat_interval,
             election_timeout: config.election_timeout,
         };
-        let last = snapshot.as_ref().map(|restored| restored.last).unwrap_or_default();
-        let conf = snapshot.as_ref().map(|restored| (&restored.conf).into()).unwrap_or_default();
+        let RestoredState { state, conf, dropped, replayed_bytes, has_migrated } = booted.restored;
+        let applied = log.base().index;
+        let saved = snapshot.as_ref().map_or(0, |snapshot| snapshot.last.index);
         let mut snapshots =
-            Snapshots::new(booted.snap_dir, booted.segments, last.index, config.snapshot_count);
-        let (snapshot, clock_updates) = match snapshot {
-            Some(RestoredSnapshot { last, conf, content, clock }) => {
-                (snapshots.set_base(last, conf, content), clock)
-            }
-            None => (StateSnapshot::default(), Vec::new()),
-        };
+            Snapshots::new(booted.snap_dir, booted.segments, saved, config.snapshot_count);
+        snapshots.resume(snapshot, dropped, applied, replayed_bytes);
         let start = if fresh { Start::First } else { Start::Restart };
         let ack_baseline = AckPosition::from_log(hard.term, log.last());
         let wait_until = now.mono + config.election_timeout;
         let mut lifecycle =
-            Lifecycle::new(&config, now.mono, start, &log, hard.commit.max(last.index));
-        let initial = InitialState { hard, log, conf, applied: last.index };
+            Lifecycle::new(&config, now.mono, start, &log, hard.commit.max(applied));
+        let initial = InitialState { hard, log, conf, applied };
         let mut raft = Raft::new(settings, initial, Rng::new(seed, RngStream::Election), now.mono);
         raft.set_limits(config.bounds.raft);
-        let state = snapshot.into_state(last.term);
         let join_members = booted.join_members.into_iter().collect();
         let mut cx =
             Context::new(config, owner, now, raft, state, join_members, booted.join_version);
@@ -213,15 +208,18 @@ impl Replica {
             cx,
         };
         plant!(ReadTooEarly, replica.cx.ready = true);
-        replica.repair.entry_offer.loaded = booted.repairs.entries;
+        replica.repair.entry_offer.files = booted.repairs.entries;
         replica.repair.entry_offer.roster_nonce = booted.repairs.roster_nonce;
         if let Some(roster) = &booted.repairs.unsaved_roster {
             replica.repair.roster.write(roster, fx.ops);
         }
         if booted.repairs.is_adopted {
-            replica.corruption.origin.record_snapshot(last.index, fx.ops);
+            replica.corruption.origin.record_snapshot(saved, fx.ops);
         }
-        replica.replay_log(clock_updates, now, fx);
+        if has_migrated {
+            replica.data_loss.mark_migrating();
+        }
+        replica.replay_log(now, fx);
         let cx = &mut replica.cx;
         replica.origin.load(cx, booted.origin, start);
         refuse_swapped_directory(cx);

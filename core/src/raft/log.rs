@@ -34,6 +34,9 @@ pub struct Log {
 /// For how many terms a log knows where they begin.
 const MAX_TERMS: usize = 32;
 
+/// A queue for this many entries is too small to be worth shrinking.
+const MIN_CAPACITY: usize = 4096;
+
 /// The outcome of [`Log::offer`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum AppendResult {
@@ -267,6 +270,10 @@ impl Log {
                 }
             }
             self.base = LogId { term, index };
+            // One lagging follower must not leave a large queue behind for the life of the process.
+            if self.entries.capacity() / 4 > self.entries.len().max(MIN_CAPACITY) {
+                self.entries.shrink_to(self.entries.len().max(MIN_CAPACITY) * 2);
+            }
         }
     }
 

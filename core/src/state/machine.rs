@@ -150,6 +150,12 @@ impl State {
         self.mode().is_migrating()
     }
 
+    /// About the size of the state that each snapshot file repeats: all but the v3 records, in bytes.
+    pub(crate) fn file_bytes(&self) -> u64 {
+        let store = self.store.as_image();
+        store.bytes() + store.history().bytes() + self.keys.as_image().lease_bytes()
+    }
+
     /// Applies the next committed entry.
     ///
     /// `wants_response` decides, by request ID, whether the response to a v3 write is built. It has

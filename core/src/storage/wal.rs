@@ -17,6 +17,7 @@ mod batch;
 pub(crate) mod cursor;
 pub(crate) mod end_marker;
 mod header;
+mod index;
 pub mod location;
 mod log_state;
 pub(crate) mod name;
@@ -43,7 +44,8 @@ pub(crate) use crate::raft::HardState;
 
 pub use crate::compat::storage::wal::*;
 pub use batch::ENTRY_OVERHEAD;
-pub(crate) use header::{has_later_format, segment_owner};
+pub(crate) use header::{MAGIC, has_later_format, segment_owner};
+pub(crate) use index::{LogExtent, LogIndex};
 pub use recovered::{RecoveredWal, TornTail};
 pub use replay::WalReader;
 pub(crate) use segment::is_intact;
@@ -69,6 +71,11 @@ pub const MAX_MARKS: usize = 3;
 pub fn salt(entropy: &[u8; 32]) -> u64 {
     let (_, last) = entropy.split_at(24);
     last.iter().fold(0, |number, byte| number << 8 | u64::from(*byte))
+}
+
+/// About the bytes that an entry takes, both in a file and in memory.
+pub(crate) const fn weight_of(entry: &Entry) -> u64 {
+    entry.data.len() as u64 + ENTRY_OVERHEAD
 }
 
 /// A log record that a snapshot file is durable. The snapshot takes effect with it.

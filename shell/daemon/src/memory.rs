@@ -6,6 +6,8 @@ use std::path::{Path, PathBuf};
 
 use procfs::process::{LimitValue, Process};
 use procfs::{Current as _, Meminfo};
+use quorate_core::base::units::format_bytes;
+use tracing::info;
 
 const CGROUP_MOUNT: &str = "/sys/fs/cgroup";
 
@@ -26,6 +28,19 @@ pub(crate) fn limit() -> Option<u64> {
         LimitValue::Unlimited => None,
     });
     machine.into_iter().chain(groups).chain(rlimits).min()
+}
+
+/// Logs the limit. The kernel kills a process that exceeds it, and the log then shows no other hint.
+pub(crate) fn log_limit() {
+    match limit() {
+        Some(bytes) => info!(
+            event = "memory_limit",
+            bytes,
+            "this process may use {} of memory",
+            format_bytes(bytes)
+        ),
+        None => info!(event = "memory_limit", "the system reports no memory limit"),
+    }
 }
 
 /// An rlimit counts mapped memory, used or not. The budgets of a member add up to three quarters of

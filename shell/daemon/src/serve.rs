@@ -23,7 +23,7 @@ use crate::logging::AuditWriter;
 use crate::notify::ServiceManager;
 use crate::platform::{EndpointTls, TokioPlatform, resolve_wal_dir};
 use crate::recording::{RecordedNode, RecordingToggle};
-use crate::{console, fd_limit, mmap, panics, repair, signals, start_log, threads};
+use crate::{console, fd_limit, memory, mmap, panics, repair, signals, start_log, threads};
 
 /// How many tasks run on the loop's thread before it polls the sockets again.
 const LOOP_EVENT_INTERVAL: u32 = 8;
@@ -51,6 +51,7 @@ pub(crate) fn run(mut cli: CommandLine) -> Result<ExitCode, Refusal> {
         env!("CARGO_PKG_VERSION"),
         config.data_dir
     );
+    memory::log_limit();
     let command_line = flags::command_line(&cli.settings);
     let recording = cli.settings.recording();
     let mut member = MemberRunner::new(&runtime, &config, command_line, &recording, None)?;

@@ -6,6 +6,7 @@ pub(crate) mod lost_files;
 pub(super) mod lost_identity;
 pub(super) mod probe;
 pub(super) mod recovery;
+mod replay;
 pub(super) mod restore;
 pub(super) mod stored_member;
 pub(super) mod takeover;

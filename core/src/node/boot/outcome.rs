@@ -5,16 +5,18 @@ use alloc::vec::Vec;
 
 use crate::base::id::{LogId, LogOwner};
 use crate::base::member::Member;
-use crate::raft::{ConfState, Entry, HardState, Log};
+use crate::raft::{Conf, ConfState, HardState, Log};
 use crate::state::cluster::identity::{Identity, Nonce};
 use crate::state::cluster::list::InitialCluster;
 use crate::state::cluster::version::Version;
-use crate::state::entry::command::ClockUpdate;
-use crate::storage::checkpoint::{self, SegmentFiles};
+use crate::state::machine::State;
+use crate::state::v3::keyspace::DroppedRecord;
+use crate::storage::checkpoint::{self, Catalog, SegmentFiles};
+use crate::storage::dump::StateSnapshot;
 use crate::storage::origin::ClusterOrigin;
 use crate::storage::roster::Roster;
 use crate::storage::snap::SnapshotDir;
-use crate::storage::wal::Wal;
+use crate::storage::wal::{LogIndex, Wal};
 
 /// The state with which a member starts running.
 #[derive(Debug)]
@@ -31,8 +33,10 @@ pub(crate) struct BootOutcome {
     pub(crate) snap_dir: SnapshotDir,
     pub(crate) segments: SegmentFiles,
     pub(crate) hard: HardState,
-    pub(crate) log: Log,
     pub(crate) snapshot: Option<RestoredSnapshot>,
+    /// The state at the base of the `log`, which may be after the snapshot.
+    pub(crate) restored: RestoredState,
+    pub(crate) log: Log,
     /// Whether this member campaigns at once: it has the lowest ID in a new cluster, or is the only
     /// member after `-force-new-cluster`.
     pub(crate) campaign: bool,
@@ -59,21 +63,49 @@ pub(crate) struct BootRepairs {
     pub(crate) roster_index: u64,
     /// A roster that says so, if the file does not yet.
     pub(crate) unsaved_roster: Option<Roster>,
-    /// All entries in the log files, for the repairs of peers.
-    pub(crate) entries: Vec<Entry>,
+    /// Locates the entries in the log files, for the repairs of peers.
+    pub(crate) entries: LogIndex,
     /// The cluster to which these entries belong, according to the roster.
     pub(crate) roster_nonce: Option<Nonce>,
 }
 
-/// A snapshot that was read from disk.
+/// A snapshot that was read from disk, without its state.
 #[derive(Debug)]
 pub(crate) struct RestoredSnapshot {
     pub(crate) last: LogId,
     pub(crate) conf: ConfState,
-    pub(crate) content: checkpoint::LoadedSnapshot,
-    /// The last update of each kind to the leader's clock, from the log up to `last`. Needed only
-    /// for snapshots of the first release, which lack the leader's clock.
-    pub(crate) clock: Vec<ClockUpdate>,
+    /// `None` if the file itself contains the v3 records.
+    pub(crate) catalog: Option<Catalog>,
+    /// The size of the file's data in bytes, without the segments.
+    pub(crate) len: u64,
+    /// The [`State::file_bytes`] of its state.
+    pub(crate) state_bytes: u64,
+}
+
+/// The state of a snapshot, after the entries that the start has applied to it.
+#[derive(Debug)]
+pub(crate) struct RestoredState {
+    pub(crate) state: State,
+    pub(crate) conf: Conf,
+    /// The compacted records that were freed. The snapshot does not list them as dropped yet.
+    pub(crate) dropped: Vec<DroppedRecord>,
+    /// The weight of those entries.
+    pub(crate) replayed_bytes: u64,
+    /// Whether the cluster was migrating from etcd after any of them.
+    pub(crate) has_migrated: bool,
+}
+
+impl RestoredState {
+    pub(crate) const fn new(state: State, conf: Conf, dropped: Vec<DroppedRecord>) -> Self {
+        Self { state, conf, dropped, replayed_bytes: 0, has_migrated: false }
+    }
+}
+
+impl Default for RestoredState {
+    /// The state before the first entry.
+    fn default() -> Self {
+        Self::new(StateSnapshot::default().into_state(0), Conf::default(), Vec::new())
+    }
 }
 
 /// The role in which the node continues after it has booted.

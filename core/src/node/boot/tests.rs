@@ -241,10 +241,10 @@ fn wait_to_form_is_blocked_only_after_a_contact_from_an_unlisted_member() {
         let wait = notes.iter().find(|note| matches!(note, Note::WaitingToForm { .. }));
         match (contact, wait, &notices[..]) {
             (None, None, [notice @ Notice::FoundersMissing { .. }]) => {
-                assert_eq!(Notice::in_released_note(&notice.clone().into()), None);
+                assert_eq!(Notice::in_released_note(&notice.clone().into_note().unwrap()), None);
             }
             (Some(_), None, [notice @ Notice::FormingBlocked { .. }]) => {
-                let released = Note::from(notice.clone());
+                let released = notice.clone().into_note().unwrap();
                 assert_eq!(Notice::in_released_note(&released).as_ref(), Some(notice));
             }
             other => panic!("{other:?}"),

@@ -24,7 +24,6 @@ use crate::interface::{RequestFailure, Response};
 use crate::internal::{Effects, Exit, NodeTask};
 use crate::proto::log::Proposal;
 use crate::raft::Entry;
-use crate::state::entry::command::ClockUpdate;
 use crate::state::entry::request::EntryRequest;
 use crate::state::machine::{
     Applied, ClusterRecord, KeyWrites, MalformedEntry, Rejection, State, V3Change,
@@ -39,13 +38,12 @@ const BYTES_PER_KEY: usize = 32;
 #[deny(clippy::wildcard_enum_match_arm)]
 impl Replica {
     /// Applies the committed log at startup. The first campaign needs the membership in it.
-    pub(super) fn replay_log(&mut self, clock: Vec<ClockUpdate>, now: Now, fx: &mut Effects<'_>) {
-        for update in clock {
-            self.cx.state.update_leader_clock(update);
-            self.expiry.handle_clock_update(&self.cx, update);
-        }
+    pub(super) fn replay_log(&mut self, now: Now, fx: &mut Effects<'_>) {
         self.expiry.restore_clock(&self.cx);
-        while self.cx.exit.is_none() && self.apply_batch(None, fx) {}
+        while self.cx.exit.is_none() && self.apply_batch(None, fx) {
+            let Self { cx, clients, space, snapshots, .. } = self;
+            space.sweep(cx, clients.counters.puts, |record| snapshots.record_dropped(record));
+        }
         self.expiry.init_clock(&self.cx, &self.peers, now);
     }
 
@@ -221,7 +219,7 @@ impl Replica {
                 WriteOutcome::Txn(txn.response)
             }
             V3Change::Compaction { revision } => {
-                self.space.schedule_sweep(self.cx.now, revision);
+                self.space.schedule_sweep(&self.cx, revision);
                 self.corruption.schedule.record_compaction();
                 WriteOutcome::Done
             }

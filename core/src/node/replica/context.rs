@@ -146,10 +146,12 @@ impl Context {
     ) -> Self {
         let start_millis = now.wall.unix_nanos().unsigned_abs() / 1_000_000;
         plant!(ReuseRequestIds, let start_millis = 0);
+        let flags = RuntimeFlags::of(&config);
         state.keys.set_thresholds(Thresholds::of(&config));
+        state.store.limit_history(flags.v2_history_bytes());
         Self {
             migration: MigrationContext::new(join_version, config.exposure().v2_keys),
-            flags: RuntimeFlags::of(&config),
+            flags,
             config,
             owner,
             origin: ClusterOrigin::default(),
@@ -220,6 +222,7 @@ impl Context {
     pub(super) fn load_state(&mut self, snapshot: StateSnapshot, term: u64) {
         self.state = snapshot.into_state(term);
         self.state.keys.set_thresholds(Thresholds::of(&self.config));
+        self.state.store.limit_history(self.flags.v2_history_bytes());
     }
 
     pub(super) fn request_timeout(&self) -> Duration {

@@ -282,6 +282,7 @@ impl Replica {
             Some(Owner::DirectoryCheck) => return self.handle_listing(done, fx),
             Some(Owner::Scrubber) => return self.repair.scrubber.handle_listing(cx, done),
             Some(Owner::RestartCheck) => return self.repair.restart.handle_listing(cx, done),
+            Some(Owner::EntryOffer) => return self.repair.entry_offer.handle_read(cx, done),
             Some(Owner::Roster) => self.repair.roster.handle_disk(cx, done, fx.ops),
             Some(Owner::Peers) => {
                 for (message, intro) in self.peers.handle_disk(cx, done, fx.ops) {

@@ -6,11 +6,13 @@
 use alloc::sync::Arc;
 
 use super::{Applied, State};
+use crate::base::time::Duration;
 use crate::proto::log::Proposal;
 use crate::proto::maintenance::AlarmAction;
 use crate::state::cluster::entry::ClusterEntry;
 use crate::state::cluster::mode::ClusterMode;
 use crate::state::cluster::version::Version;
+use crate::state::v3::keyspace::lease::min_ttl;
 
 /// The lowest cluster version that begins a migration.
 const FIRST_MIGRATING_VERSION: Version = Version::new(3, 5, 0);
@@ -39,6 +41,15 @@ impl State {
         if self.mode() == ClusterMode::Mixed {
             self.store.begin_migration();
             self.has_v3_state = true;
+        }
+    }
+
+    /// Gives a lease that was just granted this member's minimum TTL, if the cluster is migrating. An
+    /// etcd member proposes the TTL as its client has sent it.
+    pub(crate) fn raise_short_ttl(&mut self, lease: i64, election_timeout: Duration) {
+        plant!(KeepShortTtl, return);
+        if self.is_migrating() {
+            self.keys.raise_ttl(lease, min_ttl(election_timeout));
         }
     }
 

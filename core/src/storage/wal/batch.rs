@@ -43,11 +43,30 @@ const HARD_STATE_KIND: u8 = 2;
 const SAVED_KIND: u8 = 3;
 const INSTALLED_KIND: u8 = 4;
 
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) enum WalRecord {
-    Entry(Entry),
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum WalRecord<'a> {
+    Entry(StoredEntry<'a>),
     HardState(HardState),
     Mark(SnapshotMark),
+}
+
+/// An entry in the content of a file.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) struct StoredEntry<'a> {
+    pub(crate) id: LogId,
+    pub(super) kind: EntryKind,
+    pub(super) data: &'a [u8],
+}
+
+impl StoredEntry<'_> {
+    /// Copies the entry, so that it does not keep the whole file in memory.
+    pub(crate) fn to_entry(self) -> Entry {
+        self.with_data(Bytes::copy_from_slice(self.data))
+    }
+
+    pub(super) const fn with_data(self, data: Bytes) -> Entry {
+        Entry { term: self.id.term, index: self.id.index, kind: self.kind, data }
+    }
 }
 
 /// A batch whose offset is not known yet.
@@ -274,7 +293,7 @@ impl<'a> VerifiedBatch<'a> {
     }
 
     /// Decodes the records. Yields `None` for a record that this release cannot read.
-    pub(super) fn records(&self) -> impl Iterator<Item = Option<WalRecord>> + use<'a> {
+    pub(super) fn records(&self) -> impl Iterator<Item = Option<WalRecord<'a>>> + use<'a> {
         split_records(self.body).map(|(header, content)| decode(header[8], Cursor::new(content)))
     }
 }
@@ -348,16 +367,15 @@ fn first_bad_record(batch: &[u8], salt: u64) -> Option<Range<usize>> {
         .then_some(at..if content + len <= end { content + len } else { content })
 }
 
-fn decode(kind: u8, mut cursor: Cursor<'_>) -> Option<WalRecord> {
+fn decode(kind: u8, mut cursor: Cursor<'_>) -> Option<WalRecord<'_>> {
     if kind == ENTRY_KIND {
-        let LogId { term, index } = cursor.log_id()?;
+        let id = cursor.log_id()?;
         let kind = match cursor.array()? {
             [0] => EntryKind::Normal,
             [1] => EntryKind::ConfChange,
             _ => return None,
         };
-        let data = Bytes::copy_from_slice(cursor.rest());
-        return Some(WalRecord::Entry(Entry { term, index, kind, data }));
+        return Some(WalRecord::Entry(StoredEntry { id, kind, data: cursor.rest() }));
     }
     let record = match kind {
         HARD_STATE_KIND => WalRecord::HardState(cursor.hard_state()?),

@@ -21,7 +21,7 @@ use crate::base::id::LogOwner;
 /// The length of a header, and so the offset of the first batch.
 pub(super) const LEN: u64 = 256;
 const LEN_USIZE: usize = 256;
-const MAGIC: [u8; 8] = *b"QUORWAL\n";
+pub(crate) const MAGIC: [u8; 8] = *b"QUORWAL\n";
 const VERSION: u32 = 1;
 pub(super) const SALT_OFFSET: u64 = 40;
 

@@ -43,9 +43,10 @@ pub(crate) struct LogRebuilder {
 
 impl LogRebuilder {
     /// Begins with the log of `owner`, whose last file has the number `sequence`. Returns `None` if
-    /// files were taken away or exchanged, because the operator may still have the right ones.
+    /// files were taken away or exchanged, because the operator may still have the right ones. It does so
+    /// too if the memory cannot hold the entries.
     pub(crate) fn new(log: SalvagedLog, owner: LogOwner, sequence: u64) -> Option<Self> {
-        if log.has_wrong_files {
+        if log.has_wrong_files || log.lacks_memory {
             return None;
         }
         let mut this = Self {

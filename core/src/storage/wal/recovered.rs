@@ -10,7 +10,7 @@ use bytes::Bytes;
 use super::end_marker::{EndMarker, move_marker};
 use super::tail_marker::TailMarker;
 use super::writer::AppendPosition;
-use super::{DIR, Wal};
+use super::{DIR, LogIndex, Wal};
 use crate::base::disk::{DiskOps, Op};
 use crate::base::failure::{Failure, FailureKind, Text};
 use crate::base::id::{LogId, LogOwner};
@@ -45,6 +45,7 @@ pub struct RecoveredWal {
     pub entries: Vec<Entry>,
     /// The incomplete end that [`into_wal`](Self::into_wal) will truncate.
     pub tail: Option<TornTail>,
+    pub(super) index: LogIndex,
     pub(super) position: AppendPosition,
 }
 
@@ -64,33 +65,33 @@ impl RecoveredWal {
         &self.position.damage
     }
 
-    /// Takes the entries that follow `snapshot`. `LogId::default()` takes the whole log.
+    /// Returns the positions of the entries in the files.
+    pub(crate) const fn index(&self) -> &LogIndex {
+        &self.index
+    }
+
+    /// Checks that the log continues `snapshot`. `LogId::default()` stands for the empty state.
     ///
     /// # Errors
     /// Entries are missing between the snapshot and the log, or their terms conflict.
-    pub(crate) fn try_log_after(&mut self, snapshot: LogId) -> Result<Vec<Entry>, Failure> {
+    pub(crate) fn check_continues(&self, snapshot: LogId) -> Result<(), Failure> {
         let LogId { term, index } = snapshot;
-        let Some(skip) = index.checked_sub(self.base.index) else {
+        if index < self.base.index {
             let base = self.base.index;
             return Err(Failure::damaged(Text::file(DIR).then(format!(
                 ": the log begins after entry {base}, but the snapshot ends at entry {index}"
             )))
             .with_kind(FailureKind::InconsistentLog));
-        };
-        let skip = usize::try_from(skip).unwrap_or(usize::MAX);
-        let log_term = match skip.checked_sub(1) {
-            None => Some(self.base.term).filter(|term| *term > 0 || index == 0),
-            Some(at) => self.entries.get(at).map(|entry| entry.term),
-        };
+        }
+        // Only the term of the base can be unknown.
+        let log_term = self.index.term_at(index).filter(|term| *term > 0 || index == 0);
         if let Some(log_term) = log_term.filter(|log_term| *log_term != term) {
             return Err(Failure::damaged(Text::file(DIR).then(format!(
                 ": entry {index} has term {log_term} in the log, but term {term} in the snapshot"
             )))
             .with_kind(FailureKind::InconsistentLog));
         }
-        let mut entries = core::mem::take(&mut self.entries);
-        entries.drain(..skip.min(entries.len()));
-        Ok(entries)
+        Ok(())
     }
 
     /// Makes the log writable: removes temporary files, clears the torn tail, and makes the

@@ -8,8 +8,9 @@ use alloc::vec::Vec;
 
 use bytes::Bytes;
 
-use super::batch::{self, VerifiedBatch, WalRecord};
+use super::batch::{self, StoredEntry, VerifiedBatch, WalRecord};
 use super::header::{HeaderError, PrevSegment, SegmentHeader, has_damaged_version};
+use super::index::{BatchPosition, LogIndex};
 use super::log_state::LogState;
 use super::segment::{self, SegmentScan};
 use super::tail_marker::TailMarker;
@@ -37,6 +38,7 @@ pub struct WalReader {
     log: Option<ReplayedLog>,
     /// Whether the log may begin after damage.
     skips_damage: bool,
+    keeps_entries: bool,
     damage: Vec<(Arc<str>, Failure)>,
 }
 
@@ -52,8 +54,9 @@ struct SegmentName {
 struct ReplayedLog {
     owner: LogOwner,
     state: LogState,
-    base: LogId,
-    entries: Vec<Entry>,
+    index: LogIndex,
+    /// `None` if they are read again through the index.
+    entries: Option<Vec<Entry>>,
     segments: VecDeque<WalSegment>,
     latest: LastSegment,
     gap: Option<SkippedDamage>,
@@ -127,8 +130,15 @@ impl WalReader {
             tail_markers: files().filter_map(|entry| TailMarker::parse(&entry.name)).collect(),
             log: None,
             skips_damage,
+            keeps_entries: true,
             damage,
         })
+    }
+
+    /// Leaves [`RecoveredWal::entries`] empty, so that the length of the log costs no memory.
+    #[must_use]
+    pub(crate) fn without_entries(self) -> Self {
+        Self { keeps_entries: false, ..self }
     }
 
     /// Skips the segments that hold nothing after the entry `index`.
@@ -180,15 +190,17 @@ impl WalReader {
         if let Some(log) = &self.log {
             log.check_continuity(path, &header)?;
         }
-        let mut log = self.log.take().unwrap_or_else(|| ReplayedLog::new(&header));
-        let mut scan = segment::read(bytes, salt, |at, batch| log.apply_batch(path, at, batch))?;
+        let mut log =
+            self.log.take().unwrap_or_else(|| ReplayedLog::new(&header, self.keeps_entries));
+        let mut scan = segment::read(bytes, salt, |at, it| log.apply_batch(path, salt, at, it))?;
         while self.skips_damage
             && scan.is_corrupt()
             && let Some(next) = segment::skip_damage(bytes, salt, scan)
         {
             self.damage.push((path.clone(), corrupt(path, scan.end, scan.durable)));
             log.gap = Some(SkippedDamage { lacks_position: true, lacks_hard_state: true });
-            scan = segment::resume(bytes, salt, next, |at, it| log.apply_batch(path, at, it))?;
+            scan =
+                segment::resume(bytes, salt, next, |at, it| log.apply_batch(path, salt, at, it))?;
         }
         log.segments.push_back(WalSegment {
             path: path.clone(),
@@ -269,12 +281,12 @@ impl WalReader {
 }
 
 impl ReplayedLog {
-    fn new(header: &SegmentHeader) -> Self {
+    fn new(header: &SegmentHeader, keeps_entries: bool) -> Self {
         Self {
             owner: header.owner,
             state: header.state.clone(),
-            base: header.state.last,
-            entries: Vec::new(),
+            index: LogIndex::new(header.state.last),
+            entries: keeps_entries.then(Vec::new),
             segments: VecDeque::new(),
             latest: LastSegment::default(),
             gap: None,
@@ -314,28 +326,34 @@ impl ReplayedLog {
 
     fn apply_batch(
         &mut self,
-        path: &str,
-        at: u64,
+        path: &Arc<str>,
+        salt: u64,
+        offset: u64,
         batch: &VerifiedBatch<'_>,
     ) -> Result<(), Failure> {
+        let position = BatchPosition { salt, offset, prev_crc: batch.prev_crc };
         for record in batch.records() {
-            self.apply_record(record).map_err(|cause| {
-                inconsistent(about(path, format!("the batch at offset {at} {cause}")))
+            self.apply_record(record, path, position).map_err(|cause| {
+                inconsistent(about(path, format!("the batch at offset {offset} {cause}")))
             })?;
         }
         Ok(())
     }
 
-    fn apply_record(&mut self, record: Option<WalRecord>) -> Result<(), &'static str> {
+    fn apply_record(
+        &mut self,
+        record: Option<WalRecord<'_>>,
+        path: &Arc<str>,
+        position: BatchPosition,
+    ) -> Result<(), &'static str> {
         let record = record.ok_or("holds a record that this release cannot read")?;
         match (&mut self.gap, &record) {
             (Some(gap), WalRecord::HardState(_)) => gap.lacks_hard_state = false,
             (Some(gap), WalRecord::Mark(SnapshotMark::Installed(_))) => gap.lacks_position = false,
             (Some(gap), WalRecord::Entry(entry)) if gap.lacks_position => {
                 gap.lacks_position = false;
-                self.entries.clear();
-                self.base = LogId { term: 0, index: entry.index.saturating_sub(1) };
-                self.state.last = self.base;
+                self.state.last = LogId { term: 0, index: entry.id.index.saturating_sub(1) };
+                self.restart_at(self.state.last);
             }
             _ => {}
         }
@@ -344,36 +362,45 @@ impl ReplayedLog {
             WalRecord::Mark(mark) => {
                 self.state.add_mark(mark);
                 if let SnapshotMark::Installed(id) = mark {
-                    self.base = id;
-                    self.entries.clear();
+                    self.restart_at(id);
                 }
             }
-            WalRecord::Entry(entry) => self.append_entry(entry)?,
+            WalRecord::Entry(entry) => self.append_entry(entry, path, position)?,
         }
         Ok(())
     }
 
-    fn append_entry(&mut self, entry: Entry) -> Result<(), &'static str> {
-        let before = entry.index.checked_sub(1).ok_or("holds an entry with index 0")?;
+    /// Forgets all entries. The next one follows `base`.
+    fn restart_at(&mut self, base: LogId) {
+        self.index = LogIndex::new(base);
+        self.entries.iter_mut().for_each(Vec::clear);
+    }
+
+    fn append_entry(
+        &mut self,
+        entry: StoredEntry<'_>,
+        path: &Arc<str>,
+        position: BatchPosition,
+    ) -> Result<(), &'static str> {
+        let before = entry.id.index.checked_sub(1).ok_or("holds an entry with index 0")?;
         if before > self.state.last.index {
             return Err("holds an entry that does not follow the one before");
         }
         plant!(KeepOverwritten if before < self.state.last.index, return Ok(()));
-        match before.checked_sub(self.base.index) {
-            Some(keep) => self.entries.truncate(usize::try_from(keep).unwrap_or(usize::MAX)),
-            None => {
-                // The overwritten entries were in a removed segment, so a snapshot covers all
-                // entries before this one.
-                self.entries.clear();
-                self.base = LogId { term: 0, index: before };
-            }
+        if before < self.index.base().index {
+            // The overwritten entries were in a removed segment, so a snapshot covers all
+            // entries before this one.
+            self.restart_at(LogId { term: 0, index: before });
         }
-        let term_before = self.entries.last().map_or(self.base.term, |last| last.term);
-        if entry.term < term_before {
+        if Some(entry.id.term) < self.index.term_at(before) {
             return Err("holds an entry with a lower term than the one before");
         }
-        self.state.last = entry.id();
-        self.entries.push(entry);
+        self.state.last = entry.id;
+        self.index.push(&entry, path, position);
+        if let Some(entries) = &mut self.entries {
+            while entries.pop_if(|overwritten| overwritten.index > before).is_some() {}
+            entries.push(entry.to_entry());
+        }
         Ok(())
     }
 
@@ -415,8 +442,9 @@ impl ReplayedLog {
             unsynced,
             damage,
         };
-        let Self { owner, state: LogState { hard_state, marks, .. }, base, entries, .. } = self;
-        Ok(RecoveredWal { owner, hard_state, marks, base, entries, tail, position })
+        let Self { owner, state: LogState { hard_state, marks, .. }, index, entries, .. } = self;
+        let (base, entries) = (index.base(), entries.unwrap_or_default());
+        Ok(RecoveredWal { owner, hard_state, marks, base, entries, tail, index, position })
     }
 }
 

@@ -1,12 +1,13 @@
 //! Reads the intact entries of a damaged log, also those after a *gap* of unreadable batches.
 
+use alloc::collections::VecDeque;
 use alloc::format;
 use alloc::string::String;
 use alloc::vec::Vec;
 
 use bytes::Bytes;
 
-use super::batch::{self, VerifiedBatch, WalRecord};
+use super::batch::{self, StoredEntry, VerifiedBatch, WalRecord};
 use super::cursor::Cursor;
 use super::end_marker::{DurableMarker, EndMarker};
 use super::header::{self, PrevSegment, SegmentHeader};
@@ -61,15 +62,39 @@ impl LogFile {
     }
 }
 
+/// What a [`SalvagedLog`] keeps of the intact entries.
+#[derive(Clone, Copy, Debug)]
+pub(crate) enum Retention {
+    /// The entries from this index on. They share the content of the files.
+    EntriesFrom(u64),
+    /// Copies for a repair, so that the files need not stay in memory.
+    Copies {
+        /// The first entry that this member needs. The earlier ones are for its peers.
+        needed_from: u64,
+        /// Above this size, the oldest of those earlier entries are dropped.
+        offered_bytes: u64,
+        /// Above this size, even needed entries are dropped.
+        max_bytes: u64,
+    },
+}
+
+impl Default for Retention {
+    fn default() -> Self {
+        Self::EntriesFrom(u64::MAX)
+    }
+}
+
 /// The intact part of a log.
-#[derive(Default)]
+#[derive(Debug, Default)]
 pub(crate) struct SalvagedLog {
     pub(crate) owner: Option<LogOwner>,
-    /// The entries from the index `from` on, in order. Some indexes may be missing.
-    pub(crate) entries: Vec<Entry>,
-    from: u64,
-    /// All intact entries from that index on, even if it is unknown whether the log still had them.
+    retention: Retention,
+    /// The retained entries, in order. Some indexes may be missing.
+    pub(crate) entries: VecDeque<Entry>,
+    /// The retained copies, even of entries of which it is unknown whether the log still had them.
     pub(crate) copies: EntryCopies,
+    /// Whether the copies that a repair needs did not fit into the memory.
+    pub(crate) lacks_memory: bool,
     /// The snapshot marks since the last gap, oldest first.
     pub(crate) marks: Vec<LogId>,
     /// The last intact hard state, and whether a gap follows it.
@@ -90,35 +115,48 @@ pub(crate) struct SalvagedLog {
 }
 
 impl SalvagedLog {
-    /// Reads the sorted `files`, and retains the entries from the index `from` on. The listing `root`
-    /// has the markers.
-    pub(crate) fn read(files: &[LogFile], root: &[DirEntry], from: u64) -> Self {
-        let header = |file: &LogFile| SegmentHeader::decode(&file.content).ok();
-        let owner = files.iter().find_map(header).map(|header| header.owner);
-        let mut log = Self { owner, from, ..Self::default() };
+    /// Reads the sorted `files`. The listing `root` has the markers.
+    pub(crate) fn read(files: &[LogFile], root: &[DirEntry], retention: Retention) -> Self {
+        let mut log = Self::new(retention);
         for (at, file) in files.iter().enumerate() {
-            let next = files.get(at + 1);
-            let successor = next.filter(|next| next.sequence - file.sequence == 1);
-            let link = successor.and_then(header).and_then(|header| header.previous);
-            let durable = DurableMarker::offset_of(file.sequence, root);
-            let is_linked = log.read_file(file, header(file).as_ref(), link, durable);
-            log.has_wrong_files |=
-                header(file).zip(link).is_some_and(|(own, link)| own.salt != link.salt);
-            log.has_wrong_files |= next.is_some_and(|next| next.sequence == file.sequence);
-            log.ends_in_gap |= !is_linked && (next.is_some() || file.has_read_errors);
-            if next.is_some_and(|next| next.sequence - file.sequence > 1) {
-                log.add_gap(DIR.into(), format!("{:016x}-*.wal is missing", file.sequence + 1));
-            }
+            log.add_file(file, files.get(at + 1), root);
         }
+        log.finish(files.last(), root);
+        log
+    }
+
+    /// Begins a log whose files are [added](Self::add_file) one by one.
+    pub(crate) fn new(retention: Retention) -> Self {
+        Self { retention, ..Self::default() }
+    }
+
+    /// Reads a file. The header of the `next` one says where it ends.
+    pub(crate) fn add_file(&mut self, file: &LogFile, next: Option<&LogFile>, root: &[DirEntry]) {
+        let header_of = |file: &LogFile| SegmentHeader::decode(&file.content).ok();
+        let header = header_of(file);
+        self.owner = self.owner.or_else(|| Some(header.as_ref()?.owner));
+        let successor = next.filter(|next| next.sequence - file.sequence == 1);
+        let link = successor.and_then(header_of).and_then(|header| header.previous);
+        let durable = DurableMarker::offset_of(file.sequence, root);
+        let is_linked = self.read_file(file, header.as_ref(), link, durable);
+        self.has_wrong_files |= header.zip(link).is_some_and(|(own, link)| own.salt != link.salt);
+        self.has_wrong_files |= next.is_some_and(|next| next.sequence == file.sequence);
+        self.ends_in_gap |= !is_linked && (next.is_some() || file.has_read_errors);
+        if next.is_some_and(|next| next.sequence - file.sequence > 1) {
+            self.add_gap(DIR.into(), format!("{:016x}-*.wal is missing", file.sequence + 1));
+        }
+    }
+
+    /// Checks that the `last` added file is the end of the log.
+    pub(crate) fn finish(&mut self, last: Option<&LogFile>, root: &[DirEntry]) {
         let end = |it: &LogFile| EndMarker { sequence: it.sequence, len: it.content.len() as u64 };
-        let (end, marker) = (files.last().map(end), EndMarker::find(root).max());
-        log.has_wrong_files |= end.is_none() || end < marker;
+        let (end, marker) = (last.map(end), EndMarker::find(root).max());
+        self.has_wrong_files |= end.is_none() || end < marker;
         match end {
-            None => log.add_gap(DIR.into(), "the log is missing".into()),
-            end if end < marker => log.add_gap(DIR.into(), "the end of the log is missing".into()),
+            None => self.add_gap(DIR.into(), "the log is missing".into()),
+            end if end < marker => self.add_gap(DIR.into(), "the end of the log is missing".into()),
             Some(_) => {}
         }
-        log
     }
 
     /// Reads one file. Returns whether it ends where `link`, from the next file's header, says.
@@ -175,7 +213,7 @@ impl SalvagedLog {
                 match record {
                     _ if !is_intact => self
                         .add_gap(file.path(), format!("offsets {at} to {} are damaged", batch.end)),
-                    Some(WalRecord::Entry(entry)) => self.add_entry(entry, step),
+                    Some(WalRecord::Entry(entry)) => self.add_entry(entry, step, &file.content),
                     Some(WalRecord::Mark(mark)) => self.add_mark(mark),
                     Some(WalRecord::HardState(state)) => self.add_hard_state(state),
                     None => {
@@ -219,21 +257,29 @@ impl SalvagedLog {
         }
     }
 
-    fn add_entry(&mut self, entry: Entry, term_step: u64) {
-        let before = entry.index.saturating_sub(1);
+    fn add_entry(&mut self, entry: StoredEntry<'_>, term_step: u64, file: &Bytes) {
+        let LogId { term, index } = entry.id;
+        let before = index.saturating_sub(1);
         if term_step > 0 {
-            self.move_to(
-                LogId { term: entry.term.saturating_sub(term_step), index: before },
-                before,
-            );
+            self.move_to(LogId { term: term.saturating_sub(term_step), index: before }, before);
         }
         let last = (!self.ends_in_gap).then_some(self.last);
-        self.move_to(entry.id(), before);
-        if entry.index >= self.from {
-            let mut known = last.into_iter().chain(self.entries.last().map(Entry::id));
-            let previous = known.find(|id| id.index == before);
-            self.copies.insert(copy_of(&entry, previous.map(|id| id.term)));
-            self.entries.push(entry);
+        self.move_to(entry.id, before);
+        match self.retention {
+            Retention::EntriesFrom(first) if index < first => {}
+            Retention::EntriesFrom(_) => {
+                self.entries.push_back(entry.with_data(file.slice_ref(entry.data)));
+            }
+            Retention::Copies { needed_from, offered_bytes, max_bytes } => {
+                let mut known = last.into_iter().chain(self.entries.back().map(Entry::id));
+                let previous = known.find(|id| id.index == before);
+                self.copies.insert(copy_of(&entry.to_entry(), previous.map(|id| id.term)));
+                self.copies.trim(offered_bytes, needed_from);
+                self.lacks_memory |= self.copies.trim(max_bytes, u64::MAX);
+                // The entries only supply that previous term, and committed ones are not overwritten.
+                while self.entries.pop_front_if(|it| it.index < self.commit).is_some() {}
+                self.entries.push_back(entry.with_data(Bytes::new()));
+            }
         }
     }
 
@@ -243,7 +289,7 @@ impl SalvagedLog {
         if core::mem::take(&mut self.ends_in_gap) && last.term != self.last.term {
             keep = keep.min(self.commit);
         }
-        while self.entries.pop_if(|entry| entry.index > keep).is_some() {}
+        while self.entries.pop_back_if(|entry| entry.index > keep).is_some() {}
         self.last = last;
     }
 }

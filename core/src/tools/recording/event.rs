@@ -22,7 +22,7 @@ use crate::state::entry::redactor::Redactor;
 use crate::state::v2::store::Watch;
 use crate::state::v3::keyspace::segment;
 use crate::storage::dump::{self, StateSnapshot};
-use crate::storage::snap;
+use crate::storage::{snap, wal};
 
 /// An event in a recording.
 #[derive(Clone, Debug, Deserialize)]
@@ -50,11 +50,12 @@ impl EventRef<'_> {
     }
 }
 
-/// Whether a file is a segment, a snapshot or etcd's database. Any large file counts, in case its
-/// magic is corrupt.
+/// Whether a file is a segment, a snapshot, a log file or etcd's database. Any large file counts, in
+/// case its magic is corrupt.
 pub(super) fn is_checkpoint(file: &[u8]) -> bool {
     file.starts_with(segment::MAGIC)
         || file.starts_with(&snap::MAGIC)
+        || file.starts_with(&wal::MAGIC)
         || declared_size(file).is_some()
         || file.len() > 1 << 16
 }

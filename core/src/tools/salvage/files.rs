@@ -22,7 +22,7 @@ use crate::storage::disk_state::{self, DiskState, IDENTITY, OUT_OF_SERVICE, PEER
 use crate::storage::origin::{self, ClusterOrigin};
 use crate::storage::snap::{self, SnapError};
 use crate::storage::wal::end_marker;
-use crate::storage::wal::salvage::{LogFile, SalvagedLog};
+use crate::storage::wal::salvage::{LogFile, Retention, SalvagedLog};
 use crate::storage::wal::{self, location, name};
 use crate::storage::{peers, roster};
 
@@ -196,7 +196,7 @@ impl MemberFiles {
     }
 
     pub(super) fn read_log(&self, from: u64) -> SalvagedLog {
-        SalvagedLog::read(&self.log, &self.image.list(ROOT), from)
+        SalvagedLog::read(&self.log, &self.image.list(ROOT), Retention::EntriesFrom(from))
     }
 
     /// Returns the member that the files belong to, if an intact file names it.

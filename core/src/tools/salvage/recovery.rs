@@ -105,7 +105,7 @@ impl MemberFiles {
     ) -> Result<Option<Salvage>, DecodeError> {
         let last = base.map(|(snapshot, _)| snapshot.last).unwrap_or_default();
         let mut log = self.read_log(last.index);
-        let mut entries = core::mem::take(&mut log.entries);
+        let mut entries = Vec::from(core::mem::take(&mut log.entries));
         // A leader's snapshot replaces a log that contradicts it.
         let contradicts =
             |it: &Entry| it.term < last.term || it.index == last.index && it.id() != last;

@@ -1,8 +1,8 @@
 //! Reads and writes files that have blocks which the disk cannot read. Those read as zeros, so the core
 //! finds a wrong checksum, and needs no second kind of damage.
 
-use std::fs::{self, File};
-use std::io;
+use std::fs::File;
+use std::io::{self, Read as _};
 use std::ops::Range;
 use std::os::unix::fs::FileExt as _;
 use std::path::Path;
@@ -15,6 +15,8 @@ use crate::mmap;
 /// The smallest unit in which reads fail.
 const PAGE_BYTES: usize = 4096;
 
+const CHUNK_BYTES: usize = 128 << 10;
+
 /// Whether the device, or a checksum of the file system, has failed.
 pub(crate) fn is_disk_fault(error: &io::Error) -> bool {
     matches!(error.raw_os_error(), Some(libc::EIO | libc::EBADMSG | libc::EUCLEAN))
@@ -22,7 +24,7 @@ pub(crate) fn is_disk_fault(error: &io::Error) -> bool {
 
 /// Reads a whole file.
 pub(super) fn read(path: &Path) -> io::Result<Bytes> {
-    match fs::read(path) {
+    match read_sparsely(path) {
         Err(error) if is_disk_fault(&error) => {
             let file = File::open(path)?;
             let len = file.metadata()?.len();
@@ -38,6 +40,25 @@ pub(super) fn read(path: &Path) -> io::Result<Bytes> {
         }
         result => result.map(Bytes::from),
     }
+}
+
+/// Reads a file into zeroed memory, and leaves the pages untouched that stay zero. Those take no
+/// memory, and most of the last log file is preallocated zeros.
+fn read_sparsely(path: &Path) -> io::Result<Vec<u8>> {
+    static ZEROS: [u8; CHUNK_BYTES] = [0; CHUNK_BYTES];
+    let mut file = File::open(path)?;
+    let mut content = vec![0; file.metadata()?.len() as usize];
+    let mut buffer = vec![0; CHUNK_BYTES.min(content.len())];
+    for chunk in content.chunks_mut(CHUNK_BYTES) {
+        let read = &mut buffer[..chunk.len()];
+        file.read_exact(read)?;
+        if *read != ZEROS[..read.len()] {
+            chunk.copy_from_slice(read);
+        }
+    }
+    // A directory, or a file that does not report its length.
+    file.read_to_end(&mut content)?;
+    Ok(content)
 }
 
 /// Copies a file of `len` bytes to the heap. Also returns how many of them the disk cannot read.

@@ -1,5 +1,6 @@
 //! The log lines of [notices](Notice).
 
+use quorate_core::base::units::format_bytes;
 use quorate_core::internal::Notice;
 use tracing::{error, info, warn};
 
@@ -38,6 +39,17 @@ pub(crate) fn log_notice(notice: &Notice) {
              replace those flags, pass the member list or the discovery flags. For a cluster of only \
              this member, empty the directory",
             Vec::from_iter(flags.iter().map(|(flag, value)| describe_flag(flag, value))).join(", ")
+        ),
+        Notice::ReplayingLog { snapshot_index, entries, bytes } => info!(
+            event = "log_replaying",
+            entries,
+            bytes,
+            "replaying {entries} log entries with about {} of data{}",
+            format_bytes(*bytes),
+            match snapshot_index {
+                0 => String::new(),
+                index => format!(", after the snapshot at entry {index}"),
+            }
         ),
         Notice::AuthLeftOff => warn!(
             event = "flag_ignored",

@@ -27,9 +27,9 @@ use super::stored_member::{StateDivergence, StoredMember};
 use crate::base::disk::{DiskErrorKind, OpResult};
 use crate::base::failure::{Failure, Text};
 use crate::base::http::CallResponse;
-use crate::base::id::{CallId, LogOwner};
+use crate::base::id::{CallId, LogId, LogOwner};
 use crate::base::member::Member;
-use crate::base::repair::{OfferedEntries, RepairEvent, StoredRecords};
+use crate::base::repair::{EntryCopies, OfferedEntries, RepairEvent, StoredRecords};
 use crate::base::time::Instant;
 use crate::config::{Config, RuntimeFlags};
 use crate::internal::Effects;
@@ -47,9 +47,6 @@ use inventory::Inventory;
 use peers::PeerRepair;
 use reset::LogReset;
 use rewrite::LogRewrite;
-
-/// Rebuilt segments may take the memory divided by this. Beyond that, a snapshot is the repair.
-const MEMORY_DIVISOR: u64 = 4;
 
 /// The first reset keeps the newest intact snapshot. The second keeps nothing.
 const MAX_RESETS: u64 = 2;
@@ -125,7 +122,7 @@ impl Recovery {
             records: None,
         });
         if recovery.has_diverged() {
-            recovery.step = RecoveryStep::TakingInventory(Inventory::begin(None, None, fx));
+            recovery.take_inventory(None, None, fx);
         } else {
             recovery.load(fx);
         }
@@ -183,6 +180,20 @@ impl Recovery {
             self.stored.divergence = StateDivergence::Lasting;
         }
         self.step = RecoveryStep::Loading(Box::new(loader));
+        // The state needs the memory of the copies. The peers still learn how far the log reaches.
+        if let Some(offer) = &mut self.entries {
+            Arc::make_mut(offer).copies = EntryCopies::default();
+        }
+    }
+
+    fn take_inventory(
+        &mut self,
+        snapshot: Option<LogId>,
+        owner: Option<LogOwner>,
+        fx: &mut Effects<'_>,
+    ) {
+        let has_peers = self.usable_roster().is_some();
+        self.step = RecoveryStep::TakingInventory(Inventory::begin(snapshot, owner, has_peers, fx));
     }
 
     /// Starts the repair over, with the segments that it has rebuilt for its own snapshot.
@@ -214,7 +225,7 @@ impl Recovery {
             self.cause = refusals::disk(&self.config.data_dir, error).into();
             self.rewrite = RewriteAttempt::LackedSpace;
             let owner = self.usable_roster().map(|roster| roster.owner);
-            self.step = RecoveryStep::TakingInventory(Inventory::begin(None, owner, fx));
+            self.take_inventory(None, owner, fx);
             return Ok(None);
         }
         match (&mut self.step, completion) {
@@ -230,8 +241,7 @@ impl Recovery {
                     self.may_adopt &= self.rebuilt.adopted.is_none();
                     let owner = self.usable_roster().map(|it| it.owner).or(self.stored.known_owner);
                     self.cause = cause;
-                    self.step =
-                        RecoveryStep::TakingInventory(Inventory::begin(incomplete, owner, fx));
+                    self.take_inventory(incomplete, owner, fx);
                 }
                 other => return other,
             },
@@ -286,11 +296,12 @@ impl Recovery {
             self.rebuilt = RebuiltSegments { snapshot: inventory.snapshot, ..Default::default() };
         }
         inventory.damaged.retain(|id| !self.rebuilt.segments.contains_key(id));
+        self.lacks_memory |= inventory.lacks_memory;
         let roster = self.usable_roster();
         let poll = roster.map(|it| QuorumPoll::new(it.owner, it.nonce, &it.members(), now));
         let may_serve = poll.is_some() && self.stored.divergence == StateDivergence::None;
         let copies = mem::take(&mut inventory.entries);
-        let last = inventory.log.as_ref().map(|log| log.last).unwrap_or_default();
+        let last = inventory.last;
         let offer =
             |it: &Roster| Arc::new(OfferedEntries { nonce: it.nonce.to_string(), last, copies });
         self.entries = if may_serve { roster.map(offer) } else { None };
@@ -488,8 +499,8 @@ impl Recovery {
                 "if it has had peers, start it without -force-new-cluster first, so that it repairs \
                  its log",
             ),
-            (DeadEnd::NoPeers, _) if keys.is_empty() => cause,
-            (DeadEnd::NoPeers, _) => cause.first_hint(format!("it has no peer to ask for the damaged value of {keys}")),
+            (DeadEnd::NoPeers, _) if keys.is_empty() && !self.lacks_memory => cause,
+            (DeadEnd::NoPeers, _) if !keys.is_empty() => cause.first_hint(format!("it has no peer to ask for the damaged value of {keys}")),
             _ if self.lacks_memory => cause.first_hint(
                 "a repair without a quorum would need more than a quarter of the memory: start this \
                  member once with more",
@@ -554,9 +565,9 @@ fn update_roster(roster: &mut Roster, members: &[Member], members_index: u64) ->
     !peer_urls(members, local).eq(peer_urls(&known, local))
 }
 
-/// Whether the memory can hold this many bytes of rebuilt segments.
+/// Whether the memory can hold this many bytes of rebuilt segments. If not, a snapshot is the repair.
 fn fits(config: &Config, bytes: u64) -> bool {
-    bytes <= RuntimeFlags::of(config).memory.unwrap_or(u64::MAX) / MEMORY_DIVISOR
+    bytes <= RuntimeFlags::of(config).repair_bytes()
 }
 
 /// The size of the segments that are rebuilt, and about that of those which are still damaged.

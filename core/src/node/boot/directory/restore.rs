@@ -1,4 +1,5 @@
-//! Loads a restarting member from disk: first the WAL, then the snapshot to start from.
+//! Loads a restarting member from disk: it verifies the WAL, chooses the snapshot to start from, and
+//! then [replays](super::replay) the entries after that snapshot.
 
 use alloc::boxed::Box;
 use alloc::collections::{BTreeMap, BTreeSet, VecDeque};
@@ -9,29 +10,30 @@ use alloc::vec::Vec;
 use bytes::Bytes;
 
 use super::lost_files;
+use super::replay::LogReplay;
 use crate::base::disk::{DirEntry, DiskError, DiskErrorKind, DiskOps, OpOutput, OpResult, Ticket};
 use crate::base::failure::{Defect, Failure, FailureKind, Text};
 use crate::base::id::{LogId, LogOwner};
 use crate::base::member::Member;
 use crate::base::note::Note;
 use crate::config::Config;
+use crate::internal::{Effects, Notice, Output};
 use crate::node::boot::{
-    BootOutcome, BootRepairs, Listing, RestoredSnapshot, list_dir, read_file, refusals,
+    BootOutcome, BootRepairs, Listing, RestoredSnapshot, RestoredState, list_dir, read_file,
+    refusals,
 };
-use crate::raft::{Entry, EntryKind, HardState, Log, Snapshot};
+use crate::raft::{HardState, Log, Snapshot};
 use crate::state::cluster::identity::Identity;
 use crate::state::cluster::version::Version;
-use crate::state::entry::command::ClockUpdate;
-use crate::state::v2::store::{Command, LeaderClock};
 use crate::state::v3::keyspace::segment::{EncodedSegment, SegmentId};
 use crate::storage::checkpoint::{
-    self, CheckpointIo, Completion, SegmentError, SegmentFiles, SegmentVerifier, StoredFile,
+    self, Completion, LoadedSnapshot, SegmentError, SegmentFiles, SegmentVerifier, StoredFile,
 };
 use crate::storage::disk_state::{JOIN_MEMBERS, ROOT};
 use crate::storage::join_members;
 use crate::storage::origin::ClusterOrigin;
 use crate::storage::snap::{self, SnapshotCandidate, SnapshotDir};
-use crate::storage::wal::{self, RecoveredWal, Wal, WalReader};
+use crate::storage::wal::{self, LogExtent, RecoveredWal, Wal, WalReader};
 
 /// Loads a member from disk, one file at a time.
 #[derive(Debug)]
@@ -42,6 +44,8 @@ pub(crate) struct MemberLoader {
     /// The member list that was saved when this member joined. Empty if there is no such file.
     join_file: (Ticket, Option<Bytes>),
     step: Option<LoadStep>,
+    /// The last file of the log, if the replay is likely to need no other.
+    last_file: Option<(Arc<str>, Bytes)>,
     pub(crate) rebuilt: RebuiltSegments,
     /// The newest intact snapshot file that lists a damaged segment.
     pub(crate) incomplete: Option<LogId>,
@@ -59,8 +63,7 @@ pub(crate) struct RebuiltSegments {
 impl RebuiltSegments {
     /// The state of a peer, if this log continues it.
     fn adopted_for(&self, log: &RecoveredWal) -> Option<&Snapshot> {
-        let mut ids = log.entries.iter().map(Entry::id).chain([log.base]);
-        self.adopted.as_ref().filter(|state| ids.any(|id| id == state.last))
+        self.adopted.as_ref().filter(|it| log.index().term_at(it.last.index) == Some(it.last.term))
     }
 
     fn get(&self, snapshot: LogId, id: SegmentId) -> Option<&EncodedSegment> {
@@ -84,6 +87,21 @@ enum LoadStep {
         snapshot: Snapshot,
         found: RecoveryState,
     },
+    /// Reads the entries after the chosen snapshot.
+    Entries(Ticket, Box<LogReplay>, Box<StartPlan>),
+}
+
+/// All that a start has found, except for the state and the entries. No file has changed yet.
+#[derive(Debug)]
+struct StartPlan {
+    recovered: RecoveredWal,
+    snapshot: Option<RestoredSnapshot>,
+    /// See [`RecoveryState::fallback`].
+    fallback: Option<Vec<SegmentId>>,
+    /// The damaged segments, if a newer snapshot may still need any of the others.
+    keeps_all_but: Option<BTreeSet<SegmentId>>,
+    notes: Vec<Note>,
+    repairs: BootRepairs,
 }
 
 /// The recovered WAL, and the snapshots that may match it.
@@ -118,8 +136,10 @@ pub(crate) struct LoadedMember {
     pub(crate) snap_dir: SnapshotDir,
     pub(crate) segments: SegmentFiles,
     pub(crate) hard: HardState,
-    pub(crate) log: Log,
     pub(crate) snapshot: Option<RestoredSnapshot>,
+    /// The state at the base of the `log`.
+    pub(crate) restored: RestoredState,
+    pub(crate) log: Log,
     /// The member list saved at the join, as long as the log is empty.
     pub(crate) join_members: Vec<Member>,
     join_version: Option<Version>,
@@ -141,6 +161,7 @@ impl LoadedMember {
             hard: self.hard,
             log: self.log,
             snapshot: self.snapshot,
+            restored: self.restored,
             campaign: false,
             join_members: self.join_members,
             join_version: self.join_version,
@@ -157,6 +178,7 @@ impl MemberLoader {
                 .map(|dir| list_dir(dir, ops)),
             join_file: (read_file(JOIN_MEMBERS.into(), ops), None),
             step: None,
+            last_file: None,
             rebuilt: RebuiltSegments::default(),
             incomplete: None,
         }
@@ -169,24 +191,24 @@ impl MemberLoader {
     pub(crate) fn handle(
         &mut self,
         completion: Completion<'_>,
-        io: &mut impl CheckpointIo,
+        fx: &mut Effects<'_>,
     ) -> Result<Option<LoadResult>, Failure> {
         match (self.step.take(), completion) {
             (Some(LoadStep::Segments { mut verifier, snapshot, mut found }), _) => {
-                match verifier.handle(completion, io) {
-                    Ok(()) => self.verify(verifier, snapshot, found, io.disk_ops()),
+                match verifier.handle(completion, fx) {
+                    Ok(()) => self.verify(verifier, snapshot, found, fx.ops),
                     Err(SegmentError::Disk(error)) => Err(self.read_failure(&error)),
                     Err(SegmentError::Damaged(id)) => {
                         found.damaged.insert(id);
                         found.incomplete.push(snapshot.last);
                         self.incomplete.get_or_insert(snapshot.last);
-                        self.read_snapshot(found, io.disk_ops())
+                        self.read_snapshot(found, fx.ops)
                     }
                 }
             }
             (step, Completion::Disk(done)) => {
                 self.step = step;
-                self.handle_disk(done, io)
+                self.handle_disk(done, fx)
             }
             (step, Completion::Work(..)) => {
                 self.step = step;
@@ -208,16 +230,15 @@ impl MemberLoader {
     fn handle_disk(
         &mut self,
         done: &OpResult,
-        io: &mut impl CheckpointIo,
+        fx: &mut Effects<'_>,
     ) -> Result<Option<LoadResult>, Failure> {
-        let ops = io.disk_ops();
         if self.join_file == (done.ticket, None) && is_not_found(done) {
             self.join_file.1 = Some(Bytes::new());
-            self.start_replay(ops)?;
+            self.open_log(fx)?;
             return Ok(None);
         }
         // The verifier of an abandoned snapshot may still have reads of missing segments in flight.
-        if let Some(LoadStep::Snapshots { ticket, .. }) = &self.step
+        if let Some(LoadStep::Snapshots { ticket, .. } | LoadStep::Entries(ticket, ..)) = &self.step
             && *ticket != done.ticket
             && is_not_found(done)
         {
@@ -229,31 +250,33 @@ impl MemberLoader {
                 if let Some(slot) = self.listings.iter_mut().find(|(t, _)| *t == done.ticket) {
                     slot.1 = Some(entries);
                 }
-                self.start_replay(ops)?;
+                self.open_log(fx)?;
                 Ok(None)
             }
             (None, OpOutput::Bytes(file)) if self.join_file.0 == done.ticket => {
                 self.join_file.1 = Some(file);
-                self.start_replay(ops)?;
+                self.open_log(fx)?;
                 Ok(None)
             }
             (Some(LoadStep::Log(ticket, mut replay)), OpOutput::Bytes(bytes))
                 if ticket == done.ticket =>
             {
+                let path = replay.next_file();
                 replay.try_feed(&bytes)?;
-                self.read_log(replay, ops)
+                self.last_file = path.filter(|_| replay.next_file().is_none()).zip(Some(bytes));
+                self.read_log(replay, fx)
             }
             (Some(LoadStep::Snapshots { ticket, candidate, found }), OpOutput::Bytes(bytes))
                 if ticket == done.ticket =>
             {
                 let Some(snapshot) = found.decode(&candidate, &bytes)? else {
-                    return self.read_snapshot(found, ops);
+                    return self.read_snapshot(found, fx.ops);
                 };
                 let mut verifier = SegmentVerifier::default();
                 let listed = checkpoint::listed_segments(&snapshot.data).into_iter();
                 verifier
-                    .add(listed.filter(|id| self.rebuilt.get(snapshot.last, *id).is_none()), io);
-                self.verify(verifier, snapshot, found, io.disk_ops())
+                    .add(listed.filter(|id| self.rebuilt.get(snapshot.last, *id).is_none()), fx);
+                self.verify(verifier, snapshot, found, fx.ops)
             }
             (Some(LoadStep::Fallback(ticket, mut found)), OpOutput::Bytes(bytes))
                 if ticket == done.ticket =>
@@ -274,7 +297,13 @@ impl MemberLoader {
                         .damaged
                         .extend(fallback.iter().flatten().filter(|id| !present.contains(id)));
                 }
-                self.finish(RecoveryState { fallback, ..found }, ops).map(Some)
+                self.restore(RecoveryState { fallback, ..found }, fx.ops)
+            }
+            (Some(LoadStep::Entries(ticket, mut replay, plan)), OpOutput::Bytes(bytes))
+                if ticket == done.ticket =>
+            {
+                replay.feed(&bytes)?;
+                self.read_entries(replay, plan, fx.ops)
             }
             (step, _) => {
                 self.step = step;
@@ -284,7 +313,7 @@ impl MemberLoader {
     }
 
     /// Starts reading the WAL, once all listings have arrived.
-    fn start_replay(&mut self, ops: &mut DiskOps) -> Result<(), Failure> {
+    fn open_log(&mut self, fx: &mut Effects<'_>) -> Result<(), Failure> {
         if let [(_, Some(segments)), (_, Some(snapshots)), (_, Some(others)), (_, Some(root))] =
             &self.listings
             && self.join_file.1.is_some()
@@ -292,11 +321,12 @@ impl MemberLoader {
             // Skipping old segments pays off only if `-max-wals` retains them.
             let retains_segments = self.config.storage.segments > 0;
             let from = if retains_segments { snap::oldest_needed(snapshots) } else { None };
-            let replay = WalReader::open(segments, true)?.skip_to(from.unwrap_or_default());
+            let replay = WalReader::open(segments, true)?;
+            let replay = replay.without_entries().skip_to(from.unwrap_or_default());
             if replay.is_empty() {
                 lost_files::check_unused(&self.config, [root, snapshots, others])?;
             }
-            let loaded = self.read_log(replay, ops)?;
+            let loaded = self.read_log(replay, fx)?;
             assert!(loaded.is_none(), "a log is read before its member is restored");
         }
         Ok(())
@@ -305,10 +335,10 @@ impl MemberLoader {
     fn read_log(
         &mut self,
         replay: WalReader,
-        ops: &mut DiskOps,
+        fx: &mut Effects<'_>,
     ) -> Result<Option<LoadResult>, Failure> {
         if let Some(path) = replay.next_file() {
-            self.step = Some(LoadStep::Log(read_file(path, ops), replay));
+            self.step = Some(LoadStep::Log(read_file(path, fx.ops), replay));
             return Ok(None);
         }
         let recovered = replay.try_finish()?.ok_or_else(|| {
@@ -317,6 +347,16 @@ impl MemberLoader {
             )
             .with_kind(FailureKind::InconsistentLog)
         })?;
+        // A start that runs out of memory cannot say why, so this comes before the state is loaded.
+        let newest = recovered.marks.last().map_or(0, |mark| mark.index);
+        let extents = recovered.index().extents(&(newest.saturating_add(1)..=u64::MAX));
+        fx.out.push(Output::Notice(Notice::ReplayingLog {
+            snapshot_index: newest,
+            entries: extents.iter().map(LogExtent::len).sum(),
+            bytes: extents.iter().map(LogExtent::bytes).sum(),
+        }));
+        self.last_file.take_if(|(last, _)| extents.front().is_none_or(|it| it.path != *last));
+
         let snapshots = self.listings[1].1.as_deref().unwrap_or_default();
         let is_marked = |candidate: &SnapshotCandidate| recovered.marks.contains(&candidate.id);
         let candidates = snap::candidates(snapshots).into_iter().filter(is_marked).collect();
@@ -334,9 +374,9 @@ impl MemberLoader {
             fallback,
         };
         if found.readable.is_some() {
-            self.finish(found, ops).map(Some)
+            self.restore(found, fx.ops)
         } else {
-            self.read_snapshot(found, ops)
+            self.read_snapshot(found, fx.ops)
         }
     }
 
@@ -359,7 +399,7 @@ impl MemberLoader {
                 self.step = Some(LoadStep::Fallback(read_file(older.path, ops), found));
                 return Ok(None);
             }
-            return self.finish(found, ops).map(Some);
+            return self.restore(found, ops);
         }
         self.step = Some(LoadStep::Segments { verifier, snapshot, found });
         Ok(None)
@@ -376,15 +416,23 @@ impl MemberLoader {
             self.step = Some(LoadStep::Snapshots { ticket, candidate, found });
             return Ok(None);
         }
-        self.finish(found, ops).map(Some)
+        self.restore(found, ops)
     }
 
-    fn finish(&self, found: RecoveryState, ops: &mut DiskOps) -> Result<LoadResult, Failure> {
-        let RecoveryState {
-            mut recovered, readable, segments, damaged, incomplete, fallback, ..
-        } = found;
-        let [log_files, snapshot_files, segment_files, root] =
-            self.listings.each_ref().map(|(_, files)| files.as_deref().unwrap_or_default());
+    /// The listings of the WAL, the snapshots, the checkpoint segments and the small files.
+    fn files(&self) -> [&[DirEntry]; 4] {
+        self.listings.each_ref().map(|(_, files)| files.as_deref().unwrap_or_default())
+    }
+
+    /// Chooses the snapshot, loads its state, and begins to replay the log after it.
+    fn restore(
+        &mut self,
+        found: RecoveryState,
+        ops: &mut DiskOps,
+    ) -> Result<Option<LoadResult>, Failure> {
+        let RecoveryState { recovered, readable, segments, damaged, incomplete, fallback, .. } =
+            found;
+        let [log_files, snapshot_files, segment_files, root] = self.files();
         if is_blank(&recovered) {
             lost_files::check_unused(&self.config, [root, snapshot_files, segment_files])?;
             let path = |entry: &DirEntry| Arc::from(format!("{}/{}", wal::DIR, entry.name));
@@ -392,7 +440,7 @@ impl MemberLoader {
             let is_own =
                 |name: &str| wal::name::parse(name, "wal").is_some() || name == wal::SPARE_NAME;
             let segments = log_files.iter().filter(|entry| is_own(&entry.name));
-            return Ok(LoadResult::Blank(segments.map(path).collect()));
+            return Ok(Some(LoadResult::Blank(segments.map(path).collect())));
         }
         let adopted = self.rebuilt.adopted_for(&recovered).map(|state| state.last);
         let usable = Vec::from_iter(recovered.marks.iter().copied().chain(adopted));
@@ -407,7 +455,7 @@ impl MemberLoader {
         let layout = self.config.layout();
         let causes =
             damaged.iter().map(|id| Note::SegmentDamaged { path: layout.path(&id.path()) });
-        let mut notes: Vec<Note> = causes.chain(skipped).collect();
+        let notes: Vec<Note> = causes.chain(skipped).collect();
         let base = choice.snapshot.as_ref().map(|snapshot| snapshot.last).unwrap_or_default();
         let is_rebuilt = self.rebuilt.snapshot == Some(base);
         let mut rebuilt = Vec::new();
@@ -421,25 +469,54 @@ impl MemberLoader {
         // An adopted state replaces all snapshots, and must be saved itself.
         let unreadable = if adopted.is_some() { &usable } else { &choice.skipped };
         let unreadable = unreadable.iter().filter(|id| !incomplete.contains(id));
-        let damaged_segments = damaged.clone();
+        let keeps_all_but = (!choice.skipped.is_empty() || is_rebuilt).then(|| damaged.clone());
         let damaged: Vec<_> = (damaged.into_iter().chain(rebuilt).map(StoredFile::Segment))
             .chain(unreadable.copied().map(StoredFile::Snapshot))
             .chain(logs)
             .collect();
-        let mut snapshot = choice
-            .snapshot
-            .map(|file| restore_state(file, &segments, &self.rebuilt))
-            .transpose()?;
-        let lacks_clock = |restored: &&mut RestoredSnapshot| {
-            let store = &restored.content.state.store;
-            store.has_ttl() && store.leader_clock() == LeaderClock::default()
+        let loaded = choice.snapshot.map(|file| restore_state(file, &segments, &self.rebuilt));
+        let (snapshot, restored) = loaded.transpose()?.unzip();
+        recovered.check_continues(base)?;
+        let replay = LogReplay::new(&self.config, restored.unwrap_or_default(), base, &recovered);
+        let repairs = BootRepairs {
+            damaged,
+            is_adopted: adopted.is_some(),
+            entries: recovered.index().clone(),
+            ..BootRepairs::default()
         };
-        if let Some(restored) = snapshot.as_mut().filter(lacks_clock) {
-            restored.clock = clock_at(&recovered.entries, base.index);
+        let plan = StartPlan { recovered, snapshot, fallback, keeps_all_but, notes, repairs };
+        self.read_entries(Box::new(replay), Box::new(plan), ops)
+    }
+
+    /// Reads the next file of the replay, or finishes if none is left.
+    fn read_entries(
+        &mut self,
+        mut replay: Box<LogReplay>,
+        plan: Box<StartPlan>,
+        ops: &mut DiskOps,
+    ) -> Result<Option<LoadResult>, Failure> {
+        if let Some((path, content)) = self.last_file.take()
+            && replay.next_file() == Some(path)
+        {
+            replay.feed(&content)?;
         }
-        let all_entries = recovered.entries.clone();
-        let mut entries = recovered.try_log_after(base)?;
-        plant!(LoseTailBehindSnapshot if base.index > 0, entries.clear());
+        if let Some(path) = replay.next_file() {
+            self.step = Some(LoadStep::Entries(read_file(path, ops), replay, plan));
+            return Ok(None);
+        }
+        let member = self.finish(*replay, *plan, ops)?;
+        Ok(Some(LoadResult::Member(Box::new(member))))
+    }
+
+    /// Makes the log writable, and removes the files that the member does not need.
+    fn finish(
+        &self,
+        replay: LogReplay,
+        plan: StartPlan,
+        ops: &mut DiskOps,
+    ) -> Result<LoadedMember, Failure> {
+        let StartPlan { recovered, snapshot, fallback, keeps_all_but, mut notes, repairs } = plan;
+        let [_, snapshot_files, segment_files, _] = self.files();
         if let Some(wal::TornTail { file, at, cut }) = recovered.tail.clone() {
             notes.push(Note::TornTail { file, at, cut });
         }
@@ -449,37 +526,32 @@ impl MemberLoader {
         let wal = recovered.into_wal(self.config.wal_entropy(), self.config.wal_segment_bytes, ops);
         let snap_dir =
             SnapshotDir::with_max_files(self.config.storage.snapshots, snapshot_files, &marks, ops);
-        let catalog = snapshot.as_ref().and_then(|restored| restored.content.catalog.as_ref());
+        let catalog = snapshot.as_ref().and_then(|snapshot| snapshot.catalog.as_ref());
         let mut segments = SegmentFiles::new(segment_files, catalog, ops);
         segments.set_previous(fallback);
-        if !choice.skipped.is_empty() || is_rebuilt {
-            segments.keep_all(damaged_segments);
+        if let Some(damaged) = keeps_all_but {
+            segments.keep_all(damaged);
         }
-        let log = Log::new(base, entries);
+        let (restored, log) = replay.finish();
         let mut join_members = match &self.join_file.1 {
             Some(file) if log.last().index == 0 && !file.is_empty() => join_members::decode(file)?,
             _ => Vec::new(),
         };
         plant!(ForgetJoinedMembers, join_members.clear());
-        let loaded = LoadedMember {
+        Ok(LoadedMember {
             owner,
             wal,
             snap_dir,
             segments,
             hard,
-            log,
             snapshot,
+            restored,
+            log,
             join_members,
             join_version: self.join_file.1.as_deref().and_then(join_members::version),
             notes,
-            repairs: BootRepairs {
-                damaged,
-                is_adopted: adopted.is_some(),
-                entries: all_entries,
-                ..BootRepairs::default()
-            },
-        };
-        Ok(LoadResult::Member(Box::new(loaded)))
+            repairs,
+        })
     }
 }
 
@@ -513,8 +585,7 @@ impl RecoveryState {
 fn is_blank(recovered: &RecoveredWal) -> bool {
     plant!(KeepBlankLog, return false);
     recovered.hard_state == HardState::default()
-        && recovered.base == LogId::default()
-        && recovered.entries.is_empty()
+        && recovered.index().last() == LogId::default()
         && recovered.marks.is_empty()
 }
 
@@ -531,7 +602,7 @@ fn restore_state(
     snapshot: Snapshot,
     segments: &BTreeMap<SegmentId, Bytes>,
     rebuilt: &RebuiltSegments,
-) -> Result<RestoredSnapshot, Failure> {
+) -> Result<(RestoredSnapshot, RestoredState), Failure> {
     let find = |id| match rebuilt.get(snapshot.last, id) {
         Some(segment) => Some((segment.id, &segment.bytes)),
         None => Some((id, segments.get(&id)?)),
@@ -541,25 +612,11 @@ fn restore_state(
         let prefix = Text::from(format!("the snapshot at entry {index} cannot be read: "));
         Failure::damaged(prefix.then(cause))
     })?;
-    Ok(RestoredSnapshot { last: snapshot.last, conf: snapshot.conf, content, clock: Vec::new() })
-}
-
-/// The last update of each kind to the leader's clock, up to `index`.
-fn clock_at(entries: &[Entry], index: u64) -> Vec<ClockUpdate> {
-    let until = entries.partition_point(|entry| entry.index <= index);
-    let mut time = None;
-    let mut distance = None;
-    for entry in entries[..until].iter().rev().filter(|entry| entry.kind == EntryKind::Normal) {
-        match Command::decode(&entry.data).ok().and_then(|request| request.clock_update()) {
-            Some(update @ ClockUpdate::Time(_)) => time = time.or(Some(update)),
-            Some(update @ ClockUpdate::Distance(_)) => distance = distance.or(Some(update)),
-            None => {}
-        }
-        if time.is_some() && distance.is_some() {
-            break;
-        }
-    }
-    time.into_iter().chain(distance).collect()
+    let (Snapshot { last, conf, .. }, LoadedSnapshot { state, catalog, dropped, len }) =
+        (snapshot, content);
+    let restored = RestoredState::new(state.into_state(last.term), (&conf).into(), dropped);
+    let state_bytes = restored.state.file_bytes();
+    Ok((RestoredSnapshot { last, conf, catalog, len, state_bytes }, restored))
 }
 
 #[cfg(test)]

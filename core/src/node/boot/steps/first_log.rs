@@ -153,6 +153,7 @@ impl InitialWal {
             hard: self.hard,
             log: Log::new(LogId::default(), self.entries),
             snapshot: None,
+            restored: Default::default(),
             campaign: self.campaign,
             join_members: if self.joined { self.members } else { Vec::new() },
             join_version,

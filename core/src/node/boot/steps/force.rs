@@ -93,7 +93,7 @@ impl ForceNewCluster {
         roster: Option<&Roster>,
     ) -> Result<Self, Failure> {
         let local = loaded.owner.member;
-        let image = loaded.snapshot.as_ref().map(|snapshot| &snapshot.content.state.store);
+        let image = loaded.restored.state.store.as_image();
         let listed = roster.map(Roster::members).unwrap_or_default();
         let mut rewrite = rewrite_log(local, image, loaded.hard, &loaded.log)
             .map_err(|cluster| refusals::not_a_member(local, &cluster, &config.data_dir))?;
@@ -156,15 +156,15 @@ impl ForceNewCluster {
     }
 }
 
-/// Computes the changes to the log after the snapshot. If this member is not in the cluster,
+/// Computes the changes to the log after the state `image`. If this member is not in the cluster,
 /// returns the cluster as the error.
 fn rewrite_log(
     local: MemberId,
-    image: Option<&StoreImage>,
+    image: &StoreImage,
     hard: HardState,
     log: &Log,
 ) -> Result<ForcedLogRewrite, Cluster> {
-    let mut store = image.map_or_else(Store::new, |image| Store::from_image(image.clone()));
+    let mut store = Store::from_image(image.clone());
     let mut cluster = Cluster::from_image(store.as_image());
     let mut tail: Vec<Entry> = Vec::new();
     let mut committed_nonce = cluster.nonce;
@@ -266,7 +266,8 @@ mod tests {
         let (mut entries, ids) = three_members();
         entries.extend([removal(4, ids[2]), write(5), removal(6, ids[0]), write(7)]);
         let log = Log::new(LogId::default(), entries);
-        let rewrite = rewrite_log(ids[0], None, hard(5), &log).map_err(drop).unwrap();
+        let rewrite =
+            rewrite_log(ids[0], &Store::new().image(), hard(5), &log).map_err(drop).unwrap();
         assert_eq!(rewrite.removed, [ids[1]], "the third member was removed earlier");
         let noop = Entry { data: Bytes::new(), ..write(6) };
         let last = Entry { term: 3, ..removal(8, ids[1]) };
@@ -279,7 +280,9 @@ mod tests {
         let (mut entries, ids) = three_members();
         entries.push(nonce_entry(4));
         let log = Log::new(LogId::default(), entries);
-        let nonce = |commit| rewrite_log(ids[0], None, hard(commit), &log).ok()?.committed_nonce;
+        let nonce = |commit| {
+            rewrite_log(ids[0], &Store::new().image(), hard(commit), &log).ok()?.committed_nonce
+        };
         assert!(nonce(3).is_none() && nonce(4).is_some());
     }
 
@@ -291,11 +294,14 @@ mod tests {
     fn force_removes_the_members_that_only_the_roster_has() {
         let (entries, ids) = three_members();
         let log = |len| Log::new(LogId::default(), entries[..len].to_vec());
-        let whole = rewrite_log(ids[0], None, hard(3), &log(3)).map_err(drop).unwrap();
-        let mut cut = rewrite_log(ids[0], None, hard(1), &log(1)).map_err(drop).unwrap();
+        let whole =
+            rewrite_log(ids[0], &Store::new().image(), hard(3), &log(3)).map_err(drop).unwrap();
+        let mut cut =
+            rewrite_log(ids[0], &Store::new().image(), hard(1), &log(1)).map_err(drop).unwrap();
         cut.remove_unknown(&Vec::from_iter(whole.cluster.iter().cloned()));
         let forced = Log::new(LogId::default(), [&entries[..1], &cut.tail].concat());
-        let after = rewrite_log(ids[0], None, hard(5), &forced).map_err(drop).unwrap();
+        let after =
+            rewrite_log(ids[0], &Store::new().image(), hard(5), &forced).map_err(drop).unwrap();
         assert!(after.cluster.removed.iter().eq(&whole.removed));
     }
 
@@ -306,7 +312,8 @@ mod tests {
         entries[2] = nonce_entry(3);
         entries.push(Entry { index: 4, ..local });
         let log = Log::new(LogId::default(), entries);
-        let rewrite = rewrite_log(ids[2], None, hard(4), &log).map_err(drop).unwrap();
+        let rewrite =
+            rewrite_log(ids[2], &Store::new().image(), hard(4), &log).map_err(drop).unwrap();
         let context = |entry| ConfChangeContext::decode(&decoded(entry).context).unwrap();
         assert!(context(&rewrite.tail[0]).promote && decoded(&rewrite.tail[0]).node == ids[2]);
         assert_eq!(rewrite.removed.len(), 2);
@@ -317,7 +324,8 @@ mod tests {
         let (mut entries, ids) = three_members();
         entries.extend([removal(4, ids[2]), removal(5, ids[1])]);
         let log = Log::new(LogId::default(), entries);
-        let rewrite = rewrite_log(ids[0], None, hard(5), &log).map_err(drop).unwrap();
+        let rewrite =
+            rewrite_log(ids[0], &Store::new().image(), hard(5), &log).map_err(drop).unwrap();
         assert!(rewrite.tail.is_empty() && rewrite.removed.is_empty());
     }
 
@@ -326,10 +334,11 @@ mod tests {
         let (mut entries, ids) = three_members();
         entries.push(removal(4, ids[0]));
         let log = Log::new(LogId::default(), entries);
-        let cluster = rewrite_log(ids[0], None, hard(4), &log).map(drop).unwrap_err();
+        let cluster =
+            rewrite_log(ids[0], &Store::new().image(), hard(4), &log).map(drop).unwrap_err();
         assert!(cluster.removed.contains(&ids[0]));
         assert!(
-            rewrite_log(ids[0], None, hard(3), &log).is_ok(),
+            rewrite_log(ids[0], &Store::new().image(), hard(3), &log).is_ok(),
             "the removal is not known to be committed"
         );
     }

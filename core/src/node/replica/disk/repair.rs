@@ -52,7 +52,7 @@ impl Replica {
     /// Looks for damage, and advances its repair.
     pub(crate) fn repair_files(&mut self, fx: &mut Effects<'_>) {
         let Self { cx, log, snapshots, repair, .. } = self;
-        repair.entry_offer.refresh(cx);
+        repair.entry_offer.advance(cx, self.log_comparison.has_seen_repair(), fx.ops);
         repair.roster.advance(
             cx,
             self.data_loss.incarnation(),

@@ -18,6 +18,7 @@ mod pacer;
 mod reserve;
 mod retention;
 mod save;
+mod shrinkage;
 mod spool;
 mod upload;
 
@@ -37,6 +38,7 @@ use crate::base::time::Instant;
 use crate::base::transfer::Transfers;
 use crate::interface::TaskResult;
 use crate::internal::Effects;
+use crate::node::boot::RestoredSnapshot;
 use crate::node::replica::context::Context;
 use crate::node::replica::membership::peers::KnownPeers;
 use crate::peer::transfer::TransferReport;
@@ -49,7 +51,7 @@ use crate::storage::checkpoint::{
 };
 use crate::storage::dump::StateSnapshot;
 use crate::storage::snap::{SnapshotDir, SnapshotEncoder, SnapshotWriter};
-use crate::storage::wal::SnapshotMark;
+use crate::storage::wal::{SnapshotMark, weight_of};
 use backlog::Backlog;
 pub(crate) use backlog::Backpressure;
 use convert::ConversionStage;
@@ -58,6 +60,7 @@ use etcd_upload::EtcdUploads;
 use reserve::CheckpointReserve;
 use retention::LogRetention;
 use save::{SnapshotDraft, SnapshotSchedule};
+use shrinkage::Shrinkage;
 use spool::Spool;
 use upload::Uploads;
 
@@ -74,11 +77,12 @@ pub(crate) struct Snapshots {
     dropped: Vec<DroppedRecord>,
     /// The segments of the last snapshot whose values are still on the heap.
     unmapped: Vec<SegmentId>,
-    /// The last entry whose bytes were counted, and the bytes of all entries so far.
+    /// The last entry whose bytes were counted, and the [weight](weight_of) of all entries so far.
     counted_index: u64,
     applied_bytes: u64,
     backlog: Backlog,
     schedule: SnapshotSchedule,
+    shrinkage: Shrinkage,
     reserve: CheckpointReserve,
     retention: LogRetention,
     job: SnapshotJob,
@@ -181,6 +185,7 @@ impl Snapshots {
             applied_bytes: 0,
             backlog: Backlog::default(),
             schedule: SnapshotSchedule::new(due),
+            shrinkage: Shrinkage::default(),
             reserve: CheckpointReserve::default(),
             retention: LogRetention::new(due),
             job: SnapshotJob::Idle,
@@ -197,7 +202,23 @@ impl Snapshots {
         matches!(&self.job, SnapshotJob::WritingSegments { writer, .. } if writer.is_rewriting())
     }
 
-    /// Makes a loaded or received snapshot the base of the next one. Returns its state.
+    /// Continues from the snapshot of a start, which has applied the entries up to `applied` to it.
+    pub(crate) fn resume(
+        &mut self,
+        snapshot: Option<RestoredSnapshot>,
+        dropped: Vec<DroppedRecord>,
+        applied: u64,
+        replayed_bytes: u64,
+    ) {
+        if let Some(RestoredSnapshot { last, conf, catalog, len, state_bytes }) = snapshot {
+            self.set_newest(SavedSnapshot { last, conf, catalog: catalog.map(Arc::new) }, len);
+            self.shrinkage = Shrinkage::new(state_bytes);
+        }
+        self.set_dropped(dropped);
+        (self.counted_index, self.applied_bytes) = (applied, replayed_bytes);
+    }
+
+    /// Makes a received snapshot the base of the next one. Returns its state.
     pub(crate) fn set_base(
         &mut self,
         last: LogId,
@@ -205,13 +226,21 @@ impl Snapshots {
         content: LoadedSnapshot,
     ) -> StateSnapshot {
         let LoadedSnapshot { state, catalog, dropped, len } = content;
-        let dropped_bytes = dropped.iter().map(|record| u64::from(record.bytes)).sum();
-        self.schedule.record_saved(len, catalog.as_ref(), dropped_bytes);
-        self.newest = Some(SavedSnapshot { last, conf, catalog: catalog.map(Arc::new) });
-        self.dropped = dropped;
+        self.set_newest(SavedSnapshot { last, conf, catalog: catalog.map(Arc::new) }, len);
+        self.set_dropped(dropped);
         self.unmapped.clear();
         self.backlog.saved_bytes = self.applied_bytes;
         state
+    }
+
+    fn set_newest(&mut self, snapshot: SavedSnapshot, len: u64) {
+        self.schedule.record_saved(len, snapshot.catalog.as_deref(), 0);
+        self.newest = Some(snapshot);
+    }
+
+    fn set_dropped(&mut self, dropped: Vec<DroppedRecord>) {
+        dropped.iter().for_each(|record| self.schedule.record_dropped(*record));
+        self.dropped = dropped;
     }
 
     /// Records that a compacted v3 record was freed.
@@ -293,7 +322,7 @@ impl Snapshots {
     fn count_applied(&mut self, log: &Log, applied: u64) {
         let first = self.counted_index.max(log.base().index) + 1;
         let new = (first..=applied).filter_map(|index| log.get(index));
-        self.applied_bytes += new.map(|entry| entry.data.len() as u64).sum::<u64>();
+        self.applied_bytes += new.map(weight_of).sum::<u64>();
         self.counted_index = applied.max(self.counted_index);
     }
 

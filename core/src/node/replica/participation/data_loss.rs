@@ -287,7 +287,12 @@ impl DataLossDetector {
 
     pub(crate) fn mark_if_migrating(&mut self, cx: &Context) {
         if !self.is_marked_migrating && cx.is_migrating() {
-            self.is_marked_migrating = true;
+            self.mark_migrating();
+        }
+    }
+
+    pub(crate) fn mark_migrating(&mut self) {
+        if !core::mem::replace(&mut self.is_marked_migrating, true) {
             self.file.mark_dirty();
         }
     }

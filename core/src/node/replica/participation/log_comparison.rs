@@ -56,6 +56,8 @@ pub(crate) struct LogComparison {
     complete_since: Option<Instant>,
     /// The end of the newest log that a peer was repairing, and until when an election waits for it.
     repairing: Option<(LogId, Instant)>,
+    /// Whether a peer has responded that it waits for a repair.
+    has_seen_repair: bool,
     /// The peers whose last response has conflicted with this member's log.
     conflicting: BTreeSet<MemberId>,
     /// Whether there is no leader, and a voter has not responded.
@@ -106,6 +108,7 @@ impl LogComparison {
             poll: None,
             complete_since: None,
             repairing: None,
+            has_seen_repair: false,
             conflicting: BTreeSet::new(),
             is_waiting: false,
             may_fork: false,
@@ -123,6 +126,10 @@ impl LogComparison {
 
     pub(crate) const fn overrides_loss(&self) -> bool {
         self.overrides_loss
+    }
+
+    pub(crate) const fn has_seen_repair(&self) -> bool {
+        self.has_seen_repair
     }
 
     /// Whether a voter has yet to report its log.
@@ -318,6 +325,7 @@ impl LogComparison {
         let Some((url, ())) = poll.finish(call) else { return };
         let report = MembersReport::of(result);
         self.activity.entry(url.clone()).or_default().update(&report);
+        self.has_seen_repair |= matches!(report, MembersReport::Repairing { .. });
         if !self.compares_logs {
             return poll.retry(url, cx.now);
         }

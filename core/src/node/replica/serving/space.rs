@@ -89,8 +89,8 @@ impl Space {
         self.check_at.into_iter().chain(sweep.map(|(at, _)| at)).min()
     }
 
-    pub(crate) fn schedule_sweep(&mut self, now: Instant, revision: i64) {
-        self.sweep.get_or_insert((now + SWEEP_DELAY, revision));
+    pub(crate) fn schedule_sweep(&mut self, cx: &Context, revision: i64) {
+        self.sweep.get_or_insert_with(|| (sweep_time(cx), revision));
     }
 
     /// Frees one batch of compacted history, and passes each record to `on_drop`. `puts` counts all
@@ -105,24 +105,25 @@ impl Space {
             return;
         }
         let new_puts = (puts - core::mem::replace(&mut self.earlier_puts, puts)) as usize;
-        let keys = &mut cx.state.keys;
-        let compacted = keys.as_image().compacted();
+        let keys = cx.state.keys.as_image();
+        let compacted = keys.compacted();
         // A smaller deletion frees no file, so its values stay for the `prev_kv` of lagging watches.
-        let should_purge = keys.as_image().purgeable_bytes() > cx.config.bounds.segment_bytes();
+        let should_purge = keys.purgeable_bytes() > cx.config.bounds.segment_bytes();
         if should_purge {
             // The compaction may have come with a snapshot.
-            self.schedule_sweep(cx.now, compacted);
+            self.schedule_sweep(cx, compacted);
         }
         let Some((_, revision)) = self.sweep.filter(|(at, _)| cx.now >= *at) else { return };
         // The last view still holds the records, and reports their size.
         cx.view_dirty = true;
         let batch =
             Thresholds::of(&cx.config).get(Threshold::SweepRecords) + SWEEPS_PER_PUT * new_puts;
+        let keys = &mut cx.state.keys;
         let has_more = keys.sweep_before(revision, batch, &mut on_drop)
             || should_purge && revision == compacted && keys.purge_deleted(batch, on_drop);
         if !cx.thresholds().mark_if(Threshold::SweepRecords, has_more) {
             // A later compaction waits for its own delay.
-            self.sweep = (revision < compacted).then(|| (cx.now + SWEEP_DELAY, compacted));
+            self.sweep = (revision < compacted).then(|| (sweep_time(cx), compacted));
         }
     }
 
@@ -269,6 +270,12 @@ impl Space {
             propose_alarm(cx, AlarmAction::Deactivate, member);
         }
     }
+}
+
+/// When the history of a compaction that is applied now may be freed. A starting member has no watches,
+/// and in one second it applies more history than a running member ever holds.
+fn sweep_time(cx: &Context) -> Instant {
+    if cx.ready { cx.now + SWEEP_DELAY } else { cx.now }
 }
 
 /// The approximate size of the keys of both APIs, as the quota counts it.

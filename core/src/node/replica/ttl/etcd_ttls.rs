@@ -9,7 +9,6 @@ use crate::node::replica::context::Context;
 use crate::proto::log::SessionsRequest;
 use crate::state::machine::V3Change;
 use crate::state::v3::auth::login_index;
-use crate::state::v3::keyspace::lease::min_ttl;
 
 /// Completes a request that was just applied.
 pub(crate) fn complete(cx: &mut Context, clock: &ExpiryClock, change: &V3Change) {
@@ -17,10 +16,8 @@ pub(crate) fn complete(cx: &mut Context, clock: &ExpiryClock, change: &V3Change)
         return;
     }
     match change {
-        // An etcd member proposes the TTL as its client has sent it.
         V3Change::LeaseGrant { lease, .. } => {
-            plant!(KeepShortTtl, return);
-            cx.state.keys.raise_ttl(*lease, min_ttl(cx.config.election_timeout));
+            cx.state.raise_short_ttl(*lease, cx.config.election_timeout);
         }
         // The entry has no time, so the session begins as expired. It stays so if this member is
         // still catching up, because the login may be of any age.

@@ -10,7 +10,7 @@ use crate::base::repair::EntryCopy;
 use crate::raft::{Entry, HardState};
 use crate::storage::wal::end_marker::DurableMarker;
 use crate::storage::wal::rebuild::LogRebuilder;
-use crate::storage::wal::salvage::{LogFile, SalvagedLog};
+use crate::storage::wal::salvage::{LogFile, Retention, SalvagedLog};
 use crate::storage::wal::segment::written_len;
 use crate::storage::wal::{MIN_SEGMENT_BYTES, RecoveredWal, Wal, WalBatch};
 
@@ -56,10 +56,15 @@ fn write(batches: &[&[(u64, u64)]]) -> Vec<u8> {
 }
 
 fn salvage(file: &[u8], durable: u64) -> SalvagedLog {
+    let all = Retention::Copies { needed_from: 0, offered_bytes: u64::MAX, max_bytes: u64::MAX };
+    salvage_with(file, durable, all)
+}
+
+fn salvage_with(file: &[u8], durable: u64, retention: Retention) -> SalvagedLog {
     let name = DurableMarker { sequence: 0, offset: durable }.path().replace("quorate/", "");
     let file =
         LogFile { sequence: 0, first: 1, content: file.to_vec().into(), has_read_errors: false };
-    SalvagedLog::read(&[file], &[DirEntry { name, is_dir: false, len: 0 }], 0)
+    SalvagedLog::read(&[file], &[DirEntry { name, is_dir: false, len: 0 }], retention)
 }
 
 fn copies(file: &[u8]) -> Vec<EntryCopy> {
@@ -164,4 +169,19 @@ fn snapshot_covers_a_gap_and_replaces_a_log_that_contradicts_it() {
     let len_after = |term, index| reload(&log, LogId { term, index }).map(|it| it.entries.len());
     assert_eq!([len_after(2, 4), len_after(2, 5), len_after(2, 7)], [None, Some(4), Some(2)]);
     assert_eq!([len_after(4, 8), len_after(4, 20)], [Some(0); 2]);
+}
+
+#[test]
+fn repair_drops_covered_entries_first_and_rebuilds_no_log_that_exceeds_its_memory() {
+    let file = write(&[&[(1, 1), (1, 2), (1, 3)], &[(1, 4), (1, 5)]]);
+    let copy_bytes = data(1, 1).len() as u64 + crate::base::repair::COPY_OVERHEAD;
+    for (offered, max, oldest, is_rebuilt) in [(4, 9, 2, true), (0, 9, 3, true), (0, 2, 4, false)] {
+        let [offered_bytes, max_bytes] = [offered, max].map(|copies| copies * copy_bytes);
+        let retention = Retention::Copies { needed_from: 3, offered_bytes, max_bytes };
+        let log = salvage_with(&file, 0, retention);
+        assert!(log.copies.down_from(u64::MAX).map(|it| it.index).eq((oldest..=5).rev()));
+        let rebuilt = LogRebuilder::new(log, OWNER, 0);
+        let len = rebuilt.and_then(|log| log.len_after(LogId { term: 1, index: 3 }));
+        assert_eq!(len, is_rebuilt.then_some(2));
+    }
 }

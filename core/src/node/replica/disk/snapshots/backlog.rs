@@ -14,6 +14,7 @@ use crate::base::thresholds::Threshold;
 use crate::node::replica::context::Context;
 use crate::node::replica::disk::write_kind::is_growing_entry;
 use crate::raft::{Body, Raft};
+use crate::storage::wal::weight_of;
 
 /// Writes wait once the backlog takes the memory divided by this.
 const MEMORY_DIVISOR: u64 = 8;
@@ -59,7 +60,7 @@ impl Backlog {
             (self.committed_index, self.committed_bytes) = (raft.applied_index(), applied_bytes);
         }
         let new = (self.committed_index + 1..=raft.commit()).filter_map(|at| raft.log().get(at));
-        self.committed_bytes += new.map(|entry| entry.data.len() as u64).sum::<u64>();
+        self.committed_bytes += new.map(weight_of).sum::<u64>();
         self.committed_index = raft.commit();
         self.committed_bytes.saturating_sub(self.saved_bytes)
     }
@@ -88,7 +89,7 @@ impl Snapshots {
     fn backlog_limit(&self, cx: &Context) -> u64 {
         let share = cx.flags.memory.map_or(u64::MAX, |memory| memory / MEMORY_DIVISOR);
         // The entries of the next checkpoint can arrive while one is being written.
-        let two_checkpoints = self.schedule.interval_bytes(&cx.config.bounds).saturating_mul(2);
+        let two_checkpoints = self.schedule.interval_bytes(cx).saturating_mul(2);
         share.min(cx.thresholds().get(Threshold::UnsavedBytes) as u64).max(two_checkpoints)
     }
 }

@@ -9,6 +9,7 @@ use serde::{Deserialize, Serialize};
 use super::{SnapshotJob, Snapshots};
 use crate::node::replica::context::Context;
 use crate::raft::Log;
+use crate::storage::wal::weight_of;
 
 /// The log is compacted whenever it has grown by `catch_up_bytes` divided by this.
 const COMPACTION_DIVISOR: u64 = 8;
@@ -88,8 +89,8 @@ fn compaction_index(log: &Log, from: u64, last: u64, max_bytes: usize) -> u64 {
     let mut bytes = 0;
     let mut retained = (from + 1..=last).rev();
     let over_limit = retained.find(|index| {
-        bytes += log.get(*index).map_or(0, |entry| entry.data.len());
-        bytes > max_bytes
+        bytes += log.get(*index).map_or(0, weight_of);
+        bytes > max_bytes as u64
     });
     over_limit.unwrap_or(from)
 }
@@ -112,8 +113,9 @@ mod tests {
 
     #[test]
     fn retained_entries_are_limited_by_bytes() {
-        assert_eq!(compaction_index(&log(100, 10), 40, 90, 1000), 40);
-        assert_eq!(compaction_index(&log(100, 100), 40, 90, 3200), 90 - 32);
+        assert_eq!(compaction_index(&log(100, 10), 40, 90, 6900), 40);
+        assert_eq!(compaction_index(&log(100, 72), 40, 90, 6400), 90 - 32);
+        assert_eq!(compaction_index(&log(100, 0), 40, 90, 1280), 90 - 10, "empty ones count too");
         assert_eq!(compaction_index(&log(10, 101), 0, 10, 100), 10);
     }
 
@@ -122,7 +124,7 @@ mod tests {
         let dir = SnapshotDir::new(&[], &[], &mut Default::default());
         let mut snapshots = Snapshots::new(dir, Default::default(), 0, 100);
         let log = log(50, 10);
-        for (applied, bytes) in [(20, 200), (20, 200), (50, 500)] {
+        for (applied, bytes) in [(20, 20 * 138), (20, 20 * 138), (50, 50 * 138)] {
             snapshots.count_applied(&log, applied);
             assert_eq!(snapshots.applied_bytes, bytes);
         }

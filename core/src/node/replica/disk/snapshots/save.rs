@@ -1,13 +1,14 @@
 //! Schedules and writes the snapshots of this member's own state.
 //!
 //! Unless the last snapshot was small, the log must first grow as large as its file, so that
-//! snapshots cost less than the writes between them. A large state is synced in chunks, between
+//! snapshots cost less than the writes between them. A member with little memory saves sooner. A large state is synced in chunks, between
 //! which the WAL can use the disk.
 
 use alloc::boxed::Box;
 use alloc::sync::Arc;
 use alloc::vec::Vec;
 use core::mem;
+use core::ops::RangeInclusive;
 
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
@@ -19,7 +20,6 @@ use crate::base::id::{CallId, LogId};
 use crate::base::note::Note;
 use crate::base::retry::Retry;
 use crate::base::time::Instant;
-use crate::config::Bounds;
 use crate::interface::Task;
 use crate::internal::{Effects, NodeTask};
 use crate::node::replica::context::Context;
@@ -38,6 +38,10 @@ use crate::storage::wal::SnapshotMark;
 
 /// After this many halvings of its rewrite budget, a checkpoint rewrites a single segment.
 const MAX_HALVINGS: u32 = 8;
+
+/// The entries between two snapshots take at most the memory divided by this, however large the snapshot
+/// is. Their long values are on the heap meanwhile, and so is the v2 data that they replace during a save.
+const INTERVAL_DIVISOR: u64 = 16;
 
 /// Files are removed only once two snapshots do not need them.
 const CLEANUP_SNAPSHOTS: u8 = 2;
@@ -126,8 +130,9 @@ impl SnapshotSchedule {
     }
 
     /// The bytes of entries after which the next snapshot is due.
-    pub(super) fn interval_bytes(&self, bounds: &Bounds) -> u64 {
-        bounds.log_bytes.max(self.size)
+    pub(super) fn interval_bytes(&self, cx: &Context) -> u64 {
+        let affordable = cx.flags.memory.map_or(u64::MAX, |memory| memory / INTERVAL_DIVISOR);
+        cx.config.bounds.log_bytes.max(self.size.min(affordable))
     }
 
     pub(super) const fn is_cleaning_up(&self) -> bool {
@@ -235,6 +240,7 @@ impl Snapshots {
     /// Starts a snapshot if one is due, or if a follower needs one.
     pub(super) fn save_if_due(&mut self, cx: &mut Context, log: &DurableLog, fx: &mut Effects<'_>) {
         self.schedule.plan_cleanup(cx, log.must_shrink(cx));
+        self.shrinkage.observe(cx.state.file_bytes(), cx.config.bounds.log_bytes);
         let may_write = !self.schedule.write_retry.is_scheduled();
         if may_write && !self.unmapped.is_empty() {
             let mut verifier = SegmentVerifier::relocating(cx.state.keys.image());
@@ -316,7 +322,7 @@ impl Snapshots {
         let schedule = &self.schedule;
         let index = cx.raft.applied_index();
         let grown = self.applied_bytes - schedule.applied_bytes;
-        let is_log_large = grown >= schedule.interval_bytes(bounds);
+        let is_log_large = grown >= schedule.interval_bytes(cx);
         let is_small_snapshot = schedule.size + schedule.segment_bytes <= bounds.small_snapshot;
         let due = is_small_snapshot && index >= schedule.due;
         cx.bounds_reached.log_bytes |= is_log_large && !due;
@@ -333,7 +339,8 @@ impl Snapshots {
             self.schedule.repair_retry.schedule(cx.now);
             return true;
         }
-        if repair.is_none() && !self.can_free_space(cx) && !self.is_cleanup_due(cx) {
+        let has_shrunk = cx.ready && self.shrinkage.needs_snapshot();
+        if repair.is_none() && !has_shrunk && !self.can_free_space(cx) && !self.is_cleanup_due(cx) {
             return false;
         }
         // A snapshot is named after its last entry, so an idle cluster needs a no-op entry first.
@@ -356,7 +363,7 @@ impl Snapshots {
     /// Whether a checkpoint would free much more than it writes.
     fn can_free_space(&self, cx: &Context) -> bool {
         let schedule = &self.schedule;
-        let threshold = schedule.interval_bytes(&cx.config.bounds);
+        let threshold = schedule.interval_bytes(cx);
         let excess = schedule.dropped_bytes.saturating_sub_signed(schedule.garbage_budget);
         let obsolete = self.files.obsolete_bytes();
         // A member that is not ready may hold the segments of a transfer that will resume. A
@@ -405,7 +412,7 @@ impl Snapshots {
         let rewrite = if self.schedule.has_failed || is_urgent(&cx.raft) {
             0
         } else {
-            (self.schedule.interval_bytes(bounds) * 2) >> self.schedule.halvings
+            (self.schedule.interval_bytes(cx) * 2) >> self.schedule.halvings
         };
         let sizes = CheckpointLimits { segment: bounds.segment_bytes(), rewrite };
         let catalog = self.catalog().cloned().unwrap_or_default();
@@ -432,7 +439,8 @@ impl Snapshots {
         let grown = self.applied_bytes - draft.applied_bytes;
         // The longer a checkpoint takes, the more values wait on the heap for the next.
         let base = cx.config.bounds.segment_chunk().max(writer.written() / 64);
-        let chunk = chunk_bytes(base, writer.written(), grown * 2, is_urgent);
+        let sizes = base..=cx.config.bounds.log_bytes;
+        let chunk = chunk_bytes(sizes, writer.written(), grown * 2, is_urgent);
         let result = writer.handle(completion, chunk, &mut self.files, fx);
         writer.newly_damaged.drain(..).for_each(|id| cx.damage.report(StoredFile::Segment(id)));
         match result {
@@ -475,9 +483,9 @@ impl Snapshots {
         draft: Box<SnapshotDraft>,
         fx: &mut Effects<'_>,
     ) {
-        let base = cx.config.bounds.snapshot_chunk();
+        let sizes = cx.config.bounds.snapshot_chunk()..=cx.config.bounds.log_bytes;
         let grown = self.applied_bytes - draft.applied_bytes;
-        let bytes = chunk_bytes(base, draft.size, grown, is_urgent(&cx.raft));
+        let bytes = chunk_bytes(sizes, draft.size, grown, is_urgent(&cx.raft));
         let bytes = usize::try_from(bytes).unwrap_or(usize::MAX);
         let call = fx.run(NodeTask::Pure(Task::EncodePiece { rest, bytes }));
         self.job = SnapshotJob::EncodingChunk { call, saver, draft };
@@ -590,6 +598,7 @@ impl Snapshots {
         for file in written.chain([StoredFile::Snapshot(last)]) {
             cx.damage.files.remove(&file);
         }
+        self.shrinkage.record_saved();
         self.newest = Some(draft.saved);
         self.unmapped = draft.new_segments;
         self.mark_snapshot(cx, log, SnapshotMark::Saved(last), fx);
@@ -677,10 +686,9 @@ fn is_urgent(raft: &Raft) -> bool {
 ///
 /// The snapshot grows at least twice as fast as the log, so it completes before the next is due.
 /// If it is `urgent`, each chunk doubles it. A chunk is buffered whole, so its size is capped.
-fn chunk_bytes(base: u64, written: u64, grown: u64, urgent: bool) -> u64 {
-    const MAX_CHUNK: u64 = 32 << 20;
+fn chunk_bytes(sizes: RangeInclusive<u64>, written: u64, grown: u64, urgent: bool) -> u64 {
     let lag = grown.saturating_mul(2).saturating_sub(written);
-    base.max(lag.max(if urgent { written } else { 0 }).min(MAX_CHUNK))
+    lag.max(if urgent { written } else { 0 }).min(*sizes.end()).max(*sizes.start())
 }
 
 #[cfg(test)]
@@ -689,9 +697,9 @@ mod tests {
 
     #[test]
     fn chunks_grow_when_log_is_faster_or_another_job_waits() {
-        assert_eq!(chunk_bytes(100, 5000, 2000, false), 100);
-        assert_eq!(chunk_bytes(100, 5000, 3000, false), 1000);
-        assert_eq!(chunk_bytes(100, 5000, 2000, true), 5000);
-        assert_eq!(chunk_bytes(100, 1 << 30, 0, true), 32 << 20);
+        assert_eq!(chunk_bytes(100..=32 << 20, 5000, 2000, false), 100);
+        assert_eq!(chunk_bytes(100..=32 << 20, 5000, 3000, false), 1000);
+        assert_eq!(chunk_bytes(100..=32 << 20, 5000, 2000, true), 5000);
+        assert_eq!(chunk_bytes(100..=32 << 20, 1 << 30, 0, true), 32 << 20);
     }
 }

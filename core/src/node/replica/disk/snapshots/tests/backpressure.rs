@@ -7,8 +7,8 @@ use crate::interface::{Request, Response};
 const MEMORY_BYTES: u64 = 1 << 20;
 const VALUE_BYTES: usize = 10_000;
 const PUTS: i64 = 30;
-/// So many values exceed an eighth of the memory.
-const ADMITTED_PUTS: i64 = 14;
+/// So many values, with the overhead of their entries, exceed an eighth of the memory.
+const ADMITTED_PUTS: i64 = 13;
 
 fn follower() -> Member {
     let mut settings = settings().flag("quota-backend-bytes", "-1");

@@ -4,6 +4,7 @@ use super::harness::SNAPSHOT_COUNT;
 use super::*;
 use crate::base::thresholds::Threshold;
 use crate::interface::View;
+use crate::state::v2::store::{Command, Verb};
 use crate::storage::snap;
 
 /// More keys than one iteration of the event loop may visit or sweep.
@@ -20,14 +21,30 @@ fn put() -> Proposal {
     Proposal::Put(PutRequest { key: "k".into(), ..PutRequest::default() })
 }
 
-/// Appends entries, and commits them together once all are durable.
 fn commit(member: &mut Member, proposals: impl IntoIterator<Item = Proposal>) {
+    let ids = member.raft().log().last().index + 1..;
+    let requests = ids.zip(proposals).map(|(id, proposal)| {
+        let header = Some(RequestHeader { id, ..RequestHeader::default() });
+        RaftRequest { id: 0, proposal: Some(proposal), header }.encode_to_vec().into()
+    });
+    commit_data(member, requests);
+}
+
+/// Commits what the member has proposed, until it proposes no more.
+fn commit_proposals(member: &mut Member) {
+    while let Some(message) = member.sent.pop() {
+        if let Body::Propose { entries } = message.body {
+            commit_data(member, entries.into_iter().map(|entry| entry.data));
+        }
+    }
+    assert!(member.view.ready);
+}
+
+/// Appends entries, and commits them together once all are durable.
+fn commit_data(member: &mut Member, data: impl IntoIterator<Item = Bytes>) {
     let prev = member.raft().log().last();
-    let entries = Vec::from_iter((prev.index + 1..).zip(proposals).map(|(index, proposal)| {
-        let header = Some(RequestHeader { id: index, ..RequestHeader::default() });
-        let data = RaftRequest { id: 0, proposal: Some(proposal), header }.encode_to_vec().into();
-        Entry { term: LAST.term, index, kind: EntryKind::Normal, data }
-    }));
+    let entry = |(index, data)| Entry { term: LAST.term, index, kind: EntryKind::Normal, data };
+    let entries = Vec::from_iter((prev.index + 1..).zip(data).map(entry));
     let commit = prev.index + entries.len() as u64;
     member.deliver(LAST.term, Body::Append { prev, entries, commit: prev.index });
     member.deliver(LAST.term, Body::Heartbeat { commit, context: Bytes::new() });
@@ -40,13 +57,14 @@ fn largest_step(member: &Member, quantity: impl Fn(&View) -> usize) -> usize {
     values.windows(2).map(|pair| pair[0].abs_diff(pair[1])).max().unwrap()
 }
 
-/// A follower that has just compacted the history of [`MANY_KEYS`] puts.
+/// A serving follower that has just compacted the history of [`MANY_KEYS`] puts.
 fn compacted_follower() -> Member {
     let mut keys = Keyspace::new();
     for number in 0..MANY_KEYS {
         keys.put(&PutRequest { key: format!("{number}").into(), ..PutRequest::default() }).unwrap();
     }
     let mut member = follower(&keys.image());
+    commit_proposals(&mut member);
     let revision = member.view.keys.revision();
     commit(&mut member, [Proposal::Compaction(CompactionRequest { revision, physical: false })]);
     member
@@ -105,6 +123,36 @@ fn history_is_swept_in_bounded_batches() {
     member.pass(SECOND);
     assert!(!member.view.keys.needs_sweep());
     assert_eq!(largest_step(&member, history_len), Threshold::SweepRecords.default_value());
+}
+
+#[test]
+fn starting_member_sweeps_without_a_delay() {
+    let mut member = follower(&keys(1));
+    commit(&mut member, vec![put(); 5]);
+    let revision = member.view.keys.revision();
+    commit(&mut member, [Proposal::Compaction(CompactionRequest { revision, physical: false })]);
+    assert!(!member.view.ready && history_len(&member.view) == 1);
+}
+
+#[test]
+fn idle_member_replaces_its_snapshots_after_the_v2_store_has_shrunk() {
+    let mut member = follower(&keys(1));
+    commit_proposals(&mut member);
+    let put = |number| Command::new(Verb::Put, format!("/1/old/{number}")).encode();
+    commit_data(&mut member, (0..6000).map(put));
+    let sizes =
+        |member: &Member| Vec::from_iter(member.disk.list(snap::DIR).into_iter().map(|it| it.len));
+    let large = sizes(&member).into_iter().max().unwrap();
+
+    let delete = Command { recursive: true, ..Command::new(Verb::Delete, "/1/old") };
+    commit_data(&mut member, [delete.encode()]);
+    for _ in 0..10 {
+        member.pass(Duration::from_millis(300));
+        let commit = member.raft().commit();
+        member.deliver(LAST.term, Body::Heartbeat { commit, context: Bytes::new() });
+        commit_proposals(&mut member);
+    }
+    assert!(sizes(&member).iter().all(|len| *len < large / 3), "{large}: {:?}", sizes(&member));
 }
 
 /// The task works on a copy of the keys, so its result would bring swept records back.
