@@ -16,12 +16,13 @@ use bytes::Bytes;
 use quorate_core::Config;
 use quorate_core::base::error::Refusal;
 use quorate_core::base::units::format_bytes;
-use quorate_core::config::MemberSource;
+use quorate_core::config::{MemberSource, Settings};
 use quorate_core::proto::bbolt::read::Database;
 use quorate_core::state::cluster::list::InitialCluster;
 use quorate_core::storage::dump::StateSnapshot;
 use quorate_core::storage::provenance::Provenance;
 use quorate_core::tools::backup::continuous::RestorePoint;
+use quorate_core::tools::backup::continuous::internal::restore;
 use quorate_core::tools::backup::internal::BackupSource;
 use quorate_core::tools::backup::{
     self, BackupError, BackupHeader, BackupReader, RestoredMember, RevisionBump,
@@ -55,7 +56,6 @@ pub(crate) fn run(cli: &CommandLine) -> Result<Vec<String>, Refusal> {
     })?;
     let revisions = cli.subcommand_flag("bump-revision").unwrap_or("0");
     let bump = RevisionBump::parse(revisions, cli.is_subcommand_flag_set("mark-compacted"))?;
-    let skips_hash = cli.is_subcommand_flag_set("skip-hash-check");
     let point = RestorePoint::parse(cli.subcommand_flag("rev"), cli.subcommand_flag("time"))?;
     // Only the seed listens. A restore must not fail over a member's variable that it does not use.
     let mut settings = cli.settings.clone().only(|flag| flag != "listen-peer-urls");
@@ -68,8 +68,20 @@ pub(crate) fn run(cli: &CommandLine) -> Result<Vec<String>, Refusal> {
             }
         }
     }
-    let source = source::find(from, point)?;
-    let (BackupSource::File(from) | BackupSource::Continuous(from)) = &source;
+    source::with_backup(from, point, |source| {
+        restore_from(source, point, bump, settings.clone(), cli)
+    })
+}
+
+fn restore_from(
+    source: &BackupSource,
+    point: RestorePoint,
+    bump: Option<RevisionBump>,
+    settings: Settings,
+    cli: &CommandLine,
+) -> Result<Vec<String>, Refusal> {
+    let skips_hash = cli.is_subcommand_flag_set("skip-hash-check");
+    let (BackupSource::File(from) | BackupSource::Continuous(from)) = source;
     let is_dir = matches!(source, BackupSource::Continuous(_));
     if cli.is_subcommand_flag_set("check") {
         let dir = temp_dir();
@@ -77,7 +89,7 @@ pub(crate) fn run(cli: &CommandLine) -> Result<Vec<String>, Refusal> {
         if is_dir && point == RestorePoint::Latest {
             return archive::check(from, &spool);
         }
-        let (header, state) = read_at(&source, point, skips_hash, spool)?;
+        let (header, state) = read_at(source, point, skips_hash, spool)?;
         let verdict = match skips_hash && etcd_snapshot(from).is_some() {
             true => "it is readable; its checksum was not verified",
             false if is_dir => "that state can be restored",
@@ -94,7 +106,7 @@ pub(crate) fn run(cli: &CommandLine) -> Result<Vec<String>, Refusal> {
     resolve_wal_dir(&mut config);
     let dir = DataDirBuilder::new(&config.data_dir, config.storage.wal_dir.as_deref(), OPERATION)?;
     let spool = SpoolFile::new(dir.nearest_existing_dir(), "-data-dir");
-    let (mut header, mut state) = read_at(&source, point, skips_hash, spool)?;
+    let (mut header, mut state) = read_at(source, point, skips_hash, spool)?;
     let snapshot = etcd_snapshot(from);
     if let Some(file) = &snapshot {
         backup::keep_way_back(&config, file, &mut header, &mut state);
@@ -189,7 +201,10 @@ fn read_at(
     spool: SpoolFile<'_>,
 ) -> Result<(BackupHeader, StateSnapshot), Refusal> {
     match source {
-        BackupSource::Continuous(path) => archive::load(path, point, &spool),
+        BackupSource::Continuous(path) => {
+            let restored = archive::load(path, &spool, |dir, load| restore(dir, point, load))?;
+            Ok((restored.header, restored.state))
+        }
         BackupSource::File(path) if point != RestorePoint::Latest && Path::new(path).exists() => {
             Err(Refusal::new(format!("{path} is one backup, so it cannot be restored to {point}"))
                 .hint("omit that flag, or name a directory of 'quorate backup -follow'"))

@@ -11,6 +11,8 @@ mod archive;
 mod batch;
 mod directory;
 mod feed;
+#[cfg(test)]
+mod fixture;
 mod follower;
 mod history;
 #[doc(hidden)]
@@ -20,6 +22,8 @@ mod replay;
 mod reserve;
 mod restore;
 mod run;
+#[cfg(test)]
+mod tests;
 
 pub use archive::{Archive, POSITION_FILE, RestorePoint};
 pub use batch::ChangeBatch;

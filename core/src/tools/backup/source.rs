@@ -76,7 +76,8 @@ impl DirContents {
         identify: impl Fn(&str) -> Option<(BackupHeader, Lineage)>,
     ) -> Result<Self, Refusal> {
         let mut continuous = ContinuousBackup::all(path, &open)?;
-        let names = open(path).list().map_err(|cause| refusals::unreadable(path, &cause))?;
+        let dir = open(path);
+        let names = dir.list().map_err(|cause| refusals::unreadable(path, &cause))?;
         if names.iter().any(|name| name == CONTINUOUS_DIR) {
             // A follower that has not got its first base must not hide the scheduled backups.
             let nested = ContinuousBackup::all(&path_of(path, CONTINUOUS_DIR), &open)?;
@@ -85,9 +86,13 @@ impl DirContents {
         let mut names: Vec<_> = names.iter().filter_map(|name| BackupName::parse(name)).collect();
         names.sort_unstable();
         let (mut scheduled, mut newest) = (BTreeMap::new(), None);
-        for file in names.iter().map(|name| path_of(path, &name.to_string())) {
+        for name in names.iter().map(BackupName::to_string) {
+            let file = path_of(path, &name);
             if let Some((header, lineage)) = identify(&file) {
                 scheduled.insert(lineage, (file.clone(), header));
+            } else if !dir.exists(&name) {
+                // `-keep` deletes a backup after it has written a newer one, which the listing may lack.
+                return Self::read(path, open, identify);
             }
             newest = Some(file);
         }

@@ -7,10 +7,10 @@ use std::path::{Path, PathBuf};
 
 use bytes::Bytes;
 use quorate_core::base::error::Refusal;
-use quorate_core::storage::dump::StateSnapshot;
-use quorate_core::tools::backup::BackupHeader;
-use quorate_core::tools::backup::continuous::internal::{self, ArchiveFiles, LoadedBase};
-use quorate_core::tools::backup::continuous::{Archive, RestorePoint};
+use quorate_core::tools::backup::continuous::Archive;
+use quorate_core::tools::backup::continuous::internal::{
+    self, ArchiveFiles, LoadedBase, RestoredState,
+};
 use quorate_ctl::progress::Progress;
 
 use super::SpoolFile;
@@ -97,21 +97,21 @@ fn read_start(path: &Path) -> io::Result<(Vec<u8>, u64)> {
     Ok((start, file.metadata()?.len()))
 }
 
-/// Builds the state at `point`. Warns of problems with the files that this does not need.
+/// Builds a state with `restore`. Warns of problems with the files that this does not need.
 pub(super) fn load(
     path: &str,
-    point: RestorePoint,
     spool: &SpoolFile<'_>,
-) -> Result<(BackupHeader, StateSnapshot), Refusal> {
+    restore: impl FnOnce(&ContinuousDir, &dyn Fn(&str) -> LoadedBase) -> Result<RestoredState, Refusal>,
+) -> Result<RestoredState, Refusal> {
     let mut dir = ContinuousDir::new(path);
     dir.progress = Some(("applying changes", None));
-    let restored = internal::restore(&dir, point, |name| dir.load_base(name, spool));
+    let restored = restore(&dir, &|name| dir.load_base(name, spool));
     dir.clear_bar();
     let restored = restored?;
     for warning in &restored.warnings {
         console::error(format_args!("quorate: warning: {warning}"));
     }
-    Ok((restored.header, restored.state))
+    Ok(restored)
 }
 
 /// Verifies all files. Returns the lines to print.

@@ -4,12 +4,10 @@ use quorate_core::base::error::Refusal;
 use quorate_core::state::v3::keyspace::KeyspaceImage;
 use quorate_core::tools::backup::BackupHeader;
 use quorate_core::tools::backup::continuous::RestorePoint;
-use quorate_core::tools::backup::continuous::internal::{
-    HistoryReader, gap_after, point_with_keys, scan,
-};
+use quorate_core::tools::backup::continuous::internal::{HistoryReader, restore_keys};
 use quorate_core::tools::backup::internal::BackupSource;
 
-use super::archive::ContinuousDir;
+use super::archive::{self, ContinuousDir};
 use super::{SpoolFile, read_at, source, temp_dir};
 use crate::console;
 
@@ -18,17 +16,21 @@ pub(crate) fn read(
     from: &str,
     point: RestorePoint,
 ) -> Result<(BackupHeader, KeyspaceImage), Refusal> {
-    let source = source::find(from, point)?;
-    let (point, gap) = match (&source, point) {
-        (BackupSource::File(_), RestorePoint::Revision(_)) => (RestorePoint::Latest, None),
-        (BackupSource::File(_), _) => (point, None),
-        (BackupSource::Continuous(dir), _) => {
-            let archive = scan(&ContinuousDir::new(dir))?;
-            let point = point_with_keys(&archive, point);
-            (point, gap_after(&archive, point))
-        }
-    };
-    let (header, state) = read_at(&source, point, false, SpoolFile::new(&temp_dir(), "TMPDIR"))?;
+    let temp = temp_dir();
+    let ((header, state), gap) = source::with_backup(from, point, |source| {
+        let spool = SpoolFile::new(&temp, "TMPDIR");
+        Ok(match (source, point) {
+            (BackupSource::File(_), RestorePoint::Revision(_)) => {
+                (read_at(source, RestorePoint::Latest, false, spool)?, None)
+            }
+            (BackupSource::File(_), _) => (read_at(source, point, false, spool)?, None),
+            (BackupSource::Continuous(path), _) => {
+                let restored =
+                    archive::load(path, &spool, |dir, load| restore_keys(dir, point, load))?;
+                ((restored.header, restored.state), restored.gap_after)
+            }
+        })
+    })?;
     let v3 = state.v3.ok_or_else(|| {
         Refusal::new(format!("{from} has no v3 keys")).hint("'quorate restore' recovers v2 keys")
     })?;
@@ -44,11 +46,16 @@ pub(crate) fn read(
 
 pub(crate) fn read_history(from: &str, reader: HistoryReader<'_>) -> Result<(), Refusal> {
     // A revision selects a continuous backup, even beside a newer scheduled one.
-    match source::find(from, RestorePoint::Revision(1))? {
-        BackupSource::File(file) => reader.read_keys(&file, &read(&file, RestorePoint::Latest)?.1),
-        BackupSource::Continuous(dir) => {
-            let (dir, temp) = (ContinuousDir::new(&dir), temp_dir());
-            reader.read_dir(&dir, |name| dir.load_base(name, &SpoolFile::new(&temp, "TMPDIR")))
-        }
+    let (path, keys) =
+        source::with_backup(from, RestorePoint::Revision(1), |source| match source {
+            BackupSource::File(file) => {
+                Ok((file.clone(), Some(read(file, RestorePoint::Latest)?.1)))
+            }
+            BackupSource::Continuous(dir) => Ok((dir.clone(), None)),
+        })?;
+    if let Some(keys) = keys {
+        return reader.read_keys(&path, &keys);
     }
+    let (dir, temp) = (ContinuousDir::new(&path), temp_dir());
+    reader.read_dir(&dir, |name| dir.load_base(name, &SpoolFile::new(&temp, "TMPDIR")))
 }

@@ -179,6 +179,16 @@ impl Archive {
         self.damaged.insert(name.into(), cause);
     }
 
+    /// Keeps the files for whose name `keeps` returns true. The position is never kept, because its
+    /// file is replaced.
+    pub(super) fn retain(&mut self, mut keeps: impl FnMut(&str) -> bool) {
+        self.bases.retain(|_, base| keeps(&base.name));
+        self.changes.retain(|_, file| keeps(&file.header.file_name()));
+        self.damaged.retain(|name, _| name != POSITION_FILE && keeps(name));
+        self.ignored.retain(|name| keeps(name));
+        self.position = None;
+    }
+
     /// The names of the bases, oldest first.
     pub fn base_names(&self) -> Vec<String> {
         self.bases.values().map(|base| base.name.clone()).collect()

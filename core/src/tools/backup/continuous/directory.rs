@@ -2,6 +2,7 @@
 //!
 //! A follower may write to the directory while a restore reads it, and may be killed at any time.
 
+use alloc::collections::BTreeSet;
 use alloc::format;
 use alloc::string::{String, ToString as _};
 use alloc::vec::Vec;
@@ -67,22 +68,72 @@ pub trait ArchiveDir: ArchiveFiles {
 /// # Errors
 /// The directory cannot be listed.
 pub fn scan(dir: &impl ArchiveFiles) -> Result<Archive, Refusal> {
+    let mut archive = Archive::default();
+    update(dir, &mut archive)?;
+    Ok(archive)
+}
+
+/// Adds the new files to `archive`, and removes those that have vanished.
+///
+/// A listing is not atomic. While the follower merges or deletes files, a listing may have files that
+/// are gone, and lack their replacement. Such a problem disappears with the next listing, so a problem
+/// counts only if two listings in a row have it. Each header is read once, so the repetition is short.
+fn update(dir: &impl ArchiveFiles, archive: &mut Archive) -> Result<(), Refusal> {
+    let mut earlier_problems = Vec::new();
     loop {
-        let mut archive = Archive::default();
-        // Returns false if the file has vanished, because the listing may then lack its successor.
-        let mut add = |name: &str| {
-            archive.add(name, || dir.read_start(name));
-            name.starts_with('.') || name.contains(char::REPLACEMENT_CHARACTER) || dir.exists(name)
-        };
         // This is written last, so all files that it knows of are listed after it.
-        let mut is_stable = !dir.exists(POSITION_FILE) || add(POSITION_FILE);
-        for name in dir.list().map_err(|cause| refusals::unreadable(dir.path(), &cause))? {
-            is_stable &= name == POSITION_FILE || add(&name);
+        let position = dir.exists(POSITION_FILE).then(|| dir.read_start(POSITION_FILE));
+        let names = dir.list().map_err(|cause| refusals::unreadable(dir.path(), &cause))?;
+        let mut unread = BTreeSet::from_iter(names);
+        unread.remove(POSITION_FILE);
+        archive.retain(|name| unread.remove(name));
+        if let Some(start) = position {
+            archive.add(POSITION_FILE, || start);
         }
-        if is_stable {
-            return Ok(archive);
+        for name in unread {
+            archive.add(&name, || dir.read_start(&name));
         }
+        let problems = archive.problems();
+        if problems.is_empty() || problems == earlier_problems {
+            return Ok(());
+        }
+        earlier_problems = problems;
     }
+}
+
+/// Updates `archive` if the follower has merged or deleted the file `name`. Returns whether it has.
+///
+/// # Errors
+/// The directory cannot be listed, or now has files of several clusters.
+pub(super) fn update_if_vanished(
+    dir: &impl ArchiveFiles,
+    archive: &mut Archive,
+    name: &str,
+) -> Result<bool, Refusal> {
+    if dir.exists(name) {
+        return Ok(false);
+    }
+    update(dir, archive)?;
+    archive.check_lineage(dir.path())?;
+    Ok(true)
+}
+
+/// Removes a file that cannot be read from `archive`. The file is damaged only if it still exists.
+/// Returns whether it has vanished instead, so that `archive` may have new files.
+///
+/// # Errors
+/// As for [`update_if_vanished`].
+pub(super) fn discard(
+    dir: &impl ArchiveFiles,
+    archive: &mut Archive,
+    name: &str,
+    cause: String,
+) -> Result<bool, Refusal> {
+    let has_vanished = update_if_vanished(dir, archive, name)?;
+    if !has_vanished {
+        archive.reject(name, cause);
+    }
+    Ok(has_vanished)
 }
 
 /// Reads and verifies a file of changes.

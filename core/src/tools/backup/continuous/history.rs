@@ -5,7 +5,7 @@ use alloc::vec::Vec;
 use core::ops::{ControlFlow, RangeInclusive};
 
 use super::archive::RestorePoint;
-use super::directory::{ArchiveFiles, path_of, scan};
+use super::directory::{ArchiveFiles, discard, path_of, scan};
 use super::replay::ChangeReplay;
 use super::restore::{LoadedBase, apply_next_file};
 use crate::base::applied::AppliedEntry;
@@ -94,7 +94,7 @@ impl<'a> HistoryReader<'a> {
             let mut replay = match load_base(&name)?.and_then(begin) {
                 Ok(replay) => replay,
                 Err(cause) => {
-                    archive.reject(&name, cause);
+                    discard(dir, &mut archive, &name, cause)?;
                     continue;
                 }
             };

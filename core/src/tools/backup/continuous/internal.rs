@@ -8,5 +8,5 @@ pub use super::follower::FollowerLimits;
 pub use super::history::{ChangeTime, HistoryEvent, HistoryReader, HistorySink};
 pub use super::lineages::LineageDir;
 pub use super::reserve::check_reserve;
-pub use super::restore::{LoadedBase, RestoredState, check, gap_after, point_with_keys, restore};
+pub use super::restore::{LoadedBase, RestoredState, check, restore, restore_keys};
 pub use super::run::{FollowRun, NextPoll, PollResponse, unwritable};

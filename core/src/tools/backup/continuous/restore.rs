@@ -1,11 +1,12 @@
 //! `quorate restore` for the directory of a continuous backup: builds one state, or verifies all files.
 
+use alloc::collections::BTreeSet;
 use alloc::format;
 use alloc::string::String;
 use alloc::vec::Vec;
 
 use super::archive::{Archive, RestorePoint};
-use super::directory::{ArchiveFiles, read_changes, scan};
+use super::directory::{ArchiveFiles, discard, read_changes, scan, update_if_vanished};
 use super::replay::ChangeReplay;
 use crate::base::applied::AppliedEntry;
 use crate::base::command_line::quote;
@@ -27,6 +28,11 @@ pub struct RestoredState {
     pub state: StateSnapshot,
     /// The problems with files that this state does not need.
     pub warnings: Vec<String>,
+    /// The last revision before the first gap after this state, if there is such a gap.
+    ///
+    /// The backup cannot compare the histories on both sides of a gap. So the cluster may have
+    /// abandoned this state, although the lineage is the same.
+    pub gap_after: Option<i64>,
 }
 
 /// Builds the state at `point`. `load_base` reads the base with the given name.
@@ -36,49 +42,66 @@ pub struct RestoredState {
 pub fn restore(
     dir: &impl ArchiveFiles,
     point: RestorePoint,
-    mut load_base: impl FnMut(&str) -> LoadedBase,
+    load_base: impl FnMut(&str) -> LoadedBase,
 ) -> Result<RestoredState, Refusal> {
-    let path = dir.path();
-    let mut archive = scan(dir)?;
-    let mut replay = loop {
-        let name = archive.base_for(path, point)?;
-        match load_base(&name)?.and_then(|state| ChangeReplay::new(&archive, &name, state, point)) {
-            Ok(replay) => break replay,
-            Err(cause) => archive.reject(&name, cause),
-        }
-    };
-    while !replay.is_done() {
-        if apply_next_file(dir, &mut archive, &mut replay, &mut |_, _| {})? {
-            continue;
-        }
-        return Err(match &replay.undated {
-            Some(entry) => refuse_undated(dir, &archive, point, replay.keys().revision(), entry),
-            None => archive.refusal(format!("{path} cannot be restored to {point}")),
-        });
-    }
-    let (header, state) = replay.finish();
-    let warnings = archive.problems().into_iter().chain(archive.notices()).collect();
-    Ok(RestoredState { header, state, warnings })
+    restore_chosen(dir, |_| point, load_base)
 }
 
-/// The point to restore, so that the history of the keys has `point`. A base has the uncompacted
-/// revisions before it, but not the users and leases of that time.
-pub fn point_with_keys(archive: &Archive, point: RestorePoint) -> RestorePoint {
-    match point {
+/// Builds a state whose history of keys has `point`. A base has the uncompacted revisions before it,
+/// but not the users and leases of that time.
+///
+/// # Errors
+/// As for [`restore`].
+pub fn restore_keys(
+    dir: &impl ArchiveFiles,
+    point: RestorePoint,
+    load_base: impl FnMut(&str) -> LoadedBase,
+) -> Result<RestoredState, Refusal> {
+    let choose_point = |archive: &Archive| match point {
         RestorePoint::Revision(revision) if archive.span_for(point).is_none() => archive
             .span_after(revision)
             .map_or(point, |it| RestorePoint::Revision(it.base.revision)),
         _ => point,
-    }
+    };
+    restore_chosen(dir, choose_point, load_base)
 }
 
-/// The last revision before the first gap after `point`, if there is such a gap.
-///
-/// The backup cannot compare the histories on both sides of a gap. So the cluster may have abandoned
-/// the state at `point`, although the lineage is the same.
-pub fn gap_after(archive: &Archive, point: RestorePoint) -> Option<i64> {
-    let span = archive.span_for(point)?;
-    (span.index < archive.last_index()).then_some(span.revision)
+fn restore_chosen(
+    dir: &impl ArchiveFiles,
+    choose_point: impl Fn(&Archive) -> RestorePoint,
+    mut load_base: impl FnMut(&str) -> LoadedBase,
+) -> Result<RestoredState, Refusal> {
+    let path = dir.path();
+    let mut archive = scan(dir)?;
+    loop {
+        let point = choose_point(&archive);
+        let base = archive.base_for(path, point)?;
+        let begin = |state| ChangeReplay::new(&archive, &base, state, point);
+        let mut replay = match load_base(&base)?.and_then(begin) {
+            Ok(replay) => replay,
+            Err(cause) => {
+                discard(dir, &mut archive, &base, cause)?;
+                continue;
+            }
+        };
+        let span = archive.span_for(point).filter(|span| span.index < archive.last_index());
+        let gap_after = span.map(|span| span.revision);
+        while !replay.is_done() && apply_next_file(dir, &mut archive, &mut replay, &mut |_, _| {})?
+        {
+        }
+        if replay.is_done() {
+            let (header, state) = replay.finish();
+            let warnings = archive.problems().into_iter().chain(archive.notices()).collect();
+            return Ok(RestoredState { header, state, warnings, gap_after });
+        }
+        if let Some(entry) = &replay.undated {
+            return Err(refuse_undated(dir, &mut archive, point, replay.keys().revision(), entry));
+        }
+        // A base expires before its changes. A later base may then still have the point.
+        if !update_if_vanished(dir, &mut archive, &base)? {
+            return Err(archive.refusal(format!("{path} cannot be restored to {point}")));
+        }
+    }
 }
 
 /// Tries the file with the next entry. Returns false if the replay cannot continue.
@@ -98,11 +121,8 @@ pub(super) fn apply_next_file(
             return Ok(false);
         }
         // Files overlap after a merge, so another one may have the same entries.
-        Err(cause) if dir.exists(&name) => archive.reject(&name, cause),
-        // The follower has merged it into another file.
-        Err(_) => {
-            *archive = scan(dir)?;
-            archive.check_lineage(dir.path())?;
+        Err(cause) => {
+            discard(dir, archive, &name, cause)?;
         }
     }
     Ok(true)
@@ -113,16 +133,21 @@ pub(super) fn apply_next_file(
 /// It reads all later files, because the times fall again after a clock was ahead.
 fn refuse_undated(
     dir: &impl ArchiveFiles,
-    archive: &Archive,
+    archive: &mut Archive,
     point: RestorePoint,
     before: i64,
     first: &AppliedEntry,
 ) -> Refusal {
     let (mut index, mut after, mut time) = (first.index, first.revision, first.time);
-    while let Some(name) = archive.find(index, index.saturating_add(1))
-        && let Ok(batch) = read_changes(dir, &name)
-        && batch.header.last.index > index
-    {
+    while let Some(name) = archive.find(index, index.saturating_add(1)) {
+        let batch = match read_changes(dir, &name) {
+            Ok(batch) if batch.header.last.index > index => batch,
+            Ok(_) => break,
+            Err(cause) => match discard(dir, archive, &name, cause) {
+                Ok(_) => continue,
+                Err(refusal) => return refusal,
+            },
+        };
         for entry in batch.entries().filter(|entry| entry.index > index) {
             if point.includes(entry.revision, entry.earliest.unwrap_or(entry.time)) {
                 (after, time) = (entry.revision, time.max(entry.time));
@@ -146,7 +171,8 @@ fn refuse_undated(
     ))
 }
 
-/// Verifies all files that a [`scan`] has found. Returns the lines to print.
+/// Verifies all files that a [`scan`] has found, and those that replace them meanwhile. Returns the
+/// lines to print.
 ///
 /// # Errors
 /// A file is damaged or missing.
@@ -157,19 +183,28 @@ pub fn check(
 ) -> Result<Vec<String>, Refusal> {
     let path = dir.path();
     archive.check_lineage(path)?;
-    // The newest come first, because the follower will soon merge them.
-    for (name, _) in archive.change_files().into_iter().rev() {
-        if let Err(cause) = read_changes(dir, &name)
-            && dir.exists(&name)
-        {
-            archive.reject(&name, cause);
+    let mut verified = BTreeSet::new();
+    'files: loop {
+        // The newest come first, because the follower will soon merge them.
+        let changes = archive.change_files().into_iter().rev().map(|(name, _)| (name, false));
+        let bases = archive.base_names().into_iter().map(|name| (name, true));
+        for (name, is_base) in changes.chain(bases) {
+            if verified.contains(&name) {
+                continue;
+            }
+            let begin = |state| ChangeReplay::new(&archive, &name, state, RestorePoint::Latest);
+            let verdict = match is_base {
+                true => load_base(&name)?.and_then(begin).map(drop),
+                false => read_changes(dir, &name).map(drop),
+            };
+            if let Err(cause) = verdict
+                && discard(dir, &mut archive, &name, cause)?
+            {
+                continue 'files;
+            }
+            verified.insert(name);
         }
-    }
-    for name in archive.base_names() {
-        let begin = |state| ChangeReplay::new(&archive, &name, state, RestorePoint::Latest);
-        if let Err(cause) = load_base(&name)?.and_then(begin) {
-            archive.reject(&name, cause);
-        }
+        break;
     }
     let spans = archive.spans();
     if spans.is_empty() || !archive.problems().is_empty() {
@@ -221,9 +256,10 @@ mod tests {
         let header = BatchHeader { last: entries[3].position(), ..Default::default() };
         let chunks = entries.iter().map(|it| it.encode_length_delimited_to_vec().into()).collect();
         let dir = OneFile(ChangeBatch { header, chunks });
-        let archive = scan(&dir).unwrap();
+        let mut archive = scan(&dir).unwrap();
         for (time, last) in [(15, 2), (25, 4), (40, 5)] {
-            let refusal = refuse_undated(&dir, &archive, RestorePoint::Time(time), 1, &entries[0]);
+            let refusal =
+                refuse_undated(&dir, &mut archive, RestorePoint::Time(time), 1, &entries[0]);
             let expected = format!("between revision 1 and revision {last}");
             assert!(refusal.message.ends_with(&expected), "{refusal:?}");
         }
