@@ -9,6 +9,7 @@
 
 mod archive;
 mod batch;
+mod catalog;
 mod directory;
 mod feed;
 #[cfg(test)]

@@ -172,6 +172,19 @@ impl Archive {
         Ok(true)
     }
 
+    /// Lets the oldest file of changes also stand for the entries after `after`, up to `last`, if it
+    /// continues them. Returns whether it does. A file without entries marks a gap, and stays apart.
+    pub(super) fn extend_oldest_changes(&mut self, after: u64, last: u64) -> bool {
+        let Some(oldest) = self.changes.first_entry() else { return false };
+        if after == last || oldest.get().header.is_empty() || oldest.key().0 != last {
+            return false;
+        }
+        let mut file = oldest.remove();
+        file.header.after.index = after;
+        self.changes.insert((after, file.header.last.index), file);
+        true
+    }
+
     /// Removes a file whose content has turned out to be unusable.
     pub fn reject(&mut self, name: &str, cause: String) {
         self.bases.retain(|_, base| base.name != name);
@@ -228,6 +241,11 @@ impl Archive {
         Some(self.position.filter(|position| position.last == last.last).unwrap_or(last))
     }
 
+    /// The index before the first entry in the files of changes.
+    pub(super) fn first_index(&self) -> Option<u64> {
+        self.changes.keys().next().map(|(after, _)| *after)
+    }
+
     /// The index of the last entry that any file of changes knows of.
     pub(crate) fn last_index(&self) -> u64 {
         self.headers().chain(&self.position).map(|it| it.last.index).max().unwrap_or(0)
@@ -268,7 +286,10 @@ impl Archive {
     /// # Errors
     /// They do not, so it is unknown which one the operator means.
     pub fn check_lineage(&self, dir: &str) -> Result<(), Refusal> {
-        let own = self.lineage().unwrap_or_default();
+        self.check_lineage_is(self.lineage().unwrap_or_default(), dir)
+    }
+
+    pub(super) fn check_lineage_is(&self, own: Lineage, dir: &str) -> Result<(), Refusal> {
         let describe = |(name, it): (String, Lineage)| {
             Some(format!("{name} belongs to {}", it.mismatch(own)?))
         };
@@ -421,7 +442,7 @@ impl Archive {
 }
 
 /// Returns the index and the revision.
-fn parse_base_name(name: &str) -> Option<(u64, i64)> {
+pub(super) fn parse_base_name(name: &str) -> Option<(u64, i64)> {
     let (index, revision) = name.strip_suffix(".backup")?.split_once("-revision-")?;
     Some((index.parse().ok()?, revision.parse().ok()?))
 }

@@ -89,8 +89,20 @@ impl BatchHeader {
     }
 
     pub(super) fn file_name(&self) -> String {
-        format!("{:012}-{:012}.changes", self.after.index, self.last.index)
+        changes_name(self.after.index, self.last.index)
     }
+}
+
+/// The name of the file with the entries after `after`, up to `last`.
+pub(super) fn changes_name(after: u64, last: u64) -> String {
+    format!("{after:012}-{last:012}.changes")
+}
+
+/// Returns the two indexes. Accepts only what [`changes_name`] writes.
+pub(super) fn parse_changes_name(name: &str) -> Option<(u64, u64)> {
+    let (after, last) = name.strip_suffix(".changes")?.split_once('-')?;
+    let (after, last) = (after.parse().ok()?, last.parse().ok()?);
+    (after <= last && changes_name(after, last) == name).then_some((after, last))
 }
 
 /// Consecutive entries that a cluster has applied.

@@ -350,9 +350,18 @@ impl BackupFollower {
         now: WallTime,
     ) -> (Vec<String>, Option<BackupSources>) {
         self.has_base = archive.current_base().is_some();
-        let keep_for = i64::try_from(self.keep_for.as_nanos()).unwrap_or(i64::MAX);
-        let expiry = now.unix_nanos().saturating_sub(keep_for);
+        let expiry = self.expiry(now);
         let is_due = self.end.is_some() && archive.is_base_due(expiry, self.limits.rebase_bytes);
         (archive.expired(expiry), is_due.then(|| self.sources.clone()))
+    }
+
+    /// The earliest time that must be restorable, in Unix nanoseconds.
+    pub(super) fn expiry(&self, now: WallTime) -> i64 {
+        let keep_for = i64::try_from(self.keep_for.as_nanos()).unwrap_or(i64::MAX);
+        now.unix_nanos().saturating_sub(keep_for)
+    }
+
+    pub(super) fn keeps_everything(&self) -> bool {
+        self.keep_for == Duration::MAX
     }
 }

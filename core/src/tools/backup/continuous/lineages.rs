@@ -8,7 +8,8 @@ use alloc::string::String;
 use alloc::vec::Vec;
 
 use super::archive::LINEAGE_STEM;
-use super::directory::{ArchiveFiles, path_of, scan};
+use super::catalog::FileCatalog;
+use super::directory::{ArchiveFiles, path_of};
 use crate::base::error::Refusal;
 use crate::tools::backup::lineage::Lineage;
 use crate::tools::backup::refusals;
@@ -72,7 +73,8 @@ impl LineageDir {
         let all = Self::all(&open(root))?;
         let new = Self(all.last().unwrap_or(&self).0 + 1);
         for dir in all.into_iter().rev() {
-            if scan(&open(&dir.path(root)))?.lineage() == Some(lineage) {
+            let (_, summary) = FileCatalog::open(&open(&dir.path(root)))?;
+            if summary.lineage() == Some(lineage) {
                 // If this one has the same lineage, the history has forked.
                 return Ok(if dir == self { new } else { dir });
             }

@@ -10,7 +10,8 @@ use alloc::string::String;
 
 use bytes::Bytes;
 
-use super::directory::{ArchiveDir, path_of, read_changes, scan, write};
+use super::catalog::{FileCatalog, SpanScan};
+use super::directory::{ArchiveDir, path_of, read_changes, write};
 use super::follower::{BackupFollower, FollowerLimits};
 use super::reserve::check_reserve;
 use crate::base::error::Refusal;
@@ -56,8 +57,13 @@ enum NextBase<B> {
 #[derive(Debug)]
 pub struct FollowRun<B> {
     follower: BackupFollower,
+    catalog: FileCatalog,
     last_poll: Instant,
     next_review: Instant,
+    /// Set while a review reads the files that the latest state needs.
+    scan: Option<SpanScan>,
+    /// Whether a review has more expired files to delete.
+    is_deleting: bool,
     base: NextBase<B>,
     /// The pause after a failed download.
     backoff: Duration,
@@ -78,23 +84,27 @@ impl<B> FollowRun<B> {
         // A killed run may have left a name that is not durable. If a power loss took it away but
         // kept the next file, the backup would have a hole.
         dir.sync().map_err(|cause| unwritable(dir.path(), &cause))?;
-        let archive = scan(dir)?;
-        archive.check_lineage(dir.path())?;
-        archive.problems().into_iter().chain(archive.spans()).for_each(|line| dir.print(&line));
-        let mut follower = BackupFollower::new(sources, keep_for, &archive).for_run(limits);
-        let last = archive.last_changes().and_then(|it| read_changes(dir, &it.file_name()).ok());
+        let (catalog, summary) = FileCatalog::open(dir)?;
+        summary.check_lineage(dir.path())?;
+        summary.problems().into_iter().chain(summary.spans()).for_each(|line| dir.print(&line));
+        let mut follower = BackupFollower::new(sources, keep_for, &summary).for_run(limits);
+        let last = summary.last_changes().and_then(|it| read_changes(dir, &it.file_name()).ok());
         follower.fingerprint = last.and_then(|batch| batch.fingerprint());
-        // A full disk may have ended the last run.
-        let (expired, _) = follower.review(&archive, now.wall);
-        delete(dir, &expired)?;
-        let (last_poll, next_review) = (now.mono, now.mono);
-        Ok(Self {
+        let mut run = Self {
             follower,
-            last_poll,
-            next_review,
+            catalog,
+            last_poll: now.mono,
+            next_review: now.mono,
+            scan: None,
+            is_deleting: true,
             base: NextBase::NotDue,
             backoff: POLL_INTERVAL,
-        })
+        };
+        // A full disk may have ended the last run.
+        while run.is_deleting {
+            run.delete_expired(dir, now)?;
+        }
+        Ok(run)
     }
 
     /// Lets an empty directory follow only the cluster for which it was created.
@@ -130,16 +140,22 @@ impl<B> FollowRun<B> {
             let has_room = check_reserve(dir.space(), content.len() as u64);
             let written = has_room.and_then(|()| write(dir, name, content));
             written.map_err(|cause| with_deletable_files(dir, unwritable(dir.path(), &cause)))?;
+            self.catalog.add(name);
         }
         delete(dir, &step.delete)?;
+        step.delete.iter().for_each(|name| self.catalog.remove_changes(name));
         step.notices.iter().for_each(|line| dir.print(line));
         if step.needs_review {
             // A new span needs its base at once, even if a download for the previous one fails first.
             self.backoff = POLL_INTERVAL;
         }
         self.name_base(dir, now.mono)?;
-        let is_due = step.needs_review || !step.write.is_empty() && now.mono >= self.next_review;
-        let download = if is_due { self.review(dir, now)? } else { None };
+        let is_due = !step.write.is_empty() && now.mono >= self.next_review && self.scan.is_none();
+        if is_due || step.needs_review {
+            self.next_review = now.mono + self.follower.review_interval();
+            (self.scan, self.is_deleting) = (Some(self.catalog.begin_scan(dir)), true);
+        }
+        let download = self.continue_review(dir, now)?;
         let at = if step.is_urgent { now.mono } else { self.last_poll + POLL_INTERVAL };
         Ok(NextPoll { at, download, successor: self.follower.successor.take() })
     }
@@ -159,20 +175,22 @@ impl<B> FollowRun<B> {
         }
     }
 
-    /// Deletes the expired files. Returns the members to ask for a base, if one is due.
-    fn review(
+    /// Takes the next step of a review, if one is under way. Returns the members to ask for a base, if
+    /// the review finds that one is due.
+    fn continue_review(
         &mut self,
         dir: &mut impl ArchiveDir,
         now: Now,
     ) -> Result<Option<BackupSources>, Refusal> {
-        self.next_review = now.mono + self.follower.review_interval();
-        let archive = scan(dir)?;
-        // The base of another cluster must not make any file expire.
-        archive.check_lineage(dir.path())?;
-        let (expired, sources) = self.follower.review(&archive, now.wall);
-        delete(dir, &expired)?;
-        if !expired.is_empty() {
-            dir.print(&format!("expired files were deleted: {}", expired.len()));
+        let mut sources = None;
+        if let Some(scan) = self.scan.take_if(|scan| self.catalog.continue_scan(dir, scan)) {
+            scan.archive.check_lineage_is(self.follower.lineage.unwrap_or_default(), dir.path())?;
+            (_, sources) = self.follower.review(&scan.archive, now.wall);
+        }
+        if self.is_deleting
+            && let count @ 1.. = self.delete_expired(dir, now)?
+        {
+            dir.print(&format!("expired files were deleted: {count}"));
         }
         if sources.is_none() || !matches!(self.base, NextBase::NotDue) {
             return Ok(None);
@@ -180,6 +198,16 @@ impl<B> FollowRun<B> {
         dir.print("taking a new base");
         self.base = NextBase::Downloading;
         Ok(sources)
+    }
+
+    /// Deletes one step's share of the expired files. Returns their number.
+    fn delete_expired(&mut self, dir: &mut impl ArchiveDir, now: Now) -> Result<usize, Refusal> {
+        let (lineage, expiry) =
+            (self.follower.lineage.unwrap_or_default(), self.follower.expiry(now.wall));
+        let (expired, has_more) = self.catalog.take_expired(dir, lineage, expiry)?;
+        self.is_deleting = has_more;
+        delete(dir, &expired)?;
+        Ok(expired.len())
     }
 
     /// Names a downloaded base, once the changes have reached it.
@@ -198,9 +226,9 @@ impl<B> FollowRun<B> {
             }
         };
         let index = header.last.index;
-        let changes = if self.follower.is_own(&header) { scan(dir)?.file_at(index) } else { None };
-        let Some(name) = changes.and_then(|name| read_changes(dir, &name).ok()?.base_name(index))
-        else {
+        let base_name = |name: String| read_changes(dir, &name).ok()?.base_name(index);
+        let name = self.catalog.files_at(index).find_map(base_name);
+        let Some(name) = name.filter(|_| self.follower.is_own(&header)) else {
             let cause = format!("the stored changes cannot be applied on top of {header}");
             self.retry_base(dir, &cause, now);
             return Ok(());
@@ -208,7 +236,13 @@ impl<B> FollowRun<B> {
         let named = dir.name_base(base, &name).and_then(|()| dir.sync());
         named.map_err(|cause| unwritable(dir.path(), &cause))?;
         dir.print(&format!("the base was saved to {}", path_of(dir.path(), &name)));
-        (self.next_review, self.backoff) = (now, POLL_INTERVAL);
+        self.catalog.add(&name);
+        if self.follower.keeps_everything() {
+            // No file expires, so the catalog would grow for ever.
+            self.catalog.forget_before(index);
+        }
+        // A scan that began before this base would ask for another one.
+        (self.scan, self.next_review, self.backoff) = (None, now, POLL_INTERVAL);
         Ok(())
     }
 
@@ -228,7 +262,8 @@ fn delete(dir: &mut impl ArchiveDir, names: &[String]) -> Result<(), Refusal> {
 
 /// Names the files that can go. A shorter `-keep-for` may free none, because it first needs a base.
 fn with_deletable_files(dir: &impl ArchiveDir, refusal: Refusal) -> Refusal {
-    match scan(dir).unwrap_or_default().current_base() {
+    let (_, summary) = FileCatalog::open(dir).unwrap_or_default();
+    match summary.current_base() {
         Some(base) => refusal.hint(format!(
             "the latest state needs only {}, position, and the changes that end at {:012} or later. \
              To free those too, move all files to another disk; the backup then begins again",

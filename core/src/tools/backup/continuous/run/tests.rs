@@ -1,6 +1,18 @@
-use super::super::fixture::{MemoryDir, batch};
+use alloc::vec::Vec;
+
+use super::super::catalog::FILES_PER_STEP;
+use super::super::directory::scan;
+use super::super::fixture::{Files, MemoryDir, base, base_header, batch, changes, position};
 use super::*;
+use crate::base::id::ClusterId;
 use crate::base::time::WallTime;
+
+/// The last index of an aged backup, which has a file for each entry.
+const END: u64 = 5 * FILES_PER_STEP as u64;
+/// A review is then due at every tenth poll.
+const KEEP_FOR: Duration = Duration::from_secs(40);
+/// The most operations that a poll needs for other files than those of changes.
+const OTHER_OPERATIONS: usize = 20;
 
 struct Backup {
     run: FollowRun<Bytes>,
@@ -8,24 +20,47 @@ struct Backup {
     now: Now,
 }
 
+/// An aged backup, with the index of each base and the second in which it was taken.
+fn aged(bases: &[(u64, i64)]) -> Files {
+    let bases = bases.iter().map(|&(index, taken)| base(base_header(index, taken)));
+    let files = (1..END).map(|after| changes(after, after + 1));
+    files.chain(bases).chain([changes(1, 1), position(END)]).collect()
+}
+
 impl Backup {
     /// Starts a backup at index 1, which is downloading its first base.
     fn start() -> Self {
-        let dir = MemoryDir::default();
-        let now = Now { mono: Instant::default(), wall: WallTime::from_unix_nanos(0) };
-        let sources = BackupSources::parse("http://a:1", false).unwrap();
-        let run =
-            FollowRun::start(&mut &dir, sources, Duration::MAX, FollowerLimits::default(), now);
-        let mut backup = Self { run: run.unwrap(), dir, now };
+        let mut backup = Self::resume(Files::new(), Duration::MAX);
         assert!(backup.poll(1));
         backup
     }
 
+    fn resume(files: Files, keep_for: Duration) -> Self {
+        let dir = MemoryDir::new(files);
+        let now = Now { mono: Instant::default(), wall: WallTime::from_unix_nanos(0) };
+        let sources = BackupSources::parse("http://a:1", false).unwrap();
+        let run = FollowRun::start(&mut &dir, sources, keep_for, FollowerLimits::default(), now);
+        Self { run: run.unwrap(), dir, now }
+    }
+
     /// Polls a member that is at `index`, and has kept no changes. Returns whether a download begins.
     fn poll(&mut self, index: u64) -> bool {
+        self.try_poll(index).unwrap()
+    }
+
+    fn try_poll(&mut self, index: u64) -> Result<bool, Refusal> {
         self.now.mono = self.now.mono + POLL_INTERVAL;
+        self.dir.operations.set(0);
         let body = PollResponse::Body(batch(index, index).encode());
-        self.run.handle_response(&mut &self.dir, body, self.now).unwrap().download.is_some()
+        let next = self.run.handle_response(&mut &self.dir, body, self.now)?;
+        // A file that expires is read, and then deleted.
+        assert!(self.dir.operations.get() <= 2 * FILES_PER_STEP + OTHER_OPERATIONS);
+        Ok(next.download.is_some())
+    }
+
+    /// Lets a base that was taken at second 0 become older than [`KEEP_FOR`].
+    fn let_time_pass(&mut self) {
+        self.now.wall = WallTime::from_unix_nanos(41_000_000_000);
     }
 
     /// Fails the download, and counts the polls until the next one begins.
@@ -41,4 +76,77 @@ fn backoff_of_the_base_starts_over_after_a_gap() {
     assert_eq!([(); 5].map(|()| backup.fail_download(1)), [1, 2, 4, 8, 16]);
     assert!(!backup.poll(100), "a base from before the gap is still being downloaded");
     assert_eq!([(); 2].map(|()| backup.fail_download(100)), [1, 2]);
+}
+
+#[test]
+fn start_and_reviews_read_no_old_changes() {
+    let mut backup = Backup::resume(aged(&[(1, 0), (END - 3, 0)]), KEEP_FOR);
+    assert!(backup.dir.operations.get() <= FILES_PER_STEP + OTHER_OPERATIONS);
+    for _ in 0..25 {
+        assert!(!backup.poll(END));
+        assert!(backup.dir.operations.get() <= OTHER_OPERATIONS);
+    }
+}
+
+#[test]
+fn start_prints_the_gaps_and_missing_files_among_old_changes() {
+    let mut files = aged(&[(1, 0), (201, 1), (300, 2)]);
+    for after in [100, 200] {
+        files.remove(&changes(after, after + 1).0);
+    }
+    files.extend([changes(201, 201), changes(400, 410)]);
+    let backup = Backup::resume(files, KEEP_FOR);
+    let archive = scan(&&backup.dir).unwrap();
+    assert_eq!((archive.problems().len(), archive.spans().len()), (1, 2));
+    assert_eq!(backup.dir.printed.take(), [archive.problems(), archive.spans()].concat());
+}
+
+#[test]
+fn base_is_taken_once_a_needed_file_is_deleted() {
+    for (name, _) in [changes(5, 6), base(base_header(1, 0))] {
+        let mut backup = Backup::resume(aged(&[(1, 0)]), KEEP_FOR);
+        assert!(!(0..10).any(|_| backup.poll(END)));
+        backup.dir.files.borrow_mut().remove(&name);
+        assert!((0..10).any(|_| backup.poll(END)), "{name}");
+        let header = base_header(END, 0);
+        backup.run.handle_download(&mut &backup.dir, Ok((header, base(header).1)), backup.now.mono);
+        assert!(!(0..20).any(|_| backup.poll(END)), "{name}");
+    }
+}
+
+#[test]
+fn expired_files_are_deleted_over_several_polls() {
+    let mut backup = Backup::resume(aged(&[(1, 0), (END, 0)]), KEEP_FOR);
+    backup.let_time_pass();
+    assert!(!(0..6).any(|_| backup.poll(END)));
+    let kept = Files::from([changes(END - 1, END), base(base_header(END, 0)), position(END)]);
+    assert_eq!(Vec::from_iter(backup.dir.files.take().keys()), Vec::from_iter(kept.keys()));
+}
+
+#[test]
+fn deleted_or_foreign_base_lets_no_file_expire() {
+    let (name, foreign) = base(BackupHeader { cluster: ClusterId(7), ..base_header(50, 0) });
+    for content in [None, Some(foreign)] {
+        let mut backup = Backup::resume(aged(&[(1, 0), (50, 0), (END, 30)]), KEEP_FOR);
+        let is_foreign = content.is_some();
+        backup.dir.files.borrow_mut().remove(&name);
+        backup.dir.files.borrow_mut().extend(content.map(|content| (name.clone(), content)));
+        let count = backup.dir.files.borrow().len();
+        backup.let_time_pass();
+        assert_eq!(backup.try_poll(END).is_err(), is_foreign);
+        assert_eq!(backup.dir.files.borrow().len(), count);
+    }
+}
+
+#[test]
+fn changes_of_another_cluster_do_not_expire() {
+    let mut foreign = batch(5, 6);
+    foreign.header.lineage.cluster = ClusterId(7);
+    let mut files = aged(&[(1, 0), (END, 0)]);
+    files.insert(foreign.header.file_name(), foreign.encode());
+    let mut backup = Backup::resume(files, KEEP_FOR);
+    backup.let_time_pass();
+    let refusal = backup.try_poll(END).unwrap_err();
+    assert!(refusal.hints[0].starts_with(&foreign.header.file_name()), "{refusal:?}");
+    assert!(backup.dir.files.borrow().contains_key(&foreign.header.file_name()));
 }
