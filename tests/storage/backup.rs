@@ -1,6 +1,7 @@
 //! Tests `quorate backup` on running clusters, and `quorate restore` into new ones.
 
 use std::fs;
+use std::net::TcpListener;
 use std::os::unix::fs::PermissionsExt as _;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Output};
@@ -12,9 +13,11 @@ use quorate_core::base::units::format_bytes;
 use serde_json::Value;
 
 use crate::operations::status::put;
+use crate::support::address::unique_address;
 use crate::support::backup::{backup_command, restore_command};
-use crate::support::cluster::Cluster;
+use crate::support::cluster::{Cluster, clean_command};
 use crate::support::interrupt::kill_while_staging;
+use crate::support::process::{Process, Signal};
 use crate::support::refusal::{assert_refused, is_absent};
 use crate::support::wait::{wait_for, wait_until};
 use crate::support::{QUORATE, binary};
@@ -278,6 +281,85 @@ fn backup_never_overwrites_or_leaves_partial_files() {
     assert_eq!(leftovers.count(), 0, "failed backups leave no files");
     let syntax = Command::new(QUORATE).arg("backup").output().expect("the command runs");
     assert_eq!(syntax.status.code(), Some(2));
+}
+
+/// A directory, and a server that never responds, so that a backup stays incomplete.
+struct StalledBackups {
+    dir: tempfile::TempDir,
+    server: TcpListener,
+}
+
+impl StalledBackups {
+    fn new() -> Self {
+        let server = TcpListener::bind((unique_address(), 0)).expect("a port is free");
+        Self { dir: tempfile::tempdir().expect("a directory for the test"), server }
+    }
+
+    /// Starts `command`, which runs the binary, and waits until it has a new partial file.
+    fn start(&self, mut command: Command, flag: &str, to: &Path) -> Process {
+        let url = format!("http://{}", self.server.local_addr().expect("an address"));
+        command.args(["backup", "-endpoints", &url, flag]).arg(to);
+        let before = self.partial_files();
+        let process = Process::start(command, &self.dir.path().join("log"));
+        wait_until("the backup begins", || {
+            self.partial_files().iter().any(|it| !before.contains(it))
+        });
+        process
+    }
+
+    fn partial_files(&self) -> Vec<PathBuf> {
+        let entries = fs::read_dir(self.dir.path()).expect("a directory can be listed");
+        let paths = entries.map(|entry| entry.expect("an entry").path());
+        paths
+            .filter(|path| !path.ends_with("log") && !path.ends_with(".quorate-backup.lock"))
+            .collect()
+    }
+}
+
+/// Runs the binary with these signals ignored. The test process may itself ignore any signal.
+fn ignoring(signals: &[&str]) -> Command {
+    let mut command = clean_command("env");
+    command.arg("--default-signal");
+    command.args(signals.iter().map(|name| format!("--ignore-signal={name}"))).arg(binary());
+    command
+}
+
+#[test]
+fn signal_deletes_the_partial_file_unless_it_is_ignored() {
+    let backups = StalledBackups::new();
+    let (dir, file) = (backups.dir.path(), backups.dir.path().join("monday.backup"));
+    for (signal, status) in [(Signal::HUP, 129), (Signal::INT, 130), (Signal::TERM, 143)] {
+        for (flag, to) in [("-to", &*file), ("-to-dir", dir)] {
+            let mut process = backups.start(ignoring(&[]), flag, to);
+            process.signal(signal);
+            assert_eq!(process.wait().code(), Some(status), "{flag}");
+            assert!(backups.partial_files().is_empty(), "{flag} {signal:?}");
+        }
+    }
+    let mut process = backups.start(ignoring(&["HUP", "INT"]), "-to", &file);
+    for signal in [Signal::HUP, Signal::INT, Signal::TERM] {
+        process.signal(signal);
+    }
+    assert_eq!(process.wait().code(), Some(143));
+}
+
+#[test]
+fn next_backup_deletes_the_partial_file_of_a_killed_run_only() {
+    let backups = StalledBackups::new();
+    let start =
+        |name| backups.start(clean_command(binary()), "-to", &backups.dir.path().join(name));
+    let mut killed = start("monday.backup");
+    let [abandoned] = backups.partial_files().try_into().expect("one file");
+    // The command connects after it has locked its file.
+    let _connection = backups.server.accept().expect("the command connects");
+    let _running = start("tuesday.backup");
+    let _other_connection = backups.server.accept().expect("the command connects");
+    let mut in_use = backups.partial_files();
+    assert_eq!(in_use.len(), 2);
+    in_use.retain(|path| *path != abandoned);
+    killed.kill();
+    let _next = start("wednesday.backup");
+    assert!(is_absent(&abandoned) && in_use[0].exists());
 }
 
 /// A member without a quorum can still save its own data, with `-local`.

@@ -5,6 +5,7 @@
 
 mod directory;
 mod follow;
+mod partial;
 
 use std::fs::File;
 use std::io::{self, Error, ErrorKind, Seek as _, Write as _};
@@ -97,6 +98,7 @@ pub(crate) fn run(cli: &CommandLine) -> Result<Vec<String>, Refusal> {
         }
         Target::Follow(to, keep_for) => match follow::run(to, keep_for, &sources, &config)? {},
         Target::Dir(to, keep) => {
+            partial::delete_on(&partial::STOP_SIGNALS)?;
             let dir = BackupDir::open(to, keep)?;
             let mut file = BackupFile::new(to, dir.create_partial())?;
             let header = file.download_from_any(sources, &config)?;
@@ -120,7 +122,7 @@ enum AbortReason {
 }
 
 /// The backup file. It has a temporary name until the backup is complete, and is deleted if the
-/// command fails. Only its owner can read it.
+/// command fails or is interrupted. Only its owner can read it.
 pub(crate) struct BackupFile<'a> {
     /// The value of `-to` or `-to-dir`, for messages.
     target: &'a str,
@@ -143,9 +145,8 @@ impl<'a> BackupFile<'a> {
         if path.symlink_metadata().is_ok() {
             return Err(backup::exists(to));
         }
-        let file =
-            tempfile::Builder::new().prefix(".quorate-backup-").tempfile_in(parent_dir(path));
-        Self::new(to, file)
+        partial::delete_on(&partial::STOP_SIGNALS)?;
+        Self::new(to, partial::create_unique(parent_dir(path)))
     }
 
     /// Writes a backup that this process encodes.

@@ -14,6 +14,7 @@ use quorate_core::tools::backup::{self, BackupHeader};
 use quorate_shell::FileOps as _;
 use tempfile::NamedTempFile;
 
+use super::partial;
 use crate::platform::DataDir;
 use crate::restore::source::identify;
 
@@ -58,7 +59,7 @@ impl BackupDir {
     /// Creates the file for the new backup, in place of the one that a killed run has left.
     pub(super) fn create_partial(&self) -> io::Result<NamedTempFile> {
         remove(&self.path.join(PARTIAL))?;
-        tempfile::Builder::new().prefix(PARTIAL).rand_bytes(0).tempfile_in(&self.path)
+        partial::create(tempfile::Builder::new().prefix(PARTIAL).rand_bytes(0), &self.path)
     }
 
     /// The final path of the new backup.
@@ -91,6 +92,12 @@ impl BackupDir {
             ));
         }
         Ok(lines)
+    }
+}
+
+impl Drop for BackupDir {
+    fn drop(&mut self) {
+        partial::release();
     }
 }
 

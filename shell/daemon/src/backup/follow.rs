@@ -26,7 +26,7 @@ use tokio::runtime::Runtime;
 use tokio::signal::unix::{SignalKind, signal};
 
 use super::directory::{BackupDir, remove};
-use super::{BackupFile, sync_and_verify};
+use super::{BackupFile, partial, sync_and_verify};
 use crate::console;
 use crate::host::LocalHost;
 use crate::platform::{TokioPlatform, sync_dir};
@@ -45,6 +45,7 @@ pub(super) fn run(
 ) -> Result<Infallible, Refusal> {
     let runtime = runtime()?;
     exit_on_signal(&runtime);
+    partial::delete_on(&[libc::SIGHUP])?;
     let root = BackupDir::open(to, 0)?;
     let platform = TokioPlatform::new(runtime.handle().clone(), config, None);
     let mut current = LineageDir::all(&ContinuousDir::new(to))?.pop().unwrap_or(LineageDir::FIRST);
@@ -174,7 +175,7 @@ fn exit_on_signal(runtime: &Runtime) {
     {
         runtime.spawn(async move {
             if signals.recv().await.is_some() {
-                std::process::exit(0);
+                partial::delete_and_exit(0);
             }
         });
     }
