@@ -12,6 +12,9 @@ pub use crate::api::diagnosis::remedy::{NamedMember, QuorumRemedy, Survivor};
 pub use crate::api::diagnosis::survey::{
     quorum_remedy, record_peer_report, record_survey_results, take_relay_urls,
 };
+pub use crate::api::discovery_service::backend::listing_call;
+pub use crate::api::discovery_service::expiry::sweep_tokens;
+pub use crate::api::discovery_service::listing::{DirListing, ListingParser};
 pub use crate::api::discovery_service::public_url::service_config_for;
 pub use crate::api::health::verdict::serving_status;
 pub use crate::api::not_serving::{is_unapplied_reply, not_serving_cause};

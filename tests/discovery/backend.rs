@@ -122,6 +122,25 @@ fn token_expiry_in_the_backend_fails_long_polls() {
 
 #[test]
 #[ignore = "slow"]
+fn tokens_are_deleted_and_service_is_healthy_despite_a_large_listing() {
+    let store = Cluster::new(1).with_long_timeouts().launch();
+    // A few values make the listing as large as 150,000 tokens would.
+    let value = "x".repeat(1 << 20);
+    let keys: Vec<String> = (0..18).map(|it| format!("/_etcd/registry/{it:040x}")).collect();
+    for key in &keys {
+        store.put(0, key, &value);
+    }
+    let lasting = DiscoveryProcess::with_backend(&store.url(0, ""), &[]);
+    let active = lasting.new_token("");
+    let _sweeping = DiscoveryProcess::with_backend(&store.url(0, ""), &["-token-ttl", "3"]);
+    wait_until("the expired tokens are deleted", || {
+        keys.iter().all(|key| store.get(0, &format!("/v2/keys{key}")).status == 404)
+    });
+    lasting.client.get(&active).expect("the server responds").ok();
+}
+
+#[test]
+#[ignore = "slow"]
 fn discovery_service_reaches_its_backend_over_https() {
     let authority = TestCa::new("store");
     let mut store = Cluster::new(1).with_https(Client::with_tls(&authority, None));

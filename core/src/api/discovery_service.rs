@@ -9,9 +9,10 @@
 //! All other requests are refused before they reach the store. Tokens are stored locally or in a
 //! separate cluster ([`Backend`]); both respond in the format of the v2 API.
 
-mod backend;
-mod expiry;
+pub(crate) mod backend;
+pub(crate) mod expiry;
 mod limits;
+pub(crate) mod listing;
 mod page;
 pub(crate) mod public_url;
 

@@ -18,7 +18,7 @@ use quorate_core::api::discovery_service::{
 };
 use quorate_core::api::{LocalRead, discovery_service as service};
 use quorate_core::base::http::{CallResponse, Reply, RequestHead};
-use quorate_core::internal::service_config_for;
+use quorate_core::internal::{DirListing, service_config_for, sweep_tokens};
 use quorate_core::state::v2::store::{Command, Watch};
 
 use crate::concurrency::sync::lock;
@@ -36,6 +36,9 @@ const RETRY_INTERVAL: Duration = Duration::from_millis(500);
 /// Stores discovery tokens. Results and failures both have the form of v2 API responses.
 pub(crate) trait TokenStore: Clone + Send + Sync + 'static {
     fn read(&self, read: &LocalRead) -> impl Future<Output = CallResponse> + Send;
+
+    /// Lists a directory of any size. Returns `None` if that fails.
+    fn list(&self, dir: &LocalRead) -> impl Future<Output = Option<DirListing>> + Send;
 
     /// Writes or deletes a key.
     fn write(&self, request: Command) -> impl Future<Output = CallResponse> + Send;
@@ -209,8 +212,9 @@ impl<P: Platform, K: TokenStore> DiscoveryHandler<P, K> {
             // Every long poll checks its token at least once between two sweeps.
             self.platform.sleep(self.check_interval() * 2).await;
             let [registry, activity] = TokenSweeper::reads();
-            let listings = [self.store.read(&registry).await, self.store.read(&activity).await];
-            for removal in sweeper.sweep(&listings) {
+            let Some(registry) = self.store.list(&registry).await else { continue };
+            let Some(active) = self.store.list(&activity).await else { continue };
+            for removal in sweep_tokens(&mut sweeper, registry, active) {
                 let _ = self.store.write(removal).await;
             }
         }

@@ -6,7 +6,7 @@ use alloc::vec::Vec;
 
 use bytes::Bytes;
 
-use super::{REGISTRY_DIR, read};
+use super::registry_read;
 use crate::api::LocalRead;
 use crate::api::v2::KEYS_DIR;
 use crate::base::http::{Call, CallResponse, Method, Reply, reply};
@@ -17,6 +17,9 @@ use crate::state::v2::store::{Command, Verb, Watch};
 
 /// The timeout of all requests but long polls. It exceeds etcd's own wait for a quorum.
 const TIMEOUT: Duration = Duration::from_secs(10);
+
+/// How long a member may be silent during a listing. It builds the whole response before it sends any.
+const LISTING_IDLE_TIMEOUT: Duration = Duration::from_secs(300);
 
 /// The only backend headers that are passed on to clients.
 const FORWARDED_HEADERS: [&str; 5] =
@@ -56,9 +59,10 @@ impl Backend {
         self.get(member, path, &query, timeout)
     }
 
-    /// Builds a quorum read that checks a member's health.
+    /// Builds a quorum read that checks a member's health. Its key does not exist, so the cost does not
+    /// depend on the number of tokens.
     pub fn health(&self, member: usize) -> Call {
-        self.read(member, &read(REGISTRY_DIR))
+        self.read(member, &registry_read("_health"))
     }
 
     /// Builds a write or a deletion.
@@ -97,6 +101,11 @@ impl Backend {
         call.headers.extend(credentials.map(|value| ("Authorization".into(), value.clone())));
         call
     }
+}
+
+/// Builds the quorum read of a sweep. Its timeout is meant for each chunk of the response.
+pub fn listing_call(backend: &Backend, member: usize, dir: &LocalRead) -> Call {
+    backend.get(member, &dir.path, "?quorum=true", LISTING_IDLE_TIMEOUT)
 }
 
 impl core::fmt::Display for Backend {
@@ -166,6 +175,7 @@ mod tests {
             call.url,
             "http://a:2379/v2/keys/_etcd/registry/t?quorum=true&sorted=true&recursive=false"
         );
+        assert!(backend.health(0).url.contains("/_etcd/registry/_health?quorum=true"));
         let credentials = ("Authorization".into(), "Basic cm9vdDpwQHNz".into());
         let no_wait = || ("prefer".into(), "wait=0".into());
         assert_eq!(call.headers, [no_wait(), credentials]);

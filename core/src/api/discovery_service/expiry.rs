@@ -4,15 +4,13 @@
 //! expired, the service treats the token as unknown. The token's directory is removed later, when
 //! no long poll can still be open, because members would mistake the removal for a registration.
 
-use alloc::collections::BTreeSet;
 use alloc::format;
-use alloc::string::String;
 use alloc::vec::Vec;
 
+use super::listing::DirListing;
 use super::{ACTIVITY_DIR, REGISTRY_DIR, put, read};
 use crate::api::LocalRead;
 use crate::base::http::CallResponse;
-use crate::discovery::response::ServiceResponse;
 use crate::state::v2::store::{Command, Verb};
 
 /// Returns the read of a token's activity key, which exists until the token expires.
@@ -24,7 +22,7 @@ pub fn activity(token: &str) -> LocalRead {
 /// those two sweeps.
 #[derive(Debug, Default)]
 pub struct TokenSweeper {
-    idle: BTreeSet<String>,
+    idle: DirListing,
 }
 
 impl TokenSweeper {
@@ -36,13 +34,24 @@ impl TokenSweeper {
 
     /// Returns the deletions, given the responses to [`Self::reads`]; none if either read failed.
     pub fn sweep(&mut self, [registry, activity]: &[CallResponse; 2]) -> Vec<Command> {
-        let (Some(registry), Some(active)) = (children(registry), children(activity)) else {
-            return Vec::new();
-        };
-        let before = core::mem::replace(&mut self.idle, &registry - &active);
-        let expired = self.idle.intersection(&before);
-        expired.map(|token| remove(&format!("{REGISTRY_DIR}/{token}"))).collect()
+        match (DirListing::parse(registry), DirListing::parse(activity)) {
+            (Ok(registry), Ok(active)) => sweep_tokens(self, registry, active).collect(),
+            _ => Vec::new(),
+        }
     }
+}
+
+/// Returns the deletions, given the listings of [`TokenSweeper::reads`].
+pub fn sweep_tokens(
+    sweeper: &mut TokenSweeper,
+    mut registry: DirListing,
+    active: DirListing,
+) -> impl Iterator<Item = Command> {
+    registry.0.retain(move |token| !active.contains(token));
+    registry.0.shrink_to_fit();
+    let before = core::mem::replace(&mut sweeper.idle, registry);
+    let expired = before.0.into_iter().filter(|token| sweeper.idle.contains(token));
+    expired.map(|token| remove(&format!("{REGISTRY_DIR}/{token}")))
 }
 
 fn remove(path: &str) -> Command {
@@ -50,19 +59,10 @@ fn remove(path: &str) -> Command {
     Command { verb: Verb::Delete, prev_exist: None, dir: true, recursive: true, ..base }
 }
 
-/// Returns the names in a directory listing. A missing directory (error 100) is empty.
-fn children(response: &CallResponse) -> Option<BTreeSet<String>> {
-    match ServiceResponse::parse(response) {
-        Ok(ServiceResponse::Node { children, .. }) => {
-            Some(children.into_iter().map(|entry| entry.key).collect())
-        }
-        Ok(ServiceResponse::Error { code: 100, .. }) => Some(BTreeSet::new()),
-        _ => None,
-    }
-}
-
 #[cfg(test)]
 mod tests {
+    use alloc::string::String;
+
     use bytes::Bytes;
 
     use super::*;

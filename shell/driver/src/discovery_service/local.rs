@@ -9,6 +9,7 @@ use quorate_core::api::v2::read::admit;
 use quorate_core::api::{LocalRead, Rendered, discovery_service as service};
 use quorate_core::base::http::{CallResponse, Reply};
 use quorate_core::interface::Request;
+use quorate_core::internal::DirListing;
 use quorate_core::state::v2::store::{Command, Watch};
 
 use super::{TokenStore, WaitResult, store_index};
@@ -23,6 +24,10 @@ impl<P: Platform> TokenStore for ClientPort<P> {
             Ok(view) => self.render_reply(&read.execute(&view)),
             Err(timed_out) => timed_out,
         })
+    }
+
+    async fn list(&self, dir: &LocalRead) -> Option<DirListing> {
+        DirListing::parse(&TokenStore::read(self, dir).await).ok()
     }
 
     async fn write(&self, request: Command) -> CallResponse {

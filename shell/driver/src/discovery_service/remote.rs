@@ -11,12 +11,14 @@ use std::time::Duration;
 use quorate_core::api::discovery_service::Backend;
 use quorate_core::api::{LocalRead, discovery_service as service};
 use quorate_core::base::http::{Call, CallResponse, Reply};
+use quorate_core::internal::{DirListing, ListingParser, listing_call};
 use quorate_core::state::v2::store::{Command, Watch};
 use tracing::warn;
 
 use super::{TokenStore, WaitResult, store_index};
 use crate::concurrency::timer::with_timeout;
 use crate::outbound;
+use crate::outbound::fetch::{FetchResult, fetch};
 use crate::platform::Platform;
 use crate::shutdown::TaskGroup;
 
@@ -74,6 +76,27 @@ impl<P: Platform> RemoteStore<P> {
 impl<P: Platform> TokenStore for RemoteStore<P> {
     async fn read(&self, read: &LocalRead) -> CallResponse {
         self.try_members(|member| self.backend.read(member, read)).await
+    }
+
+    async fn list(&self, dir: &LocalRead) -> Option<DirListing> {
+        // A listing waits long for a silent member, so a short read first finds a healthy one.
+        if self.health().await.status != 200 {
+            return None;
+        }
+        let call = listing_call(&self.backend, self.preferred.load(Ordering::Relaxed), dir);
+        let mut parser = ListingParser::default();
+        let listing = match fetch(&self.platform, &call, |chunk| parser.push(chunk)).await {
+            FetchResult::Whole => parser.finish(),
+            FetchResult::Refused(response) => DirListing::parse(&response),
+            FetchResult::Stopped(cause) | FetchResult::Broken(cause) => Err(cause),
+        };
+        let log = |cause: &String| {
+            warn!(
+                event = "backend_read_failed",
+                "cannot list the tokens in the discovery backend, so expired ones stay: {cause}"
+            );
+        };
+        listing.inspect_err(log).ok()
     }
 
     async fn write(&self, request: Command) -> CallResponse {
