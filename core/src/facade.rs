@@ -34,9 +34,7 @@ pub use crate::base::dns::settings::ResolverSettings;
 pub use crate::base::escape::escape_controls;
 pub use crate::base::http::prefer::PREFER_NO_WAIT;
 pub use crate::base::thresholds::{Threshold, Thresholds};
-pub use crate::config::host::{
-    DiskSpace, HostSyscalls, detect_provenance, locate_data, probe_host,
-};
+pub use crate::config::host::{DiskSpace, HostSyscalls, locate_data, probe_host};
 pub use crate::config::image_volume::{IMAGE_VOLUME_VARIABLE, check_image_volume};
 pub use crate::config::resume::with_resumed_flags;
 pub use crate::config::root_password::{

@@ -233,3 +233,12 @@ fn token_expiry_fails_long_polls_without_an_event() {
         service.client.put(&member, "value=a%3Dhttp%3A%2F%2Fa%3A1").expect("the server responds");
     assert_eq!(put.status, 404, "an expired token accepts no registration");
 }
+
+#[test]
+fn discovery_service_has_the_memory_limit_of_a_member() {
+    const GAUGE: &str = "quorate_store_memory_limit_bytes";
+    let metrics = DiscoveryProcess::started(&[]).get("/metrics").body;
+    let limit = metrics.lines().find_map(|line| line.strip_prefix(GAUGE)?.trim().parse().ok());
+    assert!(limit > Some(0.0), "{metrics}");
+    assert_eq!(limit, Cluster::started(1).metric(0, GAUGE));
+}

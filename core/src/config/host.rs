@@ -79,7 +79,7 @@ pub fn locate_data(settings: &mut Settings, host: &impl HostSyscalls) {
 }
 
 /// Records what created the data directory. The start itself reports any read error.
-pub fn detect_provenance(settings: &mut Settings, host: &impl HostSyscalls) {
+fn detect_provenance(settings: &mut Settings, host: &impl HostSyscalls) {
     let dir = settings.data_dir();
     let list = lister(&dir, host);
     if let Some(provenance) = Provenance::detect(|path| list(path).ok()) {

@@ -58,8 +58,8 @@ pub(crate) fn run(cli: &CommandLine) -> Result<ExitCode, Refusal> {
             .hint(format!("-data-dir is {}; the tokens cannot be kept in two places", dir.text))
             .hint("remove -data-dir to use that cluster, or -endpoints to use a store here"));
     }
-    let mut settings = crate::serve::locate_data(settings(cli));
-    crate::serve::detect_data_dir_origin(&mut settings);
+    let mut settings = settings(cli);
+    crate::serve::probe_host(&mut settings);
     let mut config = Config::validate(settings, TokioPlatform::random())?;
     // This member stays the only one of its cluster, so it needs no peer port.
     config.listen_peer_urls.clear();

@@ -184,11 +184,6 @@ pub(crate) fn locate_data(mut settings: Settings) -> Settings {
     settings
 }
 
-/// Records the data directory's provenance (what created it). Startup reports any read error.
-pub(crate) fn detect_data_dir_origin(settings: &mut Settings) {
-    internal::detect_provenance(settings, &LocalHost);
-}
-
 impl MemberRunner {
     /// Creates a member without starting it. `span` marks its log lines. `command_line` is its
     /// redacted command line, which clients may see.
