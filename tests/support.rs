@@ -44,6 +44,7 @@ pub(crate) mod recorded_discovery;
 pub(crate) mod recorded_v3;
 pub(crate) mod refusal;
 pub(crate) mod require;
+pub(crate) mod restart;
 pub(crate) mod rng;
 pub(crate) mod sandbox;
 pub(crate) mod scenario;

@@ -14,12 +14,14 @@ use quorate_core::proto::kv::{
 };
 use quorate_core::proto::lease::{LeaseGrantRequest, LeaseKeepAliveRequest};
 use quorate_core::proto::watch::{WatchCreateRequest, WatchRequest, WatchRequestUnion};
+use serde_json::json;
 use tokio::task::JoinSet;
 
 use crate::security::v3_users::{enable_auth, log_in};
 use crate::support::cluster::{Cluster, with_ulimits};
 use crate::support::grpc::{GrpcCall, GrpcClient, frame};
 use crate::support::raw;
+use crate::support::restart::assert_restart_keeps_data;
 use crate::support::wait::wait_until;
 
 const MB: usize = 1_000_000;
@@ -30,17 +32,13 @@ pub(crate) fn block_on<T>(test: impl Future<Output = T>) -> T {
     runtime.enable_all().build().expect("a runtime").block_on(test)
 }
 
-/// Starts the only member of a cluster with 1 GiB of heap.
-fn start_with_1_gib(cluster: &mut Cluster) {
+/// Starts a cluster whose only member has 1 GiB of heap.
+fn member_with_1_gib(flags: &[&str]) -> Cluster {
+    let mut cluster = Cluster::new(1).with_flags(flags);
     let mut command = cluster.command(0);
     command.args(["-initial-cluster", &cluster.initial_cluster()]);
     cluster.start_with(0, with_ulimits(&command, &[format!("-d {}", 1 << 20)]));
     cluster.await_ready();
-}
-
-fn member_with_1_gib(flags: &[&str]) -> Cluster {
-    let mut cluster = Cluster::new(1).with_flags(flags);
-    start_with_1_gib(&mut cluster);
     cluster
 }
 
@@ -273,14 +271,13 @@ fn member_with_1_gib_serves_a_healthy_client_among_misbehaving_ones() {
 
     drop(stalled_json);
     wait_until("the memory is returned", || metric(&cluster, "quorate_client_memory_bytes") < MB);
-    cluster.kill(0);
-    start_with_1_gib(&mut cluster);
+    assert_restart_keeps_data(&mut cluster);
 }
 
 #[test]
 #[ignore = "slow"]
 fn member_with_1_gib_holds_200_000_watches_and_renews_100_000_leases() {
-    let cluster = member_with_1_gib(&[]);
+    let mut cluster = member_with_1_gib(&[]);
     block_on(async {
         let url = cluster.url(0, "");
         let mut streams = Vec::new();
@@ -318,12 +315,15 @@ fn member_with_1_gib_holds_200_000_watches_and_renews_100_000_leases() {
         let event = streams[3].next().await.unwrap();
         assert!(matches!(event, RpcResponse::Watch(watch) if watch.watch_id == 49_999));
     });
+    assert_restart_keeps_data(&mut cluster);
+    let leases = cluster.post_v3(0, "lease/leases", &json!({})).ok().at("/leases");
+    assert_eq!(leases.as_array().map(Vec::len), Some(100_000));
 }
 
 #[test]
 #[ignore = "slow"]
 fn member_with_1_gib_holds_200_000_watches_of_one_stream() {
-    let cluster = member_with_1_gib(&[]);
+    let mut cluster = member_with_1_gib(&[]);
     block_on(async {
         let client = GrpcClient::connect(&cluster.url(0, ""), "").await.unwrap();
         let mut call = client.open(RpcMethod::Watch).await.unwrap();
@@ -340,12 +340,13 @@ fn member_with_1_gib_holds_200_000_watches_of_one_stream() {
             }
         }
     });
+    assert_restart_keeps_data(&mut cluster);
 }
 
 #[test]
 #[ignore = "slow"]
 fn responses_beyond_the_budget_are_served() {
-    let cluster = member_with_1_gib(&["-max-client-memory-bytes", "20000000"]);
+    let mut cluster = member_with_1_gib(&["-max-client-memory-bytes", "20000000"]);
     block_on(async {
         let client = GrpcClient::connect(&cluster.url(0, ""), "").await.unwrap();
         overwrite_large_values(&client).await;
@@ -361,12 +362,13 @@ fn responses_beyond_the_budget_are_served() {
         }
         assert_eq!(metric(&cluster, "quorate_client_memory_refusals_total"), 0);
     });
+    assert_restart_keeps_data(&mut cluster);
 }
 
 #[test]
 #[ignore = "slow"]
 fn sort_beyond_the_budget_is_refused_and_says_whether_its_write_was_applied() {
-    let cluster =
+    let mut cluster =
         member_with_1_gib(&["-max-client-memory-bytes", "17000000", "-election-timeout", "30000"]);
     block_on(async {
         let client = GrpcClient::connect(&cluster.url(0, ""), "").await.unwrap();
@@ -378,12 +380,13 @@ fn sort_beyond_the_budget_is_refused_and_says_whether_its_write_was_applied() {
         assert!(error.starts_with("8 etcdserver: the write was applied"), "{error}");
         assert!(error.contains("-max-client-memory-bytes"), "{error}");
     });
+    assert_restart_keeps_data(&mut cluster);
 }
 
 #[test]
 #[ignore = "slow"]
 fn watches_beyond_the_budget_are_canceled_and_their_stream_continues() {
-    let cluster = member_with_1_gib(&["-max-client-memory-bytes", "17000000"]);
+    let mut cluster = member_with_1_gib(&["-max-client-memory-bytes", "17000000"]);
     block_on(async {
         let client = GrpcClient::connect(&cluster.url(0, ""), "").await.unwrap();
         let mut call = client.open(RpcMethod::Watch).await.unwrap();
@@ -397,11 +400,12 @@ fn watches_beyond_the_budget_are_canceled_and_their_stream_continues() {
         }
         assert!((1000..5000).contains(&canceled), "{canceled}");
     });
+    assert_restart_keeps_data(&mut cluster);
 }
 
 #[test]
 fn stalled_reader_is_dropped_when_its_version_is_compacted() {
-    let cluster =
+    let mut cluster =
         member_with_1_gib(&["-max-client-memory-bytes", "20000000", "-send-timeout", "0"]);
     block_on(async {
         let client = GrpcClient::connect(&cluster.url(0, ""), "").await.unwrap();
@@ -431,22 +435,24 @@ fn stalled_reader_is_dropped_when_its_version_is_compacted() {
         });
         stalled.next().await.expect_err("the response is cut off");
     });
+    assert_restart_keeps_data(&mut cluster);
 }
 
 #[test]
 #[ignore = "slow"]
 fn leases_count_towards_the_quota() {
-    let cluster = member_with_1_gib(&["-quota-backend-bytes", "300000"]);
+    let mut cluster = member_with_1_gib(&["-quota-backend-bytes", "300000"]);
     let errors = block_on(async {
         let client = GrpcClient::connect(&cluster.url(0, ""), "").await.unwrap();
         call_all(&client, (1..=3000).map(|id| grant(id, 600))).await
     });
     assert!((1000..2500).contains(&errors.len()) && errors[0] == NO_SPACE, "{:?}", errors.first());
+    assert_restart_keeps_data(&mut cluster);
 }
 
 #[test]
 fn in_flight_ignore_value_puts_count_towards_the_quota() {
-    let cluster = member_with_1_gib(&["-quota-backend-bytes", "10000000"]);
+    let mut cluster = member_with_1_gib(&["-quota-backend-bytes", "10000000"]);
     let errors = block_on(async {
         let client = GrpcClient::connect(&cluster.url(0, ""), "").await.unwrap();
         client.call(&RpcRequest::Put(put("a", MB))).await.unwrap();
@@ -454,11 +460,12 @@ fn in_flight_ignore_value_puts_count_towards_the_quota() {
         call_all(&client, std::iter::repeat_n(reput, 200)).await
     });
     assert!(errors.len() >= 190 && errors[0] == NO_SPACE, "{} {:?}", errors.len(), errors.first());
+    assert_restart_keeps_data(&mut cluster);
 }
 
 #[test]
 fn v2_listing_over_the_memory_budget_is_refused() {
-    let cluster = member_with_1_gib(&["-max-client-memory-bytes", "20000000"]);
+    let mut cluster = member_with_1_gib(&["-max-client-memory-bytes", "20000000"]);
     for key in 0..6 {
         cluster.put(0, &format!("/dir/{key}"), &"x".repeat(MB)).ok();
     }
@@ -467,6 +474,8 @@ fn v2_listing_over_the_memory_budget_is_refused() {
         assert_eq!(refused.status, 429, "{query}");
     }
     cluster.get_local(0, "/dir/0").ok();
+    assert_restart_keeps_data(&mut cluster);
+    cluster.get_local(0, "/dir/5").ok();
 }
 
 #[test]
@@ -488,8 +497,7 @@ fn v2_history_and_stalled_v2_watches_keep_few_large_values() {
         let since = |index| cluster.get_local(0, &format!("/a?wait=true&waitIndex={index}"));
         assert_eq!(since(indexes[0]).at("/errorCode"), 401);
         assert_eq!(since(indexes[10]).at("/node/modifiedIndex"), indexes[10]);
-        cluster.kill(0);
-        start_with_1_gib(&mut cluster);
+        assert_restart_keeps_data(&mut cluster);
     }
 }
 

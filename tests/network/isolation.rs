@@ -19,6 +19,7 @@ use crate::support::cluster::{Cluster, clean_command, with_ulimits};
 use crate::support::grpc::{GrpcCall, GrpcClient};
 use crate::support::kubernetes::{ApiServer, releases};
 use crate::support::raw;
+use crate::support::restart::assert_restart_keeps_data;
 use crate::support::wait::wait_until;
 
 /// The machine may be so busy that a request takes longer than the default timeout.
@@ -99,7 +100,7 @@ fn read_message(socket: &mut impl std::io::Read) -> Value {
 #[ignore = "slow"]
 fn deletion_beyond_the_budget_reaches_its_client_and_all_kinds_of_watchers() {
     const KEYS: usize = 3000;
-    let cluster =
+    let mut cluster =
         Cluster::new(1).with_flags(&[PATIENT, "-max-client-memory-bytes=17000000"]).launch();
     let revision = block_on(async {
         let client = connect(&cluster, 0).await;
@@ -144,12 +145,13 @@ fn deletion_beyond_the_budget_reaches_its_client_and_all_kinds_of_watchers() {
     socket.get_mut().write_all(&frame).unwrap();
     assert_eq!(read_message(&mut socket)["result"]["created"], true);
     assert!(read_message(&mut socket) == line);
+    assert_restart_keeps_data(&mut cluster);
 }
 
 #[test]
 #[ignore = "slow"]
 fn writes_beyond_the_budget_wait_and_the_usage_names_their_client() {
-    let cluster = launch(Cluster::new(1).with_flags(&[PATIENT]), with_512_mib);
+    let mut cluster = launch(Cluster::new(1).with_flags(&[PATIENT]), with_512_mib);
     block_on(async {
         for connections in [1, 500] {
             let mut calls = JoinSet::new();
@@ -166,12 +168,13 @@ fn writes_beyond_the_budget_wait_and_the_usage_names_their_client() {
     });
     let throttled = cluster.get(0, "/quorate/usage").at("/activity/clients/0/throttledRequests");
     assert!(throttled.as_f64() > Some(0.0), "{throttled}");
+    assert_restart_keeps_data(&mut cluster);
 }
 
 #[test]
 #[ignore = "slow"]
 fn store_at_its_memory_limit_survives_the_deletion_of_all_keys() {
-    let cluster = launch(Cluster::new(1).with_flags(&[PATIENT]), with_512_mib);
+    let mut cluster = launch(Cluster::new(1).with_flags(&[PATIENT]), with_512_mib);
     block_on(async {
         let client = connect(&cluster, 0).await;
         // These are about the longest keys that a tombstone copies.
@@ -192,6 +195,7 @@ fn store_at_its_memory_limit_survives_the_deletion_of_all_keys() {
             );
         }
     });
+    assert_restart_keeps_data(&mut cluster);
 }
 
 #[test]
@@ -199,7 +203,7 @@ fn store_at_its_memory_limit_survives_the_deletion_of_all_keys() {
 fn member_with_512_mib_serves_idle_watchers_and_large_objects_of_kubernetes() {
     let files = getrlimit(Resource::Nofile);
     setrlimit(Resource::Nofile, Rlimit { current: files.maximum, ..files }).unwrap();
-    let cluster = launch(Cluster::new(1).with_flags(&[PATIENT]), with_512_mib);
+    let mut cluster = launch(Cluster::new(1).with_flags(&[PATIENT]), with_512_mib);
     let release = releases().pop().expect("there is a release");
     let server =
         ApiServer::start(&release, &cluster, &TestCa::new("all"), Duration::from_secs(3600));
@@ -226,12 +230,13 @@ fn member_with_512_mib_serves_idle_watchers_and_large_objects_of_kubernetes() {
         }
     });
     server.finish();
+    assert_restart_keeps_data(&mut cluster);
 }
 
 /// Makes the `requests` at the leader of three members, which share one CPU and have 512 MiB each
 /// unless there are millions of keys. The last request must delete all keys.
 fn assert_undisturbed(keys: usize, len: usize, requests: &[RpcRequest]) {
-    let cluster = launch(Cluster::new(3), |command| {
+    let mut cluster = launch(Cluster::new(3), |command| {
         let mut pinned = clean_command("taskset");
         pinned.args(["-c", "0"]).arg(command.get_program()).args(command.get_args());
         if keys < 1_000_000 { with_512_mib(&pinned) } else { pinned }
@@ -272,6 +277,7 @@ fn assert_undisturbed(keys: usize, len: usize, requests: &[RpcRequest]) {
         }
     });
     assert_eq!(elections(), before);
+    assert_restart_keeps_data(&mut cluster);
 }
 
 fn sort_by_value() -> Operation {

@@ -15,6 +15,7 @@ use crate::network::client_memory::{block_on, put};
 use crate::support::cluster::{Cluster, with_ulimits};
 use crate::support::faulty_disk::slow_down;
 use crate::support::grpc::GrpcClient;
+use crate::support::restart::assert_restart_keeps_data;
 use crate::support::v3_client::number;
 use crate::support::wait::{WAIT_TIMEOUT, wait_until, wait_within};
 
@@ -77,6 +78,7 @@ fn load(slow_member: Option<usize>) {
         });
     }
     assert_eq!(term(&cluster), first_term, "the leader has changed");
+    assert_restart_keeps_data(&mut cluster);
 }
 
 fn start(slow_member: Option<usize>) -> Cluster {

@@ -19,6 +19,7 @@ use crate::support::layout::member_dir;
 use crate::support::link::ThrottledLink;
 use crate::support::process::Signal;
 use crate::support::refusal::refusal_lines;
+use crate::support::restart::assert_restart_keeps_data;
 use crate::support::rng::{SplitMix64, env_number};
 use crate::support::wait::{WAIT_TIMEOUT, wait_until, wait_within};
 use crate::support::{binary, etcd};
@@ -187,8 +188,7 @@ fn store_of_four_times_the_heap_limit_is_served_backed_up_and_restarted() {
     // This restore raises the revisions, so the hash differs.
     data.assert_stored(&restore_with_heap_limit(&file).url(0, ""));
 
-    assert_eq!(cluster.terminate(0).code(), Some(0));
-    start_with_heap_limit(&mut cluster);
+    assert_restart_keeps_data(&mut cluster);
     assert_eq!(dataset::hash(&url, 0), hash, "after the restart");
 }
 
@@ -253,6 +253,7 @@ fn disk_use_and_memory_stay_bounded_under_overwrites_with_compaction() {
     // Segments are first rewritten in the second round, which takes buffers of its own.
     let [early, late] = [&memory[2..5], &memory[ROUNDS - 3..]].map(|it| it.iter().sum::<u64>() / 3);
     assert!(late < early + early / 4 + 16 * MB, "the memory grows");
+    assert_restart_keeps_data(&mut cluster);
 }
 
 /// Finds the oldest store segment of the only member. Every checkpoint refers to it, so the member

@@ -19,6 +19,7 @@ use crate::support::background::Background;
 use crate::support::cluster::Cluster;
 use crate::support::dataset::{assert_equal_hashes, compact};
 use crate::support::grpc::GrpcClient;
+use crate::support::restart::assert_restart_keeps_data;
 use crate::support::undo::{self, await_stored, follow, run};
 use crate::support::wait::WAIT_TIMEOUT;
 
@@ -70,6 +71,7 @@ fn heap_descriptors_files_and_series_stay_level() {
         risen.extend((quarters[3] > quarters[2] + quarters[2] / 10 + slack).then_some(name));
     }
     assert!(risen.is_empty(), "{risen:?} rose in the second half");
+    assert_restart_keeps_data(&mut cluster);
 }
 
 fn measure(cluster: &mut Cluster) -> [usize; 4] {

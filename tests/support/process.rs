@@ -18,6 +18,7 @@ const LOG_TAIL_LINES: usize = 60;
 /// failed by then, the end of the file is printed.
 #[derive(Debug)]
 pub(crate) struct Process {
+    command: Command,
     child: Child,
     log: PathBuf,
     /// The length of the file when the process started.
@@ -27,12 +28,14 @@ pub(crate) struct Process {
 impl Process {
     /// Starts `command`, and appends its output to the file `log`.
     pub(crate) fn start(mut command: Command, log: &Path) -> Self {
-        let file = open_append(log);
-        let log_offset = file.metadata().expect("the log is a file").len();
-        let output = file.try_clone().expect("a descriptor is duplicated");
-        command.stdin(Stdio::null()).stdout(output).stderr(file);
-        let child = command.spawn().unwrap_or_else(|error| panic!("{command:?}: {error}"));
-        Self { child, log: log.to_owned(), log_offset }
+        let (child, log_offset) = spawn(&mut command, log);
+        Self { command, child, log: log.to_owned(), log_offset }
+    }
+
+    /// Runs the same command again, after the process has exited.
+    pub(crate) fn start_again(&mut self) {
+        assert!(!self.is_running(), "the process is still running");
+        (self.child, self.log_offset) = spawn(&mut self.command, &self.log);
     }
 
     /// Sends SIGKILL, and waits for the process to exit.
@@ -69,9 +72,7 @@ impl Process {
 
     /// The bytes of its memory that no file backs. 0 once it has exited.
     pub(crate) fn heap_bytes(&self) -> usize {
-        let status = fs::read_to_string(format!("/proc/{}/status", self.id())).unwrap_or_default();
-        let kib = status.lines().find_map(|it| it.strip_prefix("RssAnon:")?.strip_suffix("kB"));
-        kib.map_or(0, |kib| kib.trim().parse::<usize>().expect("a number") << 10)
+        heap_bytes(self.id())
     }
 
     /// Waits until the process exits by itself.
@@ -121,6 +122,25 @@ impl Drop for Process {
             eprintln!("---- the end of {}\n{}", self.log.display(), tail.join("\n"));
         }
     }
+}
+
+/// Like [`Process::heap_bytes`], for a thread that has only the process ID.
+pub(crate) fn heap_bytes(id: u32) -> usize {
+    let status = fs::read_to_string(format!("/proc/{id}/status")).unwrap_or_default();
+    let kib = status.lines().find_map(|it| it.strip_prefix("RssAnon:")?.strip_suffix("kB"));
+    kib.map_or(0, |kib| kib.trim().parse::<usize>().expect("a number") << 10)
+}
+
+/// Returns the child, and the length of `log` before its output.
+fn spawn(command: &mut Command, log: &Path) -> (Child, u64) {
+    let file = open_append(log);
+    let log_offset = file.metadata().expect("the log is a file").len();
+    let output = file.try_clone().expect("a descriptor is duplicated");
+    command.stdin(Stdio::null()).stdout(output).stderr(file);
+    let child = command.spawn().unwrap_or_else(|error| panic!("{command:?}: {error}"));
+    // The command would keep both descriptors open, and all tests share one limit of open files.
+    command.stdout(Stdio::null()).stderr(Stdio::null());
+    (child, log_offset)
 }
 
 fn open_append(path: &Path) -> File {

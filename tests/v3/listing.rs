@@ -8,6 +8,7 @@ use base64::engine::general_purpose::STANDARD;
 use serde_json::{Value, json};
 
 use crate::support::cluster::Cluster;
+use crate::support::restart::assert_restart_keeps_data;
 use crate::support::wait::{wait_for, wait_until};
 
 const KEYS: usize = 30_000;
@@ -45,7 +46,7 @@ fn start_listing(cluster: &Cluster, member: usize) -> TcpStream {
 #[test]
 #[ignore = "slow"]
 fn stalled_listings_use_little_memory_and_cause_no_election() {
-    let cluster = Cluster::started(3);
+    let mut cluster = Cluster::started(3);
     fill(&cluster, cluster.leader());
     let leader = cluster.leader();
     let memory = || cluster.metric(leader, "process_resident_memory_bytes").expect("a metric");
@@ -74,4 +75,5 @@ fn stalled_listings_use_little_memory_and_cause_no_election() {
     }
     assert_eq!(cluster.leader(), leader);
     assert_eq!(changes(), elections);
+    assert_restart_keeps_data(&mut cluster);
 }
