@@ -158,6 +158,7 @@ mod security {
 
 /// Long runs under faults and load.
 mod soak {
+    mod ageing;
     mod bulk_load;
     mod discovery;
     mod kills;

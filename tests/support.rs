@@ -10,6 +10,7 @@ pub(crate) mod blackhole;
 pub(crate) mod browser;
 #[allow(dead_code, reason = "the unit tests of the daemon include this file too")]
 pub(crate) mod certificates;
+pub(crate) mod cgroup;
 pub(crate) mod client;
 pub(crate) mod cluster;
 pub(crate) mod connection;
@@ -32,6 +33,7 @@ pub(crate) mod link;
 pub(crate) mod membership;
 pub(crate) mod mixed;
 pub(crate) mod partition;
+pub(crate) mod pipeline;
 pub(crate) mod podman;
 pub(crate) mod postgres;
 pub(crate) mod process;
