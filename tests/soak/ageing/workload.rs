@@ -16,10 +16,13 @@ use super::client::{Outcome, RetryingClient, encode, read};
 use super::model::{FIRST_EXPIRING_LEASE, Model, SURVIVING, TEMPORARY};
 use super::plan::Phase;
 use crate::network::client_memory::{grant, put};
+use crate::support::client::Client;
 use crate::support::wait::wait_until;
 
 /// How many small requests are in flight.
 const PIPELINE_DEPTH: usize = 1000;
+/// Leases that expire after the last compaction leave less history than this.
+const EXPIRED_HISTORY_BYTES: f64 = 1e6;
 
 /// The clients of the cluster, and what they know.
 pub(super) struct Workload {
@@ -107,11 +110,12 @@ impl Workload {
         self.delete_old_survivors();
         self.delete_temporary_leases_and_users();
         self.progress.set(2, 4);
-        self.compact(false);
+        self.compact();
         self.progress.set(3, 4);
         self.await_writable();
         // The first compaction has kept a tombstone for each key of the last deletion.
-        self.compact(true);
+        self.compact();
+        self.await_sweep();
     }
 
     fn grant_expiring_leases(&mut self) {
@@ -155,8 +159,8 @@ impl Workload {
         assert_ne!(outcomes, [Outcome::Refused], "a full store must allow deletions");
     }
 
-    fn compact(&mut self, physical: bool) {
-        let request = CompactionRequest { revision: self.model.revision, physical };
+    fn compact(&mut self) {
+        let request = CompactionRequest { revision: self.model.revision, physical: false };
         let outcomes = self.send_all([RpcRequest::Compact(request)]);
         assert_ne!(outcomes, [Outcome::Refused], "a full store must allow compactions");
     }
@@ -167,6 +171,20 @@ impl Workload {
             matches!(alarms, RpcResponse::Alarm(it) if it.alarms.is_empty())
                 && self.send_all([RpcRequest::Put(put("probe", 1))]) != [Outcome::Refused]
         });
+    }
+
+    /// Members free compacted history with a delay. Until then, it would fill the next phase's store.
+    fn await_sweep(&self) {
+        let history_bytes = |url: &String| -> Option<f64> {
+            let metrics = Client::new().get(&format!("{url}/metrics")).ok()?.body;
+            let mut lines = metrics.lines();
+            lines.find_map(|line| line.strip_prefix("quorate_store_history_bytes "))?.parse().ok()
+        };
+        for url in self.client.urls() {
+            wait_until("the member frees the compacted history", || {
+                history_bytes(url).is_some_and(|bytes| bytes < EXPIRED_HISTORY_BYTES)
+            });
+        }
     }
 
     /// Sends requests of one method, and leaves it to the caller to record them in the model.

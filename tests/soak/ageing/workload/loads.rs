@@ -89,7 +89,7 @@ impl Workload {
         let total = self.phase.scale(MAX_TINY_WRITES.min(self.phase.memory_bytes / 400));
         self.in_batches(total, PIPELINE_DEPTH, |this, numbers| {
             if numbers.start.is_multiple_of(10_000) {
-                this.compact(false);
+                this.compact();
             }
             let batch = writes.iter().cycle().take(numbers.len()).cloned().collect();
             this.write_keys(RpcMethod::Put, batch)
@@ -104,7 +104,7 @@ impl Workload {
         let total = phase.scale(MAX_MIXED_WRITES.min(phase.memory_bytes / 30_000));
         self.in_batches(total, 4, |this, numbers| {
             if numbers.start.is_multiple_of(400) {
-                this.compact(false);
+                this.compact();
             }
             let write = |number: usize| {
                 let share = 1000_f64.powf(rng.below(100) as f64 / -99.0);
