@@ -84,11 +84,12 @@ fn container_is_healthy_without_the_v2_api_and_without_a_quorum() {
     assert!(!is_healthy());
 }
 
-/// Cargo's `[env]` table applies to tests and `cargo run`. With mimalloc options there, they would
+/// Cargo's `[env]` table applies to tests and `cargo run`. With allocator options there, they would
 /// measure a different memory use than the installed binary has.
 #[test]
 fn cargo_does_not_configure_the_allocator() {
-    assert!(!read(".cargo/config.toml").contains("MIMALLOC_"));
+    let config = read(".cargo/config.toml");
+    assert!(!config.contains("MALLOC_") && !config.contains("GLIBC_TUNABLES"));
 }
 
 /// `systemd-analyze` also checks that the binary exists, so the unit is pointed at the test build.

@@ -75,6 +75,7 @@ pub(crate) fn run(cli: &CommandLine) -> Result<ExitCode, Refusal> {
                 event = "discovery_service_starting",
                 "starting a discovery service at {public_url} with data directory {dir}"
             );
+            crate::memory::log_limit();
             let mut member = MemberRunner::for_discovery(&runtime, &config, service_config)?;
             let manager = member.attach_service_manager();
             (DiscoveryServer::Embedded(Box::new(member)), manager)

@@ -3,6 +3,7 @@
 //! The rest of this crate is the `quorate` binary. It connects the driver to the operating system:
 //! flags, logging, signals, sockets and the disk. `quorate-core` decides what the server does.
 
+mod allocator;
 mod backup;
 mod connection;
 mod console;
@@ -53,6 +54,9 @@ use quorate_ctl::ProgramName;
 )))]
 compile_error!("enable the feature `aws-lc-rs` or `ring` of quorate, as for rustls");
 
+#[doc(hidden)]
+pub use allocator::CountingAllocator;
+
 /// Runs the binary. It takes over the whole process, so it is no part of the API.
 #[doc(hidden)]
 pub fn main() -> ExitCode {
@@ -60,6 +64,7 @@ pub fn main() -> ExitCode {
     // which makes memory that the store has released resident again.
     let huge_pages = rustix::thread::disable_transparent_huge_pages(true).map_err(Into::into);
     panics::install_hook();
+    allocator::manage_heap();
     let calls = [("prctl", huge_pages), ("sigaction", mmap::handle_unreadable_pages())];
     let warnings = calls.into_iter().filter_map(|(name, it)| syscall::warning(name, &it.err()?));
     run(warnings).unwrap_or_else(|error| exit::report_fatal(&error))

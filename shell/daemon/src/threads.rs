@@ -11,7 +11,7 @@ use tokio::runtime::{Builder, Runtime};
 
 use crate::{memory, panics};
 
-/// The allocator keeps pages of every size for each thread: up to 4 MiB for a busy worker. With these
+/// Each thread has its own stack, buffers and cache of free blocks. With these
 /// shares, the threads of a small member take the same few percent of its memory on any machine.
 const MEMORY_BYTES_PER_WORKER: u64 = 128 << 20;
 const MEMORY_BYTES_PER_BLOCKING_THREAD: u64 = 16 << 20;

@@ -394,7 +394,7 @@ mod tests {
     #[test]
     fn record_header_stays_small() {
         // With the reference count, the slice length, and a key and value of 14 bytes each, a
-        // record takes 93 bytes. The allocator's size class is 96.
+        // record takes 93 bytes.
         assert_eq!(mem::size_of::<RecordHeader>(), 48);
         assert_eq!(mem::size_of::<RecordExtra>(), 64);
         assert_eq!(mem::size_of::<Option<KeyRecord>>(), mem::size_of::<usize>());
