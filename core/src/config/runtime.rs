@@ -39,6 +39,12 @@ impl Config {
     pub fn leader_priority(&self) -> u64 {
         self.parsed().leader_priority
     }
+
+    /// The bytes that a repair may take for the entries that this member offers to its peers. They
+    /// always include two checkpoint intervals, although a copy takes up to twice the entry's weight.
+    pub(crate) fn offered_entry_bytes(&self) -> u64 {
+        RuntimeFlags::of(self).repair_bytes().max(self.bounds.log_bytes.saturating_mul(4))
+    }
 }
 
 impl RuntimeFlags {
@@ -58,7 +64,7 @@ impl RuntimeFlags {
         }
     }
 
-    /// The bytes that a repair may take for one kind of copies: segments, or entries for peers.
+    /// The bytes that a repair may take for rebuilt segments.
     pub(crate) fn repair_bytes(&self) -> u64 {
         self.memory.map_or(u64::MAX, |memory| memory / REPAIR_DIVISOR)
     }

@@ -175,6 +175,8 @@ bugs! {
     SkipApply,
     /// The entries after a snapshot are lost at a restart.
     LoseTailBehindSnapshot,
+    /// A start that applies old entries while it reads them hides their membership changes from Raft.
+    ForgetReplayedMembers,
     /// A snapshot that ends exactly where the log begins is refused.
     RefuseSnapshotAtBase,
     /// A snapshot file is renamed before its content is durable.

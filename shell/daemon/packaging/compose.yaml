@@ -2,7 +2,7 @@
 name: quorate
 
 x-member: &member
-  image: localhost/quorate:0.9.1
+  image: localhost/quorate:0.9.2
   pull_policy: never
   restart: unless-stopped
   read_only: true

@@ -79,6 +79,7 @@ pub(super) fn suits(bug: Bug, it: &Options) -> bool {
             it.change_mean_ms > 0 || it.auto_joins()
         }
         CountPreVotes | VoteDespiteLeader | CompareTermsOnly | KeepOverwritten => it.members > 1,
+        ForgetReplayedMembers => it.catch_up_bytes > 0 && it.kill_mean_ms > 0,
         ForceUnasked => it.forced_starts > 0,
         SkipLazyWrite => it.operations > 0,
         HashLaterState => it.corrupt_check_ms > 0,

@@ -110,6 +110,7 @@ impl LogReplay {
                 return self.recent.push_front(entry);
             }
             Ok(Applied::ConfChange { result: Ok(applied), .. }) => {
+                plant!(ForgetReplayedMembers, let conf = &mut conf.clone());
                 applied.raft.into_iter().for_each(|change| conf.apply(change));
             }
             Ok(Applied::V3 { result: Ok(V3Change::LeaseGrant { lease, .. }), .. }) => {

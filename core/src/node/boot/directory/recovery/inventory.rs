@@ -9,7 +9,7 @@ use crate::base::disk::{DirEntry, OpOutput, OpResult, Ticket};
 use crate::base::error::Refusal;
 use crate::base::id::{CallId, LogId, LogOwner};
 use crate::base::repair::{EntryCopies, StoredRecords};
-use crate::config::{Config, RuntimeFlags};
+use crate::config::Config;
 use crate::internal::Effects;
 use crate::node::boot::{list_dir, read_file, refusals};
 use crate::state::v3::keyspace::segment::SegmentId;
@@ -128,7 +128,7 @@ impl Inventory {
         let files = self.listings[WAL].iter().filter(|entry| !entry.is_dir);
         let mut files: VecDeque<_> = files.filter_map(|it| name::parse(&it.name, "wal")).collect();
         let skipped = files.iter().skip(1).take_while(|(_, first)| *first <= from).count();
-        let share = RuntimeFlags::of(config).repair_bytes();
+        let share = config.offered_entry_bytes();
         let log = SalvagedLog::new(Retention::Copies {
             needed_from: base,
             offered_bytes: if self.has_peers { share } else { 0 },

@@ -57,7 +57,8 @@ impl EntryOffer {
             return;
         };
         let copies = &mut Arc::make_mut(offer).copies;
-        let (max_bytes, in_memory) = (cx.flags.repair_bytes(), cx.raft.log().base().index + 1);
+        let (max_bytes, in_memory) =
+            (cx.config.offered_entry_bytes(), cx.raft.log().base().index + 1);
         let _ = extent.read(file, |entry| {
             copies.insert(copy_of(&entry.to_entry(), self.files.term_at(entry.id.index - 1)));
             copies.trim(max_bytes, in_memory);
@@ -99,7 +100,7 @@ fn files_to_offer(files: &LogIndex, cx: &Context) -> VecDeque<LogExtent> {
     let mut bytes = 0;
     let oldest = extents.iter().rposition(|extent| {
         bytes += extent.bytes() + extent.len() * COPY_OVERHEAD;
-        bytes >= cx.flags.repair_bytes()
+        bytes >= cx.config.offered_entry_bytes()
     });
     extents.split_off(oldest.unwrap_or(0))
 }
