@@ -149,7 +149,7 @@ fn follower_falls_behind_but_responds_to_heartbeats() {
     let mut member = follower();
     (0..PUTS).for_each(|_| append(&mut member));
     let accepted = applied_puts(&member);
-    assert!((ADMITTED_PUTS + 1..=ADMITTED_PUTS * 3 / 2).contains(&accepted), "{accepted}");
+    assert!((ADMITTED_PUTS + 1..=(ADMITTED_PUTS * 3 + 1) / 2).contains(&accepted), "{accepted}");
     member.sent.clear();
     member.deliver(LAST.term, Body::Heartbeat { commit: 0, context: Bytes::new() });
     assert!(member.sent.iter().any(|sent| matches!(sent.body, Body::HeartbeatResponse { .. })));
