@@ -26,6 +26,7 @@ pub mod member;
 pub(crate) mod migration;
 pub mod note;
 pub(crate) mod owner;
+pub(crate) mod peak;
 pub(crate) mod phase;
 pub(crate) mod prefixes;
 pub(crate) mod redact;

@@ -455,6 +455,7 @@ impl Replica {
         self.sessions.remove_expired(cx);
         clients.finish_transfers(cx);
         space.sweep(cx, clients.counters.puts, |record| self.snapshots.record_dropped(record));
+        space.repack(cx, self.snapshots.is_relocating() || self.repair.values.is_restoring);
         let serve_lease = |cx: &mut Context, request| leases.respond(cx, request);
         clients.reads.serve(cx, log, may_publish, serve_lease, &mut clients.finishes);
         clients.finishes.advance(cx);

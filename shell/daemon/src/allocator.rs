@@ -153,6 +153,8 @@ mod glibc {
         // SAFETY: these calls have no preconditions. If one fails, glibc keeps its default.
         unsafe {
             libc::mallopt(libc::M_ARENA_MAX, i32::try_from(arenas).unwrap_or(i32::MAX));
+            // A block in a fast bin does not merge with its neighbors, and takes the next small record.
+            libc::mallopt(libc::M_MXFAST, 0);
             libc::mallopt(libc::M_MMAP_THRESHOLD, super::LARGE_BYTES);
             libc::mallopt(libc::M_TRIM_THRESHOLD, super::LARGE_BYTES);
         }

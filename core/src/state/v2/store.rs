@@ -30,6 +30,7 @@ pub use stats::{OpCounts, StoreStats};
 pub use watch::{Watch, WatchHub, WatchStart};
 pub use write::{Precondition, Ttl};
 
+pub(crate) use tree::NodeCursor;
 use tree::Subtree;
 
 /// The directories that always exist and cannot be written: `/0` for the cluster, `/1` for the
@@ -88,6 +89,11 @@ impl Store {
         let state = self.image.state_mut();
         state.index = index;
         state.history.restart_at(index);
+    }
+
+    /// Moves up to `count` nodes in memory, and advances `cursor`. The content stays the same.
+    pub(crate) fn repack(&mut self, cursor: &mut NodeCursor, count: usize) {
+        self.image.state_mut().tree.repack(cursor, count);
     }
 
     /// Keeps at most this many bytes of past events, if that is less than the default.

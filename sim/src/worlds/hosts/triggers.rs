@@ -50,10 +50,12 @@ impl<'a> HostEvent<'a> {
         })
     }
 
-    /// The event of an output; `None` for a view and for a decision, which only accompany others.
+    /// The event of an output; `None` for those that only accompany others, such as a view.
     pub(crate) fn of_output(output: &'a Output) -> Option<Self> {
         Some(match output {
-            Output::Publish(_) | Output::Decision(_) => return None,
+            Output::Publish(_)
+            | Output::Decision(_)
+            | Output::Notice(Notice::ReplayingLog { .. }) => return None,
             Output::Send(message) => Self::new("send", message_kind(&message.body)),
             Output::Note(Note::CorruptionCheck(CheckEvent::Repair(event))) => {
                 Self::new("repair", "").with_variant(event)

@@ -202,6 +202,11 @@ impl Snapshots {
         matches!(&self.job, SnapshotJob::WritingSegments { writer, .. } if writer.is_rewriting())
     }
 
+    /// Whether a task moves values from the heap into the new segments.
+    pub(crate) const fn is_relocating(&self) -> bool {
+        matches!(self.job, SnapshotJob::Relocating(_))
+    }
+
     /// Continues from the snapshot of a start, which has applied the entries up to `applied` to it.
     pub(crate) fn resume(
         &mut self,

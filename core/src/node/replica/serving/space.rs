@@ -7,6 +7,7 @@
 
 mod compactor;
 mod quota;
+mod repacker;
 
 use alloc::string::String;
 use alloc::vec::Vec;
@@ -28,6 +29,7 @@ use crate::state::v2::store::Command;
 use crate::state::v3::keyspace::DroppedRecord;
 use compactor::Compactor;
 use quota::{LimitKind, Quota, QuotaUsage};
+use repacker::Repacker;
 
 /// How often a member checks whether it can disarm an alarm.
 const CHECK_INTERVAL: Duration = Duration::from_secs(1);
@@ -51,6 +53,9 @@ pub(crate) struct Space {
     sweep: Option<(Instant, i64)>,
     /// The puts that were applied before the last turn of the sweep.
     earlier_puts: u64,
+    repacker: Repacker,
+    /// Whether the repacker has taken a step in this wake, and so needs the next one.
+    is_repacking: bool,
     /// While an alarm is active, when to check next whether it can be disarmed.
     check_at: Option<Instant>,
     /// While an alarm is active, since when every check has found room.
@@ -74,6 +79,8 @@ impl Space {
             compactor: Compactor::new(config.v3.history, now),
             sweep: None,
             earlier_puts: 0,
+            repacker: Repacker::default(),
+            is_repacking: false,
             check_at: None,
             room_since: None,
             checked_revision: 0,
@@ -86,7 +93,8 @@ impl Space {
 
     pub(crate) fn deadline(&self, cx: &Context) -> Option<Instant> {
         let sweep = self.sweep.filter(|_| cx.background_apply.is_none());
-        self.check_at.into_iter().chain(sweep.map(|(at, _)| at)).min()
+        let repack = self.is_repacking.then_some(cx.now);
+        self.check_at.into_iter().chain(sweep.map(|(at, _)| at)).chain(repack).min()
     }
 
     pub(crate) fn schedule_sweep(&mut self, cx: &Context, revision: i64) {
@@ -124,6 +132,22 @@ impl Space {
         if !cx.thresholds().mark_if(Threshold::SweepRecords, has_more) {
             // A later compaction waits for its own delay.
             self.sweep = (revision < compacted).then(|| (sweep_time(cx), compacted));
+        }
+    }
+
+    /// Moves one batch of surviving keys, if a pass is due.
+    ///
+    /// A task that relocates or restores values changes only the records that it has started with, and
+    /// would miss their copies. So nothing moves while such a task `changes_values`.
+    pub(crate) fn repack(&mut self, cx: &mut Context, changes_values: bool) {
+        let is_busy = changes_values || cx.background_apply.is_some();
+        // In a sweep, the size falls gradually, and one pass at its end is enough.
+        if self.sweep.is_none_or(|(at, _)| cx.now < at) {
+            self.repacker.observe(cx);
+        }
+        self.is_repacking = self.repacker.is_active() && !is_busy;
+        if self.is_repacking {
+            self.repacker.advance(cx);
         }
     }
 

@@ -139,6 +139,11 @@ impl StoreImage {
         stats
     }
 
+    /// Returns an upper bound on the number of files and directories.
+    pub(crate) fn max_nodes(&self) -> usize {
+        usize::try_from(self.bytes() / super::tree::NODE_OVERHEAD).unwrap_or(usize::MAX)
+    }
+
     /// Returns the recent events.
     pub fn history(&self) -> &StoreHistory {
         &self.0.history

@@ -13,6 +13,7 @@ use alloc::vec::Vec;
 
 use archery::ArcTK;
 use rpds::{RedBlackTreeMap, RedBlackTreeSet};
+use serde::{Deserialize, Serialize};
 
 use super::path;
 use crate::state::tree::{self, TreeEntry};
@@ -42,6 +43,13 @@ pub(crate) struct NodeTree {
 /// The process-local ID of a directory. Two trees with equal content may have different IDs.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct DirectoryId(u64);
+
+/// A position among all nodes of a tree: a directory's ID, and the number of its nodes before this one.
+#[derive(Clone, Copy, Debug, Default, Serialize, Deserialize)]
+pub(crate) struct NodeCursor {
+    directory: u64,
+    rank: usize,
+}
 
 /// The nodes of a directory by name, in bytewise order.
 #[derive(Clone)]
@@ -192,6 +200,26 @@ impl NodeTree {
         self.children_mut(parent).insert(node.clone());
         self.update_expiry_index(path, before.expires, expires);
         node
+    }
+
+    /// Replaces up to `count` nodes from `cursor` on by equal copies, which the allocator places together.
+    pub(crate) fn repack(&mut self, cursor: &mut NodeCursor, count: usize) {
+        // All copies are made first, or each would take the place of the previous original.
+        let mut copies = Vec::new();
+        for _ in 0..count {
+            let mut rest = self.directories.range(DirectoryId(cursor.directory)..);
+            let Some((&id, children)) = rest.next() else { break };
+            let rank = if id.0 == cursor.directory { cursor.rank } else { 0 };
+            copies.extend(children.0.nth_live(rank).and_then(|it| Some((id, it.copy_if_small()?))));
+            *cursor = if rank + 1 < children.len() {
+                NodeCursor { directory: id.0, rank: rank + 1 }
+            } else {
+                NodeCursor { directory: id.0 + 1, rank: 0 }
+            };
+        }
+        for (directory, copy) in copies {
+            self.children_mut(directory).insert(copy);
+        }
     }
 
     /// Removes a node, and returns its subtree if it is a directory. Panics if the clean `path`

@@ -1,5 +1,8 @@
 //! Compacts the v3 history, and sweeps the compacted records from memory.
 
+use alloc::vec::Vec;
+use core::ops::Range;
+
 use serde::{Deserialize, Serialize};
 
 use super::record::{KeyRecord, RecordId};
@@ -137,6 +140,21 @@ impl Keyspace {
             }
         }
         true
+    }
+
+    /// Replaces the live records with these ranks by equal copies, which the allocator places together.
+    ///
+    /// A record that is still in the history stays, because a long value must have a single owner.
+    pub(crate) fn repack(&mut self, ranks: Range<usize>) {
+        let state = self.image.state_mut();
+        let is_swept = |it: &&KeyRecord| state.history.get(it.position).is_none();
+        // All copies are made first, or each would take the place of the previous original.
+        let originals = ranks.map_while(|rank| state.keys.nth_live(rank)).filter(is_swept);
+        let copies = Vec::from_iter(originals.map(|it| it.with_same_value(**it, it.lease())));
+        for copy in copies {
+            state.attach(&copy, copy.lease());
+            state.keys.insert(copy);
+        }
     }
 }
 

@@ -5,26 +5,25 @@
 
 use serde::{Deserialize, Serialize};
 
+use crate::base::peak::Peak;
 use crate::storage::wal::MAX_MARKS;
 
 #[derive(Clone, Copy, Debug, Default, Serialize, Deserialize)]
 pub(super) struct Shrinkage {
-    /// The largest size since the state has last shrunk.
-    peak_bytes: u64,
-    /// The snapshots that are left to save, until none that is kept by default has that larger state.
+    peak: Peak,
+    /// The snapshots that are left to save, until none that is kept by default has the larger state.
     remaining: usize,
 }
 
 impl Shrinkage {
     pub(super) const fn new(bytes: u64) -> Self {
-        Self { peak_bytes: bytes, remaining: 0 }
+        Self { peak: Peak::new(bytes), remaining: 0 }
     }
 
     /// Records the size of the state. Snapshots pay off if it has halved, and lost `min_bytes`.
     pub(super) fn observe(&mut self, bytes: u64, min_bytes: u64) {
-        self.peak_bytes = self.peak_bytes.max(bytes);
-        if self.peak_bytes - bytes > bytes.max(min_bytes) {
-            *self = Self { peak_bytes: bytes, remaining: MAX_MARKS };
+        if self.peak.observe(bytes, min_bytes) {
+            self.remaining = MAX_MARKS;
         }
     }
 

@@ -134,3 +134,17 @@ fn history_frees_the_events_beyond_its_limit_at_once() {
     let decoded = StoreImage::decode(&store.image().encode()).unwrap();
     assert_eq!(decoded.digest(), store.as_image().digest());
 }
+
+#[test]
+fn repacking_moves_each_node_once_and_changes_nothing() {
+    let paths = ["/1/a", "/1/b/c", "/1/b/d", "/1/e/f/g", "/1/h"];
+    let mut store = store_after(&paths.map(|path| Command::new(Verb::Put, path)));
+    let before = store.image();
+    let mut cursor = NodeCursor::default();
+    (0..before.max_nodes()).for_each(|_| store.repack(&mut cursor, 1));
+    assert_eq!(store.image().encode(), before.encode());
+    for path in paths {
+        let [old, new] = [&before, store.as_image()].map(|it| it.file(path).unwrap().0.as_ptr());
+        assert_ne!(old, new, "{path}");
+    }
+}

@@ -9,6 +9,8 @@ use triomphe::ThinArc;
 use super::DirectoryId;
 use crate::state::tree::TreeEntry;
 
+const MAX_COPIED_BYTES: usize = 2048;
+
 /// A file or directory, with its name and value in one allocation that clones share.
 #[derive(Clone)]
 pub(crate) struct TreeNode(ThinArc<NodeHeader, u8>);
@@ -80,6 +82,12 @@ impl TreeNode {
     /// Returns the value without copying it. It keeps the node's allocation alive.
     pub(crate) fn shared_value(&self) -> Option<Bytes> {
         (!self.is_directory).then(|| Bytes::from_owner(NodeValue(self.clone())))
+    }
+
+    /// Returns an equal node in a new allocation, unless this one is too large to waste much of a page.
+    pub(super) fn copy_if_small(&self) -> Option<Self> {
+        let is_small = self.0.slice.len() <= MAX_COPIED_BYTES;
+        is_small.then(|| Self(ThinArc::from_header_and_slice(**self, &self.0.slice)))
     }
 
     /// Returns the name, and the value or directory ID.

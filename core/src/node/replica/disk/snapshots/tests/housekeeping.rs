@@ -169,3 +169,20 @@ fn sweep_waits_while_a_task_applies_a_large_write() {
     member.resume_applies();
     assert!(member.view.keys.is_empty() && !member.view.keys.needs_sweep());
 }
+
+#[test]
+fn survivors_of_a_large_compaction_move_and_keep_their_leases() {
+    let mut member = follower(&keys(1));
+    let grant = crate::proto::lease::LeaseGrantRequest { id: 7, ttl: 100 };
+    let survivor = PutRequest { key: "survivor".into(), lease: 7, ..PutRequest::default() };
+    commit(&mut member, [Proposal::LeaseGrant(grant), Proposal::Put(survivor)]);
+    commit(&mut member, vec![put(); 100]);
+    let address = |keys: &KeyspaceImage| keys.lease(7).unwrap().raw_keys().next().unwrap().as_ptr();
+    let before = member.view.keys.clone();
+
+    let revision = before.revision();
+    commit(&mut member, [Proposal::Compaction(CompactionRequest { revision, physical: false })]);
+    assert_ne!(address(&member.view.keys), address(&before));
+    assert!(member.view.keys.lease(7).unwrap().raw_keys().eq([b"survivor"]));
+    assert_eq!(member.view.keys.len(), before.len());
+}
