@@ -15,6 +15,10 @@ const MIN_BUDGET_BYTES: usize = 16 << 20;
 /// The default budget is at least this many of the largest requests.
 const MIN_BUDGET_REQUESTS: usize = 8;
 
+/// The default limit of v2 bodies raises the budget to at most this many sixteenths of the memory. A
+/// small member cannot afford more beside a full store, so it refuses the largest bodies instead.
+const V2_ROOM_SIXTEENTHS: u64 = 5;
+
 /// gRPC raises shorter intervals between pings to this.
 const MIN_PING_INTERVAL: Duration = Duration::from_secs(1);
 
@@ -70,10 +74,14 @@ impl Resources {
         let duration = |flag| grammar::duration(&settings.value(flag)).ok().and_then(enabled);
         let memory_bytes = match count("max-client-memory-bytes") {
             0 => {
-                let share = settings.memory().unwrap_or(ASSUMED_MEMORY_BYTES) / MEMORY_DIVISOR;
-                let largest = count("max-request-bytes").max(count("max-body-bytes"));
-                let share = usize::try_from(share).unwrap_or(usize::MAX);
-                share.max(largest.saturating_mul(MIN_BUDGET_REQUESTS))
+                let memory = settings.memory().unwrap_or(ASSUMED_MEMORY_BYTES);
+                let bytes = |share: u64| usize::try_from(share).unwrap_or(usize::MAX);
+                let room_for = |flag| count(flag).saturating_mul(MIN_BUDGET_REQUESTS);
+                let v2_room = match settings.given("max-body-bytes") {
+                    Some(_) => room_for("max-body-bytes"),
+                    None => room_for("max-body-bytes").min(bytes(memory / 16 * V2_ROOM_SIXTEENTHS)),
+                };
+                bytes(memory / MEMORY_DIVISOR).max(room_for("max-request-bytes")).max(v2_room)
             }
             given => given,
         };
@@ -121,9 +129,17 @@ mod tests {
             Resources::read(&settings).memory_bytes >> 20
         };
         assert_eq!(budget(1 << 30, "0"), 256);
-        assert_eq!(budget(128 << 20, "0"), 80, "the largest request must fit");
+        assert_eq!(budget(256 << 20, "0"), 80, "the largest request must fit");
+        assert_eq!(budget(128 << 20, "0"), 40, "the budget must fit beside a full store");
         assert_eq!(budget(1 << 30, "33554432"), 32);
         assert_eq!(budget(1 << 30, "1"), 16);
+    }
+
+    #[test]
+    fn small_member_has_room_for_the_bodies_that_its_flag_allows() {
+        let mut settings = Settings::new().flag("max-body-bytes", "10485760");
+        settings.memory_found(128 << 20);
+        assert_eq!(Resources::read(&settings).memory_bytes, 80 << 20);
     }
 
     #[test]

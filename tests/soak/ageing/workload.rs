@@ -62,6 +62,10 @@ impl Progress {
     fn set(&self, done: usize, total: usize) {
         self.0.store((100 * done / total).min(99), Ordering::Relaxed);
     }
+
+    fn finish(&self) {
+        self.0.store(100, Ordering::Relaxed);
+    }
 }
 
 impl Workload {
@@ -115,6 +119,8 @@ impl Workload {
         self.await_writable();
         // The first compaction has kept a tombstone for each key of the last deletion.
         self.compact();
+        // All members must be back for the sweep.
+        self.progress.finish();
         self.await_sweep();
     }
 
