@@ -119,6 +119,10 @@ impl EntryCopies {
         self.bytes < before
     }
 
+    pub(crate) fn is_empty(&self) -> bool {
+        self.copies.is_empty()
+    }
+
     pub(crate) fn get(&self, id: LogId) -> Option<&EntryCopy> {
         self.copies.get(&(id.index, id.term))
     }

@@ -45,6 +45,8 @@ struct PublishedState {
     unlisted: BTreeSet<MemberId>,
     wait: Option<BootWait>,
     fitness: Fitness,
+    /// A view keeps the offered entries in memory, so it must go when the repair withdraws them.
+    offers_entries: bool,
 }
 
 impl EarlyRequests {
@@ -121,6 +123,7 @@ impl EarlyRequests {
             unlisted: boot.unlisted_contacts(),
             wait: boot.wait().cloned(),
             fitness,
+            offers_entries: boot.offered_entries().is_some_and(|offer| !offer.copies.is_empty()),
         });
         if self.published != published {
             self.published = published;
