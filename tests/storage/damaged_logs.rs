@@ -83,16 +83,12 @@ fn member_repairs_its_log_with_entries_before_the_checkpoint_of_its_peer() {
     saves_often.args(["-snapshot-count", "10"]);
     cluster.start_with(1, saves_often);
     cluster.await_ready();
-    wait_until("the peer has a snapshot", || {
-        files_in(&cluster, 1, "snap").iter().any(|it| it.extension().is_some_and(|it| it == "snap"))
-    });
-    // Its log now has the mark of that snapshot too.
-    (KEYS..KEYS + 2).for_each(|key| drop(cluster.put(1, &format!("/{key}"), &value(key))));
+    cluster.await_log(1, "saved a snapshot");
     cluster.kill_all();
     damage(&cluster, 0, 5, b"?");
 
     cluster.start_and_await_all();
-    assert_keys(&cluster, KEYS + 2);
+    assert_keys(&cluster, KEYS);
     assert!(cluster.process(1).log().contains("after the snapshot at entry"));
     let log = cluster.process(0).log();
     assert!(log.contains("repair: fetched") && !log.contains("lost data"), "{log}");

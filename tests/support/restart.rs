@@ -53,9 +53,13 @@ fn fingerprint(url: &str, revision: Option<u64>) -> Option<Fingerprint> {
     let v3 = V3Client::new(http.clone(), "root");
     let read = v3.call(url, "kv/range", r#"{"key": "AA=="}"#).ok()?;
     let current = number(&read["header"]["revision"]);
-    let revision = revision.map_or(current, |it| it.min(current));
-    let request = json!({"revision": revision}).to_string();
-    let v3_hash = v3.call(url, "maintenance/hashkv", &request).ok()?["hash"].take();
+    // For the revision of a compaction, a member returns a hash that it keeps only until its restart.
+    // So the current revision is requested as 0.
+    let earlier = revision.filter(|it| *it < current);
+    let request = json!({"revision": earlier.unwrap_or(0)}).to_string();
+    let mut response = v3.call(url, "maintenance/hashkv", &request).ok()?;
+    let revision = earlier.unwrap_or_else(|| number(&response["header"]["revision"]));
+    let v3_hash = response["hash"].take();
     let listing = http.get(&format!("{url}/v2/keys/?quorum=true&recursive=true&sorted=true"));
     let listing = listing.ok().filter(|it| it.status < 500)?;
     let v2_keys = (listing.status == 200).then(|| listing.at("/node/nodes"));

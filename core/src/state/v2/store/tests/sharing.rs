@@ -141,7 +141,8 @@ fn repacking_moves_each_node_once_and_changes_nothing() {
     let mut store = store_after(&paths.map(|path| Command::new(Verb::Put, path)));
     let before = store.image();
     let mut cursor = NodeCursor::default();
-    (0..before.max_nodes()).for_each(|_| store.repack(&mut cursor, 1));
+    // The empty directory `/0` takes a step too.
+    (0..=before.max_nodes()).for_each(|_| store.repack(&mut cursor, 1));
     assert_eq!(store.image().encode(), before.encode());
     for path in paths {
         let [old, new] = [&before, store.as_image()].map(|it| it.file(path).unwrap().0.as_ptr());
