@@ -54,8 +54,11 @@ use quorate_ctl::ProgramName;
 )))]
 compile_error!("enable the feature `aws-lc-rs` or `ring` of quorate, as for rustls");
 
+/// What only the binary needs. It is no part of the API.
 #[doc(hidden)]
-pub use allocator::CountingAllocator;
+pub mod internal {
+    pub use crate::allocator::CountingAllocator;
+}
 
 /// Runs the binary. It takes over the whole process, so it is no part of the API.
 #[doc(hidden)]

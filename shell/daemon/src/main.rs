@@ -2,8 +2,10 @@
 
 use std::process::ExitCode;
 
+use quorate::internal::CountingAllocator;
+
 #[global_allocator]
-static ALLOCATOR: quorate::CountingAllocator = quorate::CountingAllocator;
+static ALLOCATOR: CountingAllocator = CountingAllocator;
 
 fn main() -> ExitCode {
     quorate::main()
