@@ -200,8 +200,11 @@ impl TtlOracle {
             // This came with a snapshot of the leader: the keys expired elsewhere.
             return Ok(());
         }
+        // A start applies old entries without keeping them. The store has the time of the last SYNC.
+        let image = machine.image().filter(|_| *entries.start() <= base);
+        let replayed = image.map(|image| image.leader_clock().time);
         let entries = entries.filter(|index| *index > base).filter_map(|i| machine.entry(i));
-        let swept = entries.filter_map(sync_time).max();
+        let swept = entries.filter_map(sync_time).chain(replayed).max();
         let history = machine.history();
         let events = events.filter_map(|index| history?.event(index));
         for event in events.filter(|event| event.action == Action::Expire) {

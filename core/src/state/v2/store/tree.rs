@@ -13,7 +13,6 @@ use alloc::vec::Vec;
 
 use archery::ArcTK;
 use rpds::{RedBlackTreeMap, RedBlackTreeSet};
-use serde::{Deserialize, Serialize};
 
 use super::path;
 use crate::state::tree::{self, TreeEntry};
@@ -45,10 +44,18 @@ pub(crate) struct NodeTree {
 pub(crate) struct DirectoryId(u64);
 
 /// A position among all nodes of a tree: a directory's ID, and the number of its nodes before this one.
-#[derive(Clone, Copy, Debug, Default, Serialize, Deserialize)]
+///
+/// The IDs are local to a process, so a position is neither recorded nor compared in a replay.
+#[derive(Clone, Copy, Default)]
 pub(crate) struct NodeCursor {
     directory: u64,
     rank: usize,
+}
+
+impl core::fmt::Debug for NodeCursor {
+    fn fmt(&self, f: &mut core::fmt::Formatter<'_>) -> core::fmt::Result {
+        f.debug_struct("NodeCursor").finish_non_exhaustive()
+    }
 }
 
 /// The nodes of a directory by name, in bytewise order.

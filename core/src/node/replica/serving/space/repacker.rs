@@ -19,6 +19,7 @@ pub(super) struct Repacker {
     remaining: usize,
     /// The number of v3 keys before the next one. Writes shift it, so a pass may miss a few keys.
     v3_rank: usize,
+    #[serde(skip)]
     v2_cursor: NodeCursor,
 }
 
