@@ -79,13 +79,6 @@ fn posted_keys_are_in_order() {
     assert_eq!(nodes[3]["value"], "job3");
 }
 
-/// A follower's clock lags by the delivery time of an entry, so it may report a longer TTL.
-#[test]
-fn leader_reports_the_remaining_ttl() {
-    let set = Cluster::started(1).put(0, "/lasting", "1&ttl=600");
-    assert!(matches!(set.at("/node/ttl").as_i64(), Some(540..=600)), "{set:?}");
-}
-
 #[test]
 fn expired_key_is_deleted_with_an_expire_event() {
     let cluster = Cluster::started(3);
@@ -93,6 +86,10 @@ fn expired_key_is_deleted_with_an_expire_event() {
     let mut watch = cluster.client.watch(&cluster.url(1, "/v2/keys/short?wait=true&stream=true"));
     let watch = watch.as_mut().expect("the watch begins");
     let set = cluster.client.put(&url, "value=1&ttl=1").expect("the server responds").ok();
+    // The response has the remaining TTL, so it has none if the write has taken a second.
+    assert!(matches!(set.at("/node/ttl").as_i64(), None | Some(..=1)), "{set:?}");
+    let lasting = cluster.put(0, "/lasting", "1&ttl=600");
+    assert!(matches!(lasting.at("/node/ttl").as_i64(), Some(540..=600)), "{lasting:?}");
     assert!(set.at("/node/expiration").is_string());
     let first = watch.next_event().expect("the write is seen");
     assert_eq!((&first["action"], value(&first)), (&json!("set"), Some("1")));

@@ -15,7 +15,7 @@ use crate::base::time::rfc3339::Rfc3339;
 pub use crate::compat::api::v2::render::*;
 use crate::interface::response::failure_message;
 use crate::interface::{IndexStamp, Response};
-use crate::state::v2::store::{Action, NodeView, StoreEvent};
+use crate::state::v2::store::{Action, Expiry, NodeView, StoreEvent};
 
 const NANOS_PER_SECOND: i128 = 1_000_000_000;
 
@@ -136,6 +136,21 @@ pub fn success(
     Some(render_event(event, *stamp, RenderContext { cluster, now, no_value_on_success }, buffer()))
 }
 
+/// The time from which the reply to a write with this `expiry` computes remaining TTLs.
+///
+/// A follower sets its clock when the leader's entries arrive, so after a stall `now` lags. The write
+/// itself shows a later time of the leader, and with that no TTL exceeds the requested one.
+#[doc(hidden)]
+pub fn time_after_write(response: &Response, expiry: Expiry, now: WallTime) -> WallTime {
+    let written_at = || {
+        let Response::Keys { result: Ok(event), .. } = response else { return None };
+        is_write(event).then_some(())?;
+        let ttl = i64::try_from(i128::from(expiry.seconds()?) * NANOS_PER_SECOND).ok()?;
+        event.node.expiration?.checked_sub(ttl).filter(|at| *at >= 0)
+    };
+    written_at().map_or(now, |at| now.max(WallTime::from_unix_nanos(at)))
+}
+
 fn render_event(
     event: &StoreEvent,
     stamp: IndexStamp,
@@ -152,14 +167,14 @@ fn render_event(
     KeysReply { status, marks, body: event_json(event, context, buffer) }
 }
 
+const fn is_write(event: &StoreEvent) -> bool {
+    matches!(event.action, Action::Set | Action::Create | Action::Update | Action::CompareAndSwap)
+}
+
 /// Renders an event as one line of JSON.
 fn event_json(event: &StoreEvent, context: RenderContext, buffer: Vec<u8>) -> Vec<u8> {
     const BYTES_PER_NODE: usize = 160;
-    let is_write = matches!(
-        event.action,
-        Action::Set | Action::Create | Action::Update | Action::CompareAndSwap
-    );
-    let has_nodes = !(context.no_value_on_success && is_write);
+    let has_nodes = !(context.no_value_on_success && is_write(event));
     let values = [Some(&event.node), event.prev.as_ref()];
     let values = values.into_iter().flatten().filter_map(|node| node.value.as_ref());
     let capacity =

@@ -17,7 +17,7 @@ use quorate_core::base::time::Instant;
 use quorate_core::interface::{Request, Response, View};
 use quorate_core::internal::CallNeeds;
 use quorate_core::state::v2::auth::Access;
-use quorate_core::state::v2::store::Verb;
+use quorate_core::state::v2::store::{Expiry, Verb};
 
 use super::auth::common_name;
 use super::trace::RequestTrace;
@@ -131,9 +131,10 @@ impl<P: Platform> ClientPort<P> {
                     None => read_from(&*self.await_v2(needs, head).await?),
                 }?;
                 let no_value_on_success = false;
-                Ok(self.keys_response(&found, cluster, no_value_on_success))
+                Ok(self.keys_response(&found, cluster, no_value_on_success, Expiry::Never))
             }
             KeyAction::Command { command, no_value_on_success } => {
+                let expiry = command.expiry;
                 let response = if command.verb == Verb::Get {
                     let read =
                         LocalRead { path: command.path.clone(), recursive: command.recursive };
@@ -161,7 +162,7 @@ impl<P: Platform> ClientPort<P> {
                     ));
                     self.while_client_waits(body, write).await
                 };
-                Ok(self.keys_response(&response, self.cluster_id(), no_value_on_success))
+                Ok(self.keys_response(&response, self.cluster_id(), no_value_on_success, expiry))
             }
             KeyAction::Watch(options) => {
                 self.shared.metrics.registry.watch_requests.inc();
@@ -176,8 +177,9 @@ impl<P: Platform> ClientPort<P> {
         response: &Response,
         cluster: Option<ClusterId>,
         no_value_on_success: bool,
+        expiry: Expiry,
     ) -> ServerResponse {
-        let now = || self.cluster_time();
+        let now = || render::time_after_write(response, expiry, self.cluster_time());
         match render::success(response, cluster, no_value_on_success, now, buffers::acquire) {
             Some(success) => success.into(),
             None => {

@@ -4,7 +4,7 @@ use alloc::vec::Vec;
 
 use bytes::Bytes;
 
-use super::seconds_left;
+use super::{seconds_left, time_after_write};
 use crate::api::v2::fixture::{CLUSTER, header, text};
 use crate::api::{RenderContext, Rendered, render};
 use crate::base::http::Reply;
@@ -253,4 +253,21 @@ fn zero_ttl_is_omitted() {
     let reply = render_keys(event(Action::Get, node));
     let body: String = text(&reply).to_string();
     assert!(body.contains(r#""expiration":"2023-11-14T22:13:20Z","modifiedIndex""#), "{body}");
+}
+
+#[test]
+fn write_reports_at_most_its_ttl_at_a_member_whose_clock_lags() {
+    const SECOND: i64 = 1_000_000_000;
+    let node = NodeView { expiration: Some(NOW + 30 * SECOND), ..file("/1/a", b"v", 7) };
+    let ttl = |action, now| {
+        let event = StoreEvent { action, node: node.clone(), prev: None, index: 7, refresh: false };
+        let response = Response::Keys { result: Ok(event.into()), stamp: STAMP };
+        let now = WallTime::from_unix_nanos(now);
+        seconds_left(NOW + 30 * SECOND, time_after_write(&response, store::Expiry::After(30), now))
+    };
+    assert_eq!(
+        [NOW - SECOND / 2, NOW, NOW + SECOND].map(|now| ttl(Action::Set, now)),
+        [30, 30, 29]
+    );
+    assert_eq!(ttl(Action::Get, NOW - SECOND), 31, "the TTL parameter of a read says nothing");
 }
