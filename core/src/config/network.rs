@@ -25,6 +25,9 @@ const YEAR: Duration = Duration::from_secs(365 * 24 * 60 * 60);
 /// A certificate cannot be valid beyond the year 9999.
 const MAX_VALIDITY_YEARS: u32 = 5000;
 
+/// Longer than a peer is stalled by a slow disk or a short pause, when it reads nothing.
+const MIN_PEER_SEND_TIMEOUT: Duration = Duration::from_secs(20);
+
 /// How a member listens and connects.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
@@ -35,6 +38,9 @@ pub struct NetworkConfig {
     pub reuse_port: bool,
     /// The source address of connections to peers, if the gate `SetMemberLocalAddr` sets one.
     pub peer_source: Option<IpAddr>,
+    /// How long a connection to or from a peer may have unacknowledged data (`TCP_USER_TIMEOUT`). Behind
+    /// a firewall that drops one direction, the system would otherwise keep it for a quarter of an hour.
+    pub peer_send_timeout: Option<Duration>,
     /// `-self-signed-cert-validity`
     pub self_signed_validity: Duration,
     /// The URLs with TLS whose address is also listed without it.
@@ -53,7 +59,10 @@ impl NetworkConfig {
                     |url: &&Url| urls.iter().any(|other| differ_only_in_tls(url, other));
                 urls.iter().filter(|url| url.scheme() == Scheme::Https).filter(is_shared).cloned()
             });
-        Self { shared_urls: shared_urls.collect(), ..parsed.clone() }
+        let links = config.parsed().peer_links;
+        let timeout = MIN_PEER_SEND_TIMEOUT.max(links.read_timeout).max(links.write_timeout);
+        let peer_send_timeout = Some(timeout + config.peer_slack());
+        Self { shared_urls: shared_urls.collect(), peer_send_timeout, ..parsed.clone() }
     }
 
     /// Reads the flags, whose syntax must already have been checked.
@@ -64,6 +73,7 @@ impl NetworkConfig {
             http_urls: http_urls(settings),
             reuse_port: settings.is_on("socket-reuse-port"),
             peer_source: peer_source(settings),
+            peer_send_timeout: None,
             self_signed_validity: YEAR * years.min(MAX_VALIDITY_YEARS),
             client_certificate: client_certificate(settings, "").unwrap_or_default(),
             peer_client_certificate: client_certificate(settings, "peer-").unwrap_or_default(),

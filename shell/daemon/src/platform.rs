@@ -206,7 +206,8 @@ impl TokioPlatform {
         let addresses = addresses.map_err(io::Error::other)?;
         let remaining = limit.saturating_sub(started.elapsed());
         let source = self.network.peer_source.filter(|_| *role == TlsRole::Peer);
-        let attempt = |address| listener::connect(address, source);
+        let send_timeout = self.network.peer_send_timeout.filter(|_| *role == TlsRole::Peer);
+        let attempt = |address| listener::connect(address, source, send_timeout);
         self.dialer.connect(self, (host, addresses), remaining, attempt).await
     }
 
@@ -294,7 +295,12 @@ impl Platform for TokioPlatform {
             let unknown = |cause| format!("listen {url}: cannot resolve {}: {cause}", url.host());
             resolved.map_err(|cause| ListenError::Address(unknown(cause)))?
         };
-        self.listeners.bind(url, role, &addresses, tls.as_ref(), self.network.reuse_port)
+        let bound =
+            self.listeners.bind(url, role, &addresses, tls.as_ref(), self.network.reuse_port)?;
+        if let Some(timeout) = self.network.peer_send_timeout.filter(|_| role == TlsRole::Peer) {
+            bound.iter().for_each(|listener| listener.set_send_timeout(timeout));
+        }
+        Ok(bound)
     }
 
     async fn connect(&self, to: &Endpoint, limit: Duration) -> io::Result<MaybeTlsStream> {

@@ -3,7 +3,7 @@
 
 use std::io;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
-use std::os::fd::AsFd as _;
+use std::os::fd::AsFd;
 use std::sync::{Arc, Mutex, PoisonError, Weak};
 use std::time::Duration;
 
@@ -50,6 +50,13 @@ impl BoundListener {
     /// `tls` is set if the port uses TLS.
     pub(super) const fn new(listener: TcpListener, tls: Option<PortTls>) -> Self {
         Self { socket: ListeningSocket::Tcp(listener), tls, _claim: None }
+    }
+
+    /// Accepted connections inherit the timeout.
+    pub(super) fn set_send_timeout(&self, timeout: Duration) {
+        if let ListeningSocket::Tcp(listener) = &self.socket {
+            set_send_timeout(listener, timeout);
+        }
     }
 }
 
@@ -241,7 +248,11 @@ fn listen(at: SocketAddr, reuse_port: bool) -> io::Result<TcpListener> {
 }
 
 /// Connects to `at`, from the address `source` if that is of the same family.
-pub(super) async fn connect(at: SocketAddr, source: Option<IpAddr>) -> io::Result<Socket> {
+pub(super) async fn connect(
+    at: SocketAddr,
+    source: Option<IpAddr>,
+    send_timeout: Option<Duration>,
+) -> io::Result<Socket> {
     if let Some(remedy) = missing_zone(at) {
         return Err(io::Error::new(io::ErrorKind::InvalidInput, remedy));
     }
@@ -252,7 +263,17 @@ pub(super) async fn connect(at: SocketAddr, source: Option<IpAddr>) -> io::Resul
             io::Error::new(error.kind(), cause)
         })?;
     }
+    if let Some(timeout) = send_timeout {
+        set_send_timeout(&socket, timeout);
+    }
     configure(socket.connect(at).await?)
+}
+
+/// Lets the system close a connection whose data stays unacknowledged. Some sandboxes lack the option, and
+/// their connections then keep the system's timeout.
+fn set_send_timeout(socket: impl AsFd, timeout: Duration) {
+    let millis = timeout.as_millis().min(i32::MAX as u128) as u32;
+    let _ = sockopt::set_tcp_user_timeout(socket, millis);
 }
 
 /// Disables Nagle's algorithm, and enables keepalive to detect a peer that lost power.
