@@ -54,6 +54,13 @@ pub enum Notice {
         /// About the bytes of their data.
         bytes: u64,
     },
+    /// A proxy cannot update its list of the members, and continues with the one in memory.
+    ProxyListUnsaved {
+        /// The file.
+        path: String,
+        /// The error.
+        cause: String,
+    },
     /// `-root-password-file` has no effect, because root is set up already and auth is disabled.
     AuthLeftOff,
     /// The store has reached the memory limit, so writes that would grow it are refused.
@@ -87,6 +94,7 @@ impl Notice {
             | Self::FoundersAbsent { .. }
             | Self::BootstrapResumed { .. }
             | Self::ReplayingLog { .. }
+            | Self::ProxyListUnsaved { .. }
             | Self::AuthLeftOff
             | Self::MemoryFull { .. }
             | Self::MemoryFilling { .. } => None,

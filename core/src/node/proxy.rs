@@ -10,6 +10,7 @@
 //!     └────────────┘                               └── marked as down ───┘
 //! ```
 
+mod affiliation;
 mod endpoints;
 mod forward;
 mod machine;

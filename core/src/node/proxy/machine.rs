@@ -6,8 +6,10 @@ use alloc::string::String;
 use alloc::sync::Arc;
 use alloc::vec::Vec;
 
+use super::affiliation::{Affiliation, ClusterName, Standing};
 use super::endpoints::{ProxyEndpoints, is_own_address};
 use super::members::{MemberPoller, PollResult};
+use super::record::ProxyRecord;
 use super::source::{PeerSearch, PeerSource, peer_urls};
 use super::{reasons, record};
 use crate::base::disk::{AtomicWrite, DiskError, OpOutput, OpResult, Ticket};
@@ -23,7 +25,7 @@ use crate::base::time::{Duration, Instant};
 use crate::base::url::Url;
 use crate::config::{Config, ProxyMode};
 use crate::interface::Routes;
-use crate::internal::{Effects, Exit, Output};
+use crate::internal::{Effects, Exit, Notice, Output};
 use crate::node::boot::{optional_file, read_file, refusals};
 use crate::state::cluster::list::InitialCluster;
 use crate::storage::disk_state::PROXY;
@@ -41,7 +43,15 @@ pub(crate) struct Proxy {
     seed: [u8; 32],
     rng: Rng,
     proxy_file: ProxyFile,
+    /// What the file should hold.
+    record: ProxyRecord,
+    /// What it holds; `None` while there is no file.
+    saved: Option<ProxyRecord>,
+    /// Whether the last write has failed.
+    is_unsaved: bool,
     source: PeerSource,
+    /// The result of the last search of the source.
+    found: Vec<Url>,
     poller: Option<MemberPoller>,
     /// The result of the last successful poll.
     members: Vec<Member>,
@@ -58,15 +68,13 @@ pub(crate) struct Proxy {
     pub(crate) exit: Option<Exit>,
 }
 
-/// The state of the proxy file in the data directory.
+/// The operation on the proxy file in the data directory.
 #[derive(Debug)]
 enum ProxyFile {
     /// The file is being read. These peer URLs are already known.
     Reading(Ticket, Vec<Url>),
-    /// There is no file, because no member is known yet.
-    Absent,
-    Writing(AtomicWrite, Vec<Url>),
-    Written(Vec<Url>),
+    Writing(AtomicWrite, ProxyRecord),
+    Idle,
 }
 
 impl Proxy {
@@ -86,8 +94,12 @@ impl Proxy {
         fx.out.push(Output::Route(Arc::new(routes.clone())));
         let mut proxy = Self {
             rng: Rng::new(seed, RngStream::Proxy),
-            proxy_file: ProxyFile::Absent,
+            proxy_file: ProxyFile::Idle,
+            record: ProxyRecord::default(),
+            saved: None,
+            is_unsaved: false,
             source: PeerSource::Unusable,
+            found: Vec::new(),
             poller: None,
             members: Vec::new(),
             endpoints: ProxyEndpoints::default(),
@@ -140,18 +152,27 @@ impl Proxy {
 
     /// Handles the result of a disk operation.
     pub(crate) fn handle_disk(&mut self, now: Instant, done: OpResult, fx: &mut Effects<'_>) {
-        let result = match core::mem::replace(&mut self.proxy_file, ProxyFile::Absent) {
+        let result = match core::mem::replace(&mut self.proxy_file, ProxyFile::Idle) {
             ProxyFile::Reading(ticket, seeds) if ticket == done.ticket => {
                 self.handle_file_read(now, done.result, seeds, fx)
             }
-            ProxyFile::Writing(mut file, content) => match done.result {
+            ProxyFile::Writing(mut file, content) if file.owns(done.ticket) => match done.result {
                 Ok(_) if file.done(done.ticket, fx.ops) => {
-                    self.proxy_file = ProxyFile::Written(content);
-                    self.save_peers(fx);
+                    (self.saved, self.is_unsaved) = (Some(content), false);
+                    self.save(fx);
                     Ok(())
                 }
                 Ok(_) => {
                     self.proxy_file = ProxyFile::Writing(file, content);
+                    Ok(())
+                }
+                // The file marks the directory already, and its content is only a hint. The next
+                // successful poll writes it again.
+                Err(error) if self.saved.is_some() => {
+                    if !core::mem::replace(&mut self.is_unsaved, true) {
+                        let (path, cause) = (self.config.real_path(PROXY), error.message);
+                        fx.out.push(Output::Notice(Notice::ProxyListUnsaved { path, cause }));
+                    }
                     Ok(())
                 }
                 Err(error) => Err(refusals::disk(&self.config.data_dir, &error).into()),
@@ -174,12 +195,12 @@ impl Proxy {
         fx: &mut Effects<'_>,
     ) -> Result<(), Failure> {
         if let Some(file) = optional_file(&self.config, result)? {
-            let known = record::decode(&file)?;
-            self.proxy_file = ProxyFile::Written(known.clone());
+            self.record = record::decode(&file)?;
+            self.saved = Some(self.record.clone());
             // The saved peers are enough to run, so errors in the bootstrap flags are ignored.
             self.source = PeerSource::from_config(&self.config).unwrap_or(PeerSource::Unusable);
             fx.log(Note::ProxyAgain { data_dir: self.config.data_dir.clone() });
-            self.start_polling(now, known);
+            self.start_polling(now, self.record.peers.clone());
             return Ok(());
         }
         self.source = PeerSource::from_config(&self.config)?;
@@ -197,8 +218,12 @@ impl Proxy {
             Some(poller) => poller.add(peers.clone(), now),
             None => self.start_polling(now, peers.clone()),
         }
+        self.found.clone_from(&peers);
         self.note_once(format!("{peers:?}"), Note::ProxyPeers { peers }, fx);
-        self.save_peers(fx);
+        if let (Some(poller), None) = (&self.poller, &self.record.affiliation) {
+            self.record.set_peers(poller.peers());
+            self.save(fx);
+        }
     }
 
     fn start_polling(&mut self, now: Instant, peers: Vec<Url>) {
@@ -206,18 +231,11 @@ impl Proxy {
         self.poller = Some(MemberPoller::new(peers, interval, now));
     }
 
-    /// Saves the polled peer URLs in the data directory, if they have changed.
-    fn save_peers(&mut self, fx: &mut Effects<'_>) {
-        let Some(poller) = &self.poller else { return };
-        let peers = poller.peers();
-        let same = match &self.proxy_file {
-            ProxyFile::Written(content) => sorted(content) == sorted(peers),
-            ProxyFile::Absent => false,
-            // Changes that come during a write are written after it.
-            ProxyFile::Reading(..) | ProxyFile::Writing(..) => true,
-        };
-        if !same {
-            self.proxy_file = ProxyFile::Writing(record::write(peers, fx.ops), peers.to_vec());
+    /// Writes the record, if it has changed. Changes that come during a write are written after it.
+    fn save(&mut self, fx: &mut Effects<'_>) {
+        if matches!(self.proxy_file, ProxyFile::Idle) && self.saved.as_ref() != Some(&self.record) {
+            let write = record::write(&self.record, fx.ops);
+            self.proxy_file = ProxyFile::Writing(write, self.record.clone());
         }
     }
 
@@ -229,10 +247,15 @@ impl Proxy {
         result: Result<CallResponse, String>,
         fx: &mut Effects<'_>,
     ) {
-        if let Some(poller) = &mut self.poller
-            && let Some(peer) = poller.target(call).cloned()
-        {
-            let polled = poller.handle_response(now, call, result);
+        if let Some(peer) = self.poller.as_ref().and_then(|poller| poller.target(call)).cloned() {
+            let cluster = result.as_ref().ok().and_then(ClusterName::of);
+            let refusal = cluster.as_ref().and_then(|cluster| self.refusal(&peer, cluster));
+            let Some(poller) = &mut self.poller else { return };
+            let polled = poller.handle_response(now, call, refusal.map_or(result, Err));
+            if matches!(polled, PollResult::Members(_)) {
+                let members = poller.peers().to_vec();
+                self.record_cluster(cluster, &members, fx);
+            }
             return self.handle_members(now, &peer, polled, fx);
         }
         let mut notes = Vec::new();
@@ -248,6 +271,40 @@ impl Proxy {
         }
         self.publish(fx);
         self.handle_peer_search(now, search, fx);
+    }
+
+    /// Why the proxy ignores the member list of `cluster` at `peer`, if it does.
+    fn refusal(&self, peer: &Url, cluster: &ClusterName) -> Option<String> {
+        let ProxyRecord { peers, affiliation } = &self.record;
+        match affiliation.as_ref()?.judge((peer, cluster), peers, &self.source) {
+            Standing::Own => None,
+            // The address may have been retired since the last poll, so the other members count first.
+            Standing::Successor(cause) => {
+                (!self.poller.as_ref()?.have_others_failed(peer)).then_some(cause)
+            }
+            Standing::Stranger(cause) => Some(format!(
+                "{cause}; start the members of this proxy's cluster, and remove this address from \
+                 the flags or the SRV records. To serve the other cluster, stop the proxy and delete {}",
+                self.config.real_path(PROXY)
+            )),
+        }
+    }
+
+    /// Saves the cluster whose list, with the peer URLs `members`, the proxy has accepted.
+    fn record_cluster(
+        &mut self,
+        cluster: Option<ClusterName>,
+        members: &[Url],
+        fx: &mut Effects<'_>,
+    ) {
+        let ProxyRecord { peers, affiliation } = &mut self.record;
+        if let Some(cluster) = cluster {
+            let urls = [members, peers, &core::mem::take(&mut self.found)];
+            *affiliation =
+                Some(Affiliation::after(affiliation.take(), cluster, urls, &self.source));
+        }
+        self.record.set_peers(members);
+        self.save(fx);
     }
 
     /// Handles the result of a DNS lookup.
@@ -300,7 +357,6 @@ impl Proxy {
                 } else {
                     self.logged.clear();
                 }
-                self.save_peers(fx);
             }
             PollResult::AllFailed(causes) => {
                 let cause = reasons::describe_failures(&causes);
@@ -373,8 +429,5 @@ fn client_urls_of(member: &Member) -> Vec<Url> {
     member.client_urls.iter().filter_map(|text| Url::parse(text).ok()).collect()
 }
 
-fn sorted(urls: &[Url]) -> Vec<&Url> {
-    let mut urls: Vec<&Url> = urls.iter().collect();
-    urls.sort_unstable();
-    urls
-}
+#[cfg(test)]
+mod tests;

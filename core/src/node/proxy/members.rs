@@ -133,6 +133,11 @@ impl MemberPoller {
         calls
     }
 
+    /// Whether each URL besides this one has failed since the last successful poll.
+    pub(super) fn have_others_failed(&self, url: &Url) -> bool {
+        self.peers.iter().all(|other| other == url || self.errors.contains_key(other))
+    }
+
     /// Handles the result of a request.
     pub(super) fn handle_response(
         &mut self,

@@ -1,6 +1,8 @@
 //! Finds the cluster of a proxy: at the first start, and whenever no known member responds.
 
 use alloc::boxed::Box;
+use alloc::collections::BTreeSet;
+use alloc::format;
 use alloc::string::String;
 use alloc::vec::Vec;
 
@@ -49,6 +51,26 @@ impl PeerSource {
             MemberSource::Discovery(discovery) => Ok(Self::Discovery(discovery, None)),
             MemberSource::Srv(options) => Ok(Self::Srv(options, None)),
         }
+    }
+
+    /// Tells whether the flags have changed between two starts. A discovery URL may contain a password,
+    /// so the flags themselves are not saved.
+    pub(super) fn digest(&self) -> Option<u32> {
+        let text = match self {
+            Self::List(urls) => {
+                let urls = BTreeSet::from_iter(urls.iter().map(Url::as_str));
+                Vec::from_iter(urls).join(",")
+            }
+            Self::Discovery(discovery, _) => discovery.token.as_str().into(),
+            Self::Srv(options, _) => format!("{}.{}", options.service, options.domain),
+            Self::Unusable => return None,
+        };
+        Some(crc32fast::hash(text.as_bytes()))
+    }
+
+    /// Whether the flags list one of these peer URLs.
+    pub(super) fn lists_any(&self, urls: &[Url]) -> bool {
+        matches!(self, Self::List(listed) if listed.iter().any(|url| urls.contains(url)))
     }
 
     /// Starts a search. Returns the peer URLs at once if the flags list them.

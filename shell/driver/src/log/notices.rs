@@ -51,6 +51,12 @@ pub(crate) fn log_notice(notice: &Notice) {
                 index => format!(", after the snapshot at entry {index}"),
             }
         ),
+        Notice::ProxyListUnsaved { path, cause } => warn!(
+            event = "proxy_list_unsaved",
+            cause,
+            "proxy: cannot save the member list in {path}: {cause}. The proxy keeps serving, but \
+             its next start would begin with the earlier list"
+        ),
         Notice::AuthLeftOff => warn!(
             event = "flag_ignored",
             flag = "root-password-file",
