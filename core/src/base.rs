@@ -46,4 +46,5 @@ pub mod tls;
 pub mod transfer;
 pub mod units;
 pub mod url;
+pub(crate) mod url_choice;
 pub(crate) mod version;

@@ -16,6 +16,7 @@ use super::log_summary::LogSummary;
 use super::migration::MigrationStatus;
 use super::repair::{OfferedEntries, StoredRecords};
 use super::transfer::{EtcdSnapshotOrder, Transfers};
+use super::url_choice::UrlChoice;
 
 /// What a member reports about itself. `View` has an accessor for each field.
 #[derive(Clone, Default)]
@@ -28,6 +29,7 @@ pub(crate) struct MemberStatus {
     pub(crate) log: Option<LogSummary>,
     /// `None` until the member runs.
     pub(crate) links: Option<Arc<LinkStatus>>,
+    pub(crate) url_choice: UrlChoice,
     /// Why the member currently refuses peers; `None` until it runs.
     pub(crate) refusals: Option<Vec<String>>,
     /// The peers that have another data directory on record for this member.

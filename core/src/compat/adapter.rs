@@ -173,7 +173,8 @@ impl From<internal::Input> for Input {
             | New::ForeignCall { .. }
             | New::Stream { .. }
             | New::Abandoned { .. }
-            | New::ClientPort { .. }) => {
+            | New::ClientPort { .. }
+            | New::UrlTried { .. }) => {
                 let opaque = CheckpointResult(Box::new(Disguised::Input(newer)));
                 // The IDs of tasks begin at 1.
                 Self::Computed { call: CallId(0), result: TaskResult::Checkpoint(opaque) }
@@ -219,7 +220,7 @@ impl Notice {
     /// The released note that comes closest, if there is one.
     pub fn into_note(self) -> Option<Note> {
         Some(match self {
-            Self::ReplayingLog { .. } => return None,
+            Self::ReplayingLog { .. } | Self::ProxyListUnsaved { .. } => return None,
             Self::FoundersMissing { missing, .. } | Self::FormingBlocked { missing } => Note::WaitingToForm { missing },
             Self::NewestLogWins { warning } => Note::PeerRefused { peer: None, cause: warning },
             Self::ForceDeclined { data_dir, .. } => {

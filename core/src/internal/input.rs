@@ -152,4 +152,12 @@ pub enum Input {
         /// Whether it has opened.
         is_open: bool,
     },
+    /// The driver has tried a URL of a peer that has several. The next view has the
+    /// [current URL](crate::interface::View::current_url).
+    UrlTried {
+        /// The peer URL.
+        url: Url,
+        /// True if a stream at this URL works. False if a stream, message or snapshot has failed there.
+        works: bool,
+    },
 }

@@ -42,8 +42,8 @@ const MIN_MIGRATION_VERSION: Version = VersionProfile::V3_5.cluster;
 /// The requests for the version, and their results so far.
 #[derive(Debug)]
 pub(super) struct VersionCheck {
-    /// The URL of each member, by its position in the list.
-    poll: PeerPoll<usize, String>,
+    /// The URLs of each member, by its position in the list. All are asked, and the first response counts.
+    poll: PeerPoll<usize, Vec<String>, String>,
     decided: Vec<(String, Version)>,
     /// The server versions of the members that have responded.
     servers: Vec<(String, Version)>,
@@ -59,8 +59,8 @@ pub(super) enum VersionStatus {
 
 impl VersionCheck {
     pub(super) fn new<'a>(members: impl Iterator<Item = &'a Member>, now: Instant) -> Self {
-        let urls = members.filter_map(|member| member.peer_urls.first());
-        let urls = urls.map(|url| format!("{url}/version"));
+        let urls = members
+            .map(|member| member.peer_urls.iter().map(|url| format!("{url}/version")).collect());
         let mut poll = PeerPoll::new(RETRY_INTERVAL, urls.enumerate());
         poll.schedule_round_at(now);
         Self {
@@ -77,7 +77,10 @@ impl VersionCheck {
         if self.poll.take_due_round(now) {
             self.errors.clear();
             self.servers.clear();
-            self.poll.ask_idle(|_, url| fx.http(Call::get(url.clone(), TlsRole::Peer, TIMEOUT)));
+            let mut ask = |url: &String| {
+                (fx.http(Call::get(url.clone(), TlsRole::Peer, TIMEOUT)), url.clone())
+            };
+            self.poll.ask_all(|_, urls| Vec::from_iter(urls.iter().map(&mut ask)));
         }
     }
 
@@ -95,9 +98,12 @@ impl VersionCheck {
         call: CallId,
         result: Result<CallResponse, String>,
     ) -> Result<VersionStatus, Failure> {
-        let Some((peer, ())) = self.poll.finish(call) else { return Ok(VersionStatus::Waiting) };
-        let url = self.poll.peers()[&peer].clone();
-        match result.and_then(|response| parse_versions(&response)) {
+        let Some((peer, url)) = self.poll.finish(call) else { return Ok(VersionStatus::Waiting) };
+        let versions = result.and_then(|response| parse_versions(&response));
+        if versions.is_ok() {
+            self.poll.abandon(&peer, |_| true);
+        }
+        match versions {
             // After an import from etcd 3.5, a member reports cluster version 3.5 until a leader
             // lowers it. A cluster's effective version never exceeds that of a member.
             Ok(VersionResponse { cluster: Some(version), server }) => {
@@ -107,6 +113,7 @@ impl VersionCheck {
                 self.servers.push((url, server));
             }
             Ok(VersionResponse { cluster: None, server }) => self.servers.push((url, server)),
+            Err(_) if self.poll.is_asking(&peer, |_| true) => {}
             Err(cause) => self.errors.push(format!("{url}: {cause}")),
         }
         if self.poll.is_waiting() {
@@ -252,6 +259,27 @@ mod tests {
                 }
             }
             now = versions.deadline().expect("a retry is due");
+        }
+    }
+
+    #[test]
+    fn member_responds_at_its_second_url_while_the_first_is_silent_or_refuses() {
+        let peer_urls = ["http://a:1", "http://b:1"].map(|url| Url::parse(url).unwrap()).into();
+        let (name, client_urls) = Default::default();
+        let member = Member { id: MemberId(1), name, peer_urls, client_urls, learner: false };
+        for refuses in [false, true] {
+            let (mut ops, mut calls, mut out, now) = Default::default();
+            let mut versions = VersionCheck::new([&member].into_iter(), now);
+            versions.poll(now, &mut Effects::new(&mut ops, &mut calls, &mut out));
+            if refuses {
+                let status = versions.handle_response(now, CallId(1), Err("refused".into()));
+                assert_eq!(status, Ok(VersionStatus::Waiting));
+            }
+            let body = r#"{"etcdserver":"3.5.30","etcdcluster":"3.0.0"}"#.into();
+            let response = CallResponse { status: 200, headers: Vec::new(), body };
+            let status = versions.handle_response(now, CallId(2), Ok(response));
+            assert_eq!(status, Ok(VersionStatus::Compatible));
+            assert_eq!(versions.migration_version(), Some(MIN_MIGRATION_VERSION));
         }
     }
 

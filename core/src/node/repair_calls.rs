@@ -113,6 +113,9 @@ pub(crate) struct QuorumPoll {
     poll: PeerPoll<String, MemberId>,
     /// The peers that have been running, or waiting for their own repair.
     responded: BTreeSet<MemberId>,
+    /// The URLs at which they have responded.
+    #[serde(default)]
+    working_urls: BTreeSet<String>,
     /// The URLs whose last response was confirmed.
     confirmed: BTreeSet<String>,
 }
@@ -121,12 +124,16 @@ impl QuorumPoll {
     pub(crate) fn new(owner: LogOwner, nonce: Nonce, members: &[Member], due: Instant) -> Self {
         let mut poll = PeerPoll::new(RETRY_INTERVAL, peer_urls(members, owner.member));
         poll.schedule_round_at(due);
-        Self { owner, nonce, poll, responded: BTreeSet::new(), confirmed: BTreeSet::new() }
+        let (responded, working_urls, confirmed) = Default::default();
+        Self { owner, nonce, poll, responded, working_urls, confirmed }
     }
 
     /// Polls these members too. Each takes the place of an earlier one at its URL.
     pub(crate) fn add_members(&mut self, members: &[Member]) {
         for (url, id) in peer_urls(members, self.owner.member) {
+            if self.poll.peers().get(&url) != Some(&id) {
+                self.working_urls.remove(&url);
+            }
             self.poll.insert(url, id);
         }
     }
@@ -146,9 +153,9 @@ impl QuorumPoll {
         }
     }
 
-    /// The URLs that are polled, each with whether its member has ever responded.
+    /// The URLs that are polled, each with whether a member has ever responded there.
     pub(super) fn urls(&self) -> impl ExactSizeIterator<Item = (&String, bool)> {
-        self.poll.peers().iter().map(|(url, peer)| (url, self.responded.contains(peer)))
+        self.poll.peers().keys().map(|url| (url, self.working_urls.contains(url)))
     }
 
     /// How many members have ever responded.
@@ -157,7 +164,7 @@ impl QuorumPoll {
     }
 
     pub(super) fn have_all_responded(&self) -> bool {
-        self.urls().all(|(_, has_responded)| has_responded)
+        self.poll.peers().values().all(|peer| self.responded.contains(peer))
     }
 
     /// Returns the response to a call, if it comes from a running member of this very cluster.
@@ -177,6 +184,7 @@ impl QuorumPoll {
                 | MembersReport::Repairing { .. }
         ) {
             self.responded.extend(self.poll.peers().get(&url));
+            self.working_urls.insert(url.clone());
         }
         let info =
             report.running().filter(|it| it.compare(self.cluster()) == ClusterMatch::Same)?;

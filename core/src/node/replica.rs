@@ -531,6 +531,7 @@ impl Replica {
             // The log of a detached member exists only in its memory, and it cannot lead.
             log: (!self.directory.is_lost()).then(|| log_comparison::summarize(cx, has_lost_data)),
             links: (!self.directory.is_lost()).then(|| cx.links.status.clone()),
+            url_choice: cx.links.url_choice.clone(),
             refusals: Some(self.peers.current_refusals.causes()),
             rejected_by: self.peers.rejected_by(cx),
             is_new_leader: cx.is_new_leader(),

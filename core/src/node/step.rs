@@ -173,6 +173,7 @@ fn handle_booting(
         | Input::Link { .. }
         | Input::Stream { .. }
         | Input::ClientPort { .. }
+        | Input::UrlTried { .. }
         | Input::EndpointFailed { .. }
         | Input::TaskFailed { .. }
         | Input::DamagedValue(_) => Ok(()),
@@ -262,6 +263,7 @@ fn handle_proxying(
         | Input::UnlistedAt { .. }
         | Input::Stream { .. }
         | Input::ClientPort { .. }
+        | Input::UrlTried { .. }
         | Input::ForeignCall { .. }
         | Input::Link { .. }
         | Input::Computed { .. }

@@ -86,6 +86,16 @@ impl<K: Ord + Clone, S, Q> PeerPoll<K, S, Q> {
         !self.calls.is_empty()
     }
 
+    /// Whether a call to a peer is in flight that `matches` accepts.
+    pub(crate) fn is_asking(&self, peer: &K, matches: impl Fn(&Q) -> bool) -> bool {
+        self.calls.values().any(|(asked, query)| asked == peer && matches(query))
+    }
+
+    /// Stops waiting for those calls, because the peer has responded at another URL.
+    pub(crate) fn abandon(&mut self, peer: &K, matches: impl Fn(&Q) -> bool) {
+        self.calls.retain(|_, (asked, query)| asked != peer || !matches(query));
+    }
+
     pub(crate) fn is_in_flight(&self, call: CallId) -> bool {
         self.calls.contains_key(&call)
     }

@@ -468,6 +468,10 @@ bugs! {
     /// A leader stops replicating to a removed member before that has finished its calls.
     DropRemovedAtOnce,
 
+    /// A member uses only the first URL of each peer.
+    UseFirstUrl,
+    /// A proxy follows any cluster that responds at an address from its flags.
+    FollowRetiredAddress,
     @regressions
     /// After each quorum check, a leader regards all followers as silent until they respond again.
     ForgetFollowersAtCheck,

@@ -4,7 +4,7 @@ mod capacity;
 mod corruption;
 mod health;
 mod histories;
-mod links;
+pub(super) mod links;
 mod member;
 mod quorum;
 

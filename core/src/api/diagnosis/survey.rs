@@ -1,7 +1,7 @@
 //! Discovers the members of a cluster, and assembles their responses into a report.
 
 use alloc::borrow::ToOwned as _;
-use alloc::collections::BTreeSet;
+use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::format;
 use alloc::string::String;
 use alloc::vec::Vec;
@@ -36,12 +36,12 @@ pub fn record_survey_results(
 }
 
 /// Takes the client URLs to ask for the reports of their peers, once all others have been queried.
-/// There are none if all members have responded.
+/// There are none if all members have responded, and each has one peer URL.
 pub fn take_relay_urls(survey: &mut Survey) -> Vec<String> {
     let Survey { results, relays, .. } = survey;
     let mut listed = successes(results).flat_map(|(_, state)| &state.members);
     plant!(TrustOwnReach, return Vec::new());
-    if listed.all(|member| find_member(results, member).is_some()) {
+    if listed.all(|member| member.peer_urls.len() < 2 && find_member(results, member).is_some()) {
         return Vec::new();
     }
     let can_relay = |result: &&EndpointResult| {
@@ -53,7 +53,10 @@ pub fn take_relay_urls(survey: &mut Survey) -> Vec<String> {
 
 /// Records a report that a member has relayed. Returns whether it has added a process to the survey.
 pub fn record_peer_report(survey: &mut Survey, report: &RelayedReport) -> bool {
-    let Some(responses) = report.responses() else { return false };
+    let Some(responses) = report.responses() else {
+        *survey.peer_failures.entry(report.url.clone()).or_default() += 1;
+        return false;
+    };
     let Ok(responses) = survey.admit(&report.url, responses) else { return false };
     let is_known = successes(&survey.results).any(|(url, known)| {
         *url == report.url
@@ -89,6 +92,8 @@ pub struct Survey {
     endpoints: BTreeSet<String>,
     /// The URLs that were asked for the reports of their peers.
     relays: BTreeSet<String>,
+    /// How many of them got no report at each peer URL.
+    peer_failures: BTreeMap<String, usize>,
     results: Vec<EndpointResult>,
     /// The members of other clusters that have responded at the URLs of this one.
     strangers: Vec<(String, Responses)>,
@@ -102,6 +107,7 @@ impl Survey {
             next: Vec::new(),
             endpoints: BTreeSet::new(),
             relays: BTreeSet::new(),
+            peer_failures: BTreeMap::new(),
             results: Vec::new(),
             strangers: Vec::new(),
         };
@@ -249,6 +255,7 @@ impl Survey {
                 &self.strangers,
                 now,
             );
+        findings.extend(checks::links::dead_urls(&report.members, &self.peer_failures));
         let has_lost_quorum = quorum_remedy.is_some() && report.formed;
         let logs = log_ends(if has_lost_quorum { &members } else { &[] }, has_two_clusters);
         let placement = placements(&members);

@@ -33,11 +33,16 @@ impl Replica {
             Input::Http { call, .. } | Input::Computed { call, .. } => self.calls.take(*call),
             _ => None,
         };
+        if let Input::Http { call, result } = &input {
+            self.cx.links.record_call_end(*call, result.is_ok());
+        }
+        let first_output = fx.out.len();
         if self.is_detached() {
             self.handle_detached(input, owner, fx);
         } else {
             self.handle_attached(now, input, owner, fx);
         }
+        self.cx.links.record_calls(&fx.out[first_output..]);
         for (call, owner) in fx.take_owned_calls() {
             self.calls.record(call, owner);
         }
@@ -68,6 +73,7 @@ impl Replica {
                     self.peers.connections.handle_closed_stream(cx, peer);
                 }
             }
+            Input::UrlTried { url, works } => cx.record_url_attempt(&url, works),
             Input::Client { id, request: Request::Transfer(request) } => {
                 fx.with_owner(Owner::Snapshots, |fx| self.handle_transfer(id, *request, fx));
             }

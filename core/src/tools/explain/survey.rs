@@ -21,7 +21,7 @@ pub(super) const TIMEOUT_AFTER_WAIT: Duration = Duration::from_secs(2);
 /// The first call ID of the survey. The node counts from 1, and never gets this far.
 const FIRST_CALL: u64 = 1 << 32;
 
-#[derive(Clone, Copy, Debug)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum SurveyQuery {
     Members,
     Version,
@@ -29,8 +29,8 @@ enum SurveyQuery {
 
 #[derive(Debug)]
 pub(super) struct DryRunSurvey {
-    /// The URL of each peer, by the index of its report.
-    poll: PeerPoll<usize, String, SurveyQuery>,
+    /// The URLs of each peer, by the index of its report. All are asked, and the first response counts.
+    poll: PeerPoll<usize, Vec<String>, (SurveyQuery, String)>,
     deadline: Instant,
     /// The member that would start, and its cluster.
     local: Option<LogOwner>,
@@ -51,26 +51,28 @@ impl DryRunSurvey {
         timeout: Duration,
         out: &mut Vec<Output>,
     ) -> (Self, Vec<PeerReport>) {
-        let mut peers = Vec::new();
+        let (mut peers, mut urls) = (Vec::new(), Vec::new());
         for member in members {
             let Some(url) = member.peer_urls.first() else { continue };
+            urls.push(member.peer_urls.iter().map(|url| url.to_string()).collect());
             peers.push(PeerReport {
                 name: display_name(&member.name, member.id),
                 url: url.to_string(),
                 ..PeerReport::default()
             });
         }
-        let mut poll = PeerPoll::once(peers.iter().map(|peer| peer.url.clone()).enumerate());
+        let mut poll: PeerPoll<_, Vec<String>, _> = PeerPoll::once(urls.into_iter().enumerate());
         let mut next_call = FIRST_CALL;
-        poll.ask_all(|_, url| {
+        poll.ask_all(|_, urls| {
             let queries = [("/members", SurveyQuery::Members), ("/version", SurveyQuery::Version)];
-            queries.map(|(path, query)| {
+            let requests = urls.iter().flat_map(|url| queries.map(|query| (url, query)));
+            Vec::from_iter(requests.map(|(url, (path, query))| {
                 let call = CallId(next_call);
                 next_call += 1;
                 let request = Call::get(format!("{url}{path}"), TlsRole::Peer, timeout);
                 out.push(Output::Http { call, request });
-                (call, query)
-            })
+                (call, (query, url.clone()))
+            }))
         });
         // The driver enforces the timeout of each call, but name resolution may take longer.
         let deadline = now + timeout * 2;
@@ -95,8 +97,15 @@ impl DryRunSurvey {
     /// Updates a peer's report, if the input is a response to the survey.
     pub(super) fn handle(&mut self, input: Input, peers: &mut [PeerReport]) {
         let Input::Http { call, result } = input else { return };
-        let Some((index, query)) = self.poll.finish(call) else { return };
+        let Some((index, (query, url))) = self.poll.finish(call) else { return };
         let Some(peer) = peers.get_mut(index) else { return };
+        let is_same_query = |(other, _): &(SurveyQuery, String)| *other == query;
+        if result.as_ref().is_ok_and(|response| response.status == 200) {
+            self.poll.abandon(&index, is_same_query);
+        } else if self.poll.is_asking(&index, is_same_query) {
+            return;
+        }
+        peer.url = url;
         if result.as_ref().is_err_and(|error| error.kind == CallErrorKind::TimedOut) {
             self.silent.push(peer.url.clone());
         }

@@ -18,7 +18,7 @@ use quorate_core::state::cluster::identity::Introduction;
 use tracing::{debug, info, warn};
 
 use super::codec::{StreamDecoder, read_intro, removal_event};
-use super::handle::{LinkHandle, OpenStream, UrlPicker, build_request};
+use super::handle::{LinkHandle, OpenStream, build_request};
 use super::probe::start_probe;
 use super::{REDIAL_DELAY, REMOVED_REDIAL_DELAY};
 use crate::concurrency::timer::{DeadlineTimer, with_timeout};
@@ -44,13 +44,18 @@ enum DialOutcome {
 
 /// Keeps one stream open for the lifetime of the link, redialing as needed.
 pub(super) async fn dial_loop<P: Platform>(link: LinkHandle<P>, kind: StreamKind) {
-    let mut picker = UrlPicker::default();
     let mut errors = DialErrors::default();
     let mut mismatched = false;
     loop {
-        let outcome = match picker.url(&link.urls.get()) {
-            Some(url) => attempt(&link, kind, &url, mismatched).await.with_url(&url),
-            None => DialOutcome::Failed("the peer has no known URL".to_owned()),
+        let outcome = match link.url().await {
+            Ok(url) => {
+                let outcome = attempt(&link, kind, &url, mismatched).await;
+                if !matches!(outcome, DialOutcome::Closed(_) | DialOutcome::Removed(_)) {
+                    link.report_url(&url, false);
+                }
+                outcome.with_url(&url)
+            }
+            Err(cause) => DialOutcome::Failed(cause),
         };
         mismatched = matches!(outcome, DialOutcome::ClusterMismatch(_));
         let delay = match outcome {
@@ -62,7 +67,6 @@ pub(super) async fn dial_loop<P: Platform>(link: LinkHandle<P>, kind: StreamKind
                     cause,
                     "stream not opened yet"
                 );
-                picker.advance();
                 REDIAL_DELAY
             }
             DialOutcome::Failed(cause)
@@ -84,7 +88,6 @@ pub(super) async fn dial_loop<P: Platform>(link: LinkHandle<P>, kind: StreamKind
                     cause,
                     "stream not opened"
                 );
-                picker.advance();
                 REDIAL_DELAY
             }
             DialOutcome::Lost(cause) | DialOutcome::Closed(cause) => {
@@ -96,7 +99,6 @@ pub(super) async fn dial_loop<P: Platform>(link: LinkHandle<P>, kind: StreamKind
                     "stream ended"
                 );
                 errors = DialErrors::default();
-                picker.advance();
                 REDIAL_DELAY
             }
             DialOutcome::Removed(event) => {

@@ -9,6 +9,7 @@ use bytes::{Bytes, BytesMut};
 use http_body_util::BodyExt as _;
 use hyper::body::Body;
 use hyper::{Method, StatusCode};
+use quorate_core::base::url::Url;
 use quorate_core::interface::{Request, Response};
 use quorate_core::peer::etcd_transfer::{OutgoingSnapshot, SnapshotBody, TransferRequest};
 use quorate_core::peer::headers::{SNAPSHOT_PATH, is_wrong_receiver};
@@ -16,7 +17,7 @@ use quorate_core::raft::Message;
 use quorate_core::state::cluster::identity::Introduction;
 
 use super::codec::removal_event;
-use super::handle::{LinkHandle, PeerContext, UrlPicker, build_request};
+use super::handle::{LinkHandle, PeerContext, build_request};
 use crate::channels::read_ahead::ReadAhead;
 use crate::concurrency::timer::with_timeout;
 use crate::http::{BodyError, BodySender, ClientBody, CollectedBody, collect_body};
@@ -86,20 +87,16 @@ struct Progress {
 }
 
 /// Sends a snapshot, and reports on it to the node.
-pub(super) async fn send<P: Platform>(
-    link: &LinkHandle<P>,
-    picker: &mut UrlPicker,
-    snapshot: OutgoingSnapshot,
-) {
+pub(super) async fn send<P: Platform>(link: &LinkHandle<P>, url: &Url, snapshot: OutgoingSnapshot) {
     let id = snapshot.id();
     let progress = Progress::default();
     let result = tokio::select! {
         biased;
-        result = post(link, picker, snapshot, &progress) => result,
+        result = post(link, url, snapshot, &progress) => result,
         cause = report_progress(&link.context, id, &progress) => Err(cause),
     };
     if result.is_err() {
-        picker.advance();
+        link.report_url(url, false);
     }
     // The node needs the report only if it still runs, and still leads.
     let _ = submit(&link.context, TransferRequest::Sent { id, result }).await;
@@ -128,7 +125,7 @@ impl Progress {
 
 async fn post<P: Platform>(
     link: &LinkHandle<P>,
-    picker: &UrlPicker,
+    url: &Url,
     snapshot: OutgoingSnapshot,
     progress: &Progress,
 ) -> Result<(), String> {
@@ -138,7 +135,6 @@ async fn post<P: Platform>(
     progress.total.store(chunks.size(), Ordering::Relaxed);
     submit(&link.context, progress.report(id)).await?;
 
-    let url = picker.url(&link.urls.get()).ok_or("the peer has no known URL")?;
     // The view is dropped at once, because it would pin the history for the whole transfer.
     let headers = shared
         .published
@@ -146,8 +142,8 @@ async fn post<P: Platform>(
         .and_then(|view| Some(view.local_member()?.snapshot_headers(link.peer)));
     let (sender, body) = ClientBody::channel();
     let request =
-        build_request(&url, Method::POST, SNAPSHOT_PATH, headers.ok_or("no member ID yet")?, body)?;
-    let mut connection = link.connect(&url).await?;
+        build_request(url, Method::POST, SNAPSHOT_PATH, headers.ok_or("no member ID yet")?, body)?;
+    let mut connection = link.connect(url).await?;
     let response = tokio::select! {
         biased;
         response = connection.send(request) => response?,

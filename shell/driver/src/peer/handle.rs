@@ -93,6 +93,20 @@ impl<P: Platform> LinkHandle<P> {
         self.context.notify(Input::Link { peer: self.peer, event });
     }
 
+    /// Returns the peer's current URL, which the node chooses.
+    pub(super) async fn url(&self) -> Result<Url, HttpError> {
+        let view = self.context.shared.published.wait_for_member_id().await;
+        let url = view.current_url(&self.urls.get()).cloned();
+        url.ok_or_else(|| "the peer has no known URL".to_owned())
+    }
+
+    /// Tells the node whether a URL works, if there are others to choose from.
+    pub(super) fn report_url(&self, url: &Url, works: bool) {
+        if self.urls.get().len() > 1 {
+            self.context.notify(Input::UrlTried { url: url.clone(), works });
+        }
+    }
+
     pub(super) async fn connect(&self, url: &Url) -> Result<ClientConnection, HttpError> {
         let PeerContext { http, shared, .. } = &self.context;
         let to = Endpoint::of(url, TlsRole::Peer);
@@ -109,21 +123,6 @@ impl<P: Platform> LinkHandle<P> {
                 () = urls.closed() => {}
             }
         });
-    }
-}
-
-/// Rotates through a peer's URLs, advancing after each failure.
-#[derive(Debug, Default)]
-pub(super) struct UrlPicker(usize);
-
-impl UrlPicker {
-    pub(super) fn url(&self, urls: &[Url]) -> Option<Url> {
-        let at = self.0.checked_rem(urls.len())?;
-        urls.get(at).cloned()
-    }
-
-    pub(super) const fn advance(&mut self) {
-        self.0 = self.0.wrapping_add(1);
     }
 }
 

@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use hyper::body::Incoming;
 use hyper::{Method, Response, StatusCode};
+use quorate_core::base::url::Url;
 use quorate_core::interface::{LinkEvent, View};
 use quorate_core::peer::headers::{PIPELINE_PATH, is_wrong_receiver};
 use quorate_core::peer::message::encode_message;
@@ -12,7 +13,7 @@ use tokio::sync::{Mutex, mpsc};
 use tracing::debug;
 
 use super::codec::removal_event;
-use super::handle::{LinkHandle, UrlPicker, build_request};
+use super::handle::{LinkHandle, build_request};
 use crate::concurrency::timer::with_timeout;
 use crate::http::checksum::{report_mismatch, verify_response};
 use crate::http::{ClientBody, ClientConnection, CollectedBody, HttpError, collect_body};
@@ -44,13 +45,17 @@ pub(super) async fn run_worker<P: Platform>(
     link: LinkHandle<P>,
     messages: Arc<Mutex<mpsc::Receiver<Message>>>,
 ) {
-    let mut picker = UrlPicker::default();
     let mut connection = None;
     let config = link.context.shared.peer_links;
     let timeout = config.write_timeout.max(config.connect_timeout);
     loop {
         let Some(message) = messages.lock().await.recv().await else { return };
-        let posting = post(&link, &picker, &mut connection, &message);
+        let Ok(url) = link.url().await else {
+            link.report(LinkEvent::Unreachable);
+            continue;
+        };
+        connection.take_if(|(connected, _)| *connected != url);
+        let posting = post(&link, &url, &mut connection, &message);
         let posted = with_timeout(&link.context.platform, timeout, posting).await;
         match posted.unwrap_or_else(|| Err("no response".to_owned())) {
             Ok((StatusCode::NO_CONTENT, _)) => continue,
@@ -69,7 +74,7 @@ pub(super) async fn run_worker<P: Platform>(
                     "message not delivered"
                 );
                 connection = None;
-                picker.advance();
+                link.report_url(&url, false);
             }
         }
         link.report(LinkEvent::Unreachable);
@@ -84,30 +89,29 @@ const fn is_idempotent(body: &raft::Body) -> bool {
 
 async fn post<P: Platform>(
     link: &LinkHandle<P>,
-    picker: &UrlPicker,
-    connection: &mut Option<ClientConnection>,
+    url: &Url,
+    connection: &mut Option<(Url, ClientConnection)>,
     message: &Message,
 ) -> Result<(StatusCode, Option<LinkEvent>), HttpError> {
     let view = link.context.shared.published.wait_for_member_id().await;
-    let url = picker.url(&link.urls.get()).ok_or_else(|| "the peer has no known URL".to_owned())?;
     let body = encode_message(message);
     link.context.shared.metrics.registry.bytes_sent_to(link.peer).inc_by(body.len() as u64);
     let local = view.local_member().ok_or_else(|| "no member ID yet".to_owned())?;
     loop {
-        let idle = connection.take().filter(ClientConnection::is_open);
+        let idle = connection.take().map(|(_, idle)| idle).filter(ClientConnection::is_open);
         let reused = idle.is_some();
         let mut active = match idle {
             Some(idle) => idle,
-            None => link.connect(&url).await?,
+            None => link.connect(url).await?,
         };
         let body = ClientBody::Full(body.clone());
         let headers = local.pipeline_headers(link.peer);
-        let request = build_request(&url, Method::POST, PIPELINE_PATH, headers, body)?;
+        let request = build_request(url, Method::POST, PIPELINE_PATH, headers, body)?;
         match active.send(request).await {
             Ok(response) => {
                 let status = response.status();
                 let (event, is_complete) = read_outcome(&view, response).await;
-                *connection = is_complete.then_some(active);
+                *connection = is_complete.then(|| (url.clone(), active));
                 return Ok((status, event));
             }
             // The peer may have closed the idle connection, so retry on a new one.

@@ -1,5 +1,5 @@
-//! Probes a peer while its stream is open. That measures its clock and the round trip, and keeps the
-//! connections for calls from becoming idle.
+//! Probes a peer while its stream is open. That measures its clock and the round trip, shows that calls
+//! work at the URL of the stream, and keeps their connections from becoming idle.
 
 use quorate_core::api::health::{ClockOffset, HealthProblem};
 use quorate_core::base::http::Call;
@@ -46,6 +46,7 @@ async fn probe_loop<P: Platform>(link: LinkHandle<P>, url: Url) {
     loop {
         let result = probe(&link.context, &url).await;
         link.context.shared.metrics.health.record_probe(link.peer, result);
+        link.report_url(&url, result.is_some());
         if let Some(ProbeResult { offset, .. }) = result
             && offset.is_skewed() != was_skewed
         {

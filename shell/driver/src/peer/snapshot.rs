@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use hyper::{Method, StatusCode};
+use quorate_core::base::url::Url;
 use quorate_core::interface::LinkEvent;
 use quorate_core::peer::channel::{Channel, OpenStreams};
 use quorate_core::peer::etcd_transfer::OutgoingSnapshot;
@@ -14,7 +15,7 @@ use tokio::sync::mpsc;
 use tracing::warn;
 
 use super::etcd_transfer;
-use super::handle::{LinkHandle, UrlPicker, build_request};
+use super::handle::{LinkHandle, build_request};
 use super::pipeline::read_outcome;
 use crate::concurrency::timer::with_timeout;
 use crate::http::{self, HttpError};
@@ -36,12 +37,15 @@ pub(super) async fn run_worker<P: Platform>(
     link: LinkHandle<P>,
     mut snapshots: mpsc::Receiver<QueuedSnapshot>,
 ) {
-    let mut picker = UrlPicker::default();
     while let Some(queued) = snapshots.recv().await {
+        let Ok(url) = link.url().await else {
+            link.report(LinkEvent::SnapshotFailed);
+            continue;
+        };
         let message = match queued {
             QueuedSnapshot::Whole(message) => message,
             QueuedSnapshot::Streamed(snapshot) => {
-                Box::pin(etcd_transfer::send(&link, &mut picker, *snapshot)).await;
+                Box::pin(etcd_transfer::send(&link, &url, *snapshot)).await;
                 continue;
             }
         };
@@ -49,7 +53,7 @@ pub(super) async fn run_worker<P: Platform>(
         let bytes = snapshot.data.len();
         let seconds = u64::try_from(bytes / MIN_BYTES_PER_SECOND).unwrap_or(u64::MAX);
         let timeout = TIMEOUT_BASE.saturating_add(Duration::from_secs(seconds));
-        let posting = post(&link, &picker, &message);
+        let posting = post(&link, &url, &message);
         let posted = with_timeout(&link.context.platform, timeout, posting).await;
         match posted.unwrap_or_else(|| Err("no response".to_owned())) {
             Ok((StatusCode::NO_CONTENT, _)) => {
@@ -74,7 +78,7 @@ pub(super) async fn run_worker<P: Platform>(
                     "snapshot not delivered to {}: {cause}",
                     link.label()
                 );
-                picker.advance();
+                link.report_url(&url, false);
             }
         }
         link.report(LinkEvent::SnapshotFailed);
@@ -83,11 +87,10 @@ pub(super) async fn run_worker<P: Platform>(
 
 async fn post<P: Platform>(
     link: &LinkHandle<P>,
-    picker: &UrlPicker,
+    url: &Url,
     message: &Message,
 ) -> Result<(StatusCode, Option<LinkEvent>), HttpError> {
     let view = link.context.shared.published.wait_for_member_id().await;
-    let url = picker.url(&link.urls.get()).ok_or_else(|| "the peer has no known URL".to_owned())?;
     let local = view.local_member().ok_or_else(|| "no member ID yet".to_owned())?;
     let by_pipeline = local.takes_snapshots_by_pipeline(message.to);
     let channel = Channel::choose(&message.body, OpenStreams::default(), by_pipeline);
@@ -96,8 +99,8 @@ async fn post<P: Platform>(
     } else {
         (SNAPSHOT_PATH, local.snapshot_headers(message.to), encode_snapshot_body(message))
     };
-    let mut connection = link.connect(&url).await?;
-    let request = build_request(&url, Method::POST, path, headers, http::ClientBody::Full(body))?;
+    let mut connection = link.connect(url).await?;
+    let request = build_request(url, Method::POST, path, headers, http::ClientBody::Full(body))?;
     let response = connection.send(request).await?;
     Ok((response.status(), read_outcome(&view, response).await.0))
 }

@@ -1,11 +1,14 @@
 //! Reports the running members that refuse or cannot reach each other.
 
+use alloc::collections::BTreeMap;
 use alloc::format;
+use alloc::string::String;
 use alloc::vec::Vec;
 
 use super::FindingList;
-use crate::api::diagnosis::report::MemberReport;
+use crate::api::diagnosis::report::{Finding, MemberReport};
 use crate::api::diagnosis::responses::Responses;
+use crate::base::secret::redact;
 use crate::base::time::WallTime;
 
 /// Reports the members that a peer knows with another data directory.
@@ -57,4 +60,28 @@ pub(super) fn check(
             ),
         );
     }
+}
+
+/// Reports the peer URLs that have failed more often than another URL of the same member. So a peer has
+/// reached that member, but not at this URL.
+pub(in crate::api::diagnosis) fn dead_urls(
+    members: &[MemberReport],
+    failures: &BTreeMap<String, usize>,
+) -> Vec<Finding> {
+    let mut found = FindingList::default();
+    for member in members {
+        let fewest = member.peer_urls.iter().map(|url| failures.get(url)).min().flatten();
+        for url in member.peer_urls.iter().filter(|url| failures.get(*url) > fewest) {
+            let (name, url) = (member.label(), redact(url));
+            found.warn(
+                format!("{name} does not respond at its peer URL {url}, so its peers use another one"),
+                format!(
+                    "check that network, its DNS and its firewalls. If the URL is wrong, run quorate \
+                     member update {} --peer-urls URLS",
+                    member.id
+                ),
+            );
+        }
+    }
+    found.findings
 }

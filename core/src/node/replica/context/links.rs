@@ -1,14 +1,20 @@
-//! Tracks the streams between this member and its peers. [`crate::base::links`] says why.
+//! Tracks the streams between this member and its peers, and the URLs at which the peers respond.
+//! [`crate::base::links`] says why streams matter.
 
 use alloc::collections::{BTreeMap, BTreeSet};
+use alloc::string::{String, ToString as _};
 use alloc::sync::Arc;
 
 use serde::{Deserialize, Serialize};
 
 use super::Context;
-use crate::base::id::MemberId;
+use crate::base::id::{CallId, MemberId};
 use crate::base::links::{LinkState, LinkStatus, StreamDirection, has_linked_majority};
 use crate::base::time::{Duration, Instant};
+use crate::base::tls::TlsRole;
+use crate::base::url::Url;
+use crate::base::url_choice::UrlChoice;
+use crate::internal::Output;
 
 /// A link settles after this time and an election timeout. That covers a dial that times out.
 const SETTLE_TIME: Duration = Duration::from_secs(2);
@@ -31,6 +37,11 @@ pub(crate) struct Links {
     pub(crate) status: Arc<LinkStatus>,
     /// At the leader: the learners whose links allow their promotion.
     pub(crate) linked_learners: BTreeSet<MemberId>,
+    #[serde(default)]
+    pub(crate) url_choice: UrlChoice,
+    /// The URL of each call to a peer that is in flight.
+    #[serde(default)]
+    calls: BTreeMap<CallId, String>,
 }
 
 /// Streams are counted, because a new one may open before the one that it replaces has closed.
@@ -62,6 +73,25 @@ impl Links {
             update_at: now,
             status: Arc::default(),
             linked_learners: BTreeSet::new(),
+            url_choice: UrlChoice::default(),
+            calls: BTreeMap::new(),
+        }
+    }
+
+    /// Records the calls to peers among `outputs`, so that all callers learn from the failure of one.
+    pub(crate) fn record_calls(&mut self, outputs: &[Output]) {
+        for output in outputs {
+            if let Output::Http { call, request } = output
+                && request.role == TlsRole::Peer
+            {
+                self.calls.insert(*call, request.url.clone());
+            }
+        }
+    }
+
+    pub(crate) fn record_call_end(&mut self, call: CallId, has_response: bool) {
+        if let Some(url) = self.calls.remove(&call).filter(|_| !has_response) {
+            self.url_choice.record_failure(&url);
         }
     }
 
@@ -101,6 +131,22 @@ impl Links {
 }
 
 impl Context {
+    /// The URL at which to call a member.
+    pub(crate) fn current_url(&self, peer: MemberId) -> Option<&Url> {
+        self.links.url_choice.current(&self.members().members.get(&peer)?.peer_urls)
+    }
+
+    /// Records the driver's attempt at a URL. The driver reads the current URL from the view.
+    pub(crate) fn record_url_attempt(&mut self, url: &Url, works: bool) {
+        let choice = &mut self.links.url_choice;
+        if works {
+            choice.record_success(&url.to_string());
+        } else {
+            choice.record_failure(&url.to_string());
+        }
+        self.view_dirty = true;
+    }
+
     /// Records that this member closes all its connections, in order to open them again.
     pub(crate) fn record_reconnect(&mut self) {
         let until = self.now + SETTLE_TIME + self.config.election_timeout;

@@ -41,8 +41,6 @@ pub(crate) struct Versions {
     v3_support: BTreeMap<MemberId, bool>,
     poll_due: Instant,
     poll: VersionPoll,
-    /// The failed polls of each peer. The next poll tries its next URL.
-    failures: BTreeMap<MemberId, usize>,
     /// Since when this member has led a cluster without a version.
     undecided_since: Option<Instant>,
     /// Whether this member has led the cluster before it had a version, just after bootstrap.
@@ -114,9 +112,7 @@ impl Versions {
         self.lower_version(cx);
         self.poll = VersionPoll { lowest: Some(local), ..VersionPoll::default() };
         for member in cx.other_members() {
-            let failures = self.failures.get(&member.id).copied().unwrap_or(0);
-            let urls = &member.peer_urls;
-            let Some(url) = urls.get(failures % urls.len().max(1)) else { continue };
+            let Some(url) = cx.current_url(member.id) else { continue };
             let request = Call::get(format!("{url}/version"), TlsRole::Peer, VERSION_TIMEOUT);
             self.poll.calls.insert(fx.http_for(Owner::Versions, request), member.id);
         }
@@ -158,10 +154,7 @@ impl Versions {
                 plant!(IgnorePeerVersions, let lowest = self.poll.lowest);
                 self.poll.lowest = lowest;
             }
-            None => {
-                self.poll.failed = true;
-                *self.failures.entry(peer).or_default() += 1;
-            }
+            None => self.poll.failed = true,
         }
         self.decide_version(cx);
         Some(peer)

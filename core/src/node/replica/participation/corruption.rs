@@ -255,6 +255,7 @@ impl CorruptionDetector {
                 keys: cx.state.keys.as_image(),
                 applied: cx.raft.applied_index(),
                 leader: cx.raft.leader(),
+                urls: &cx.links.url_choice,
                 implementation: &|peer| cx.implementation(peer),
             };
             self.comparison.advance(&inputs, fx)

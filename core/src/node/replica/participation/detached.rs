@@ -101,6 +101,7 @@ impl Replica {
             Input::Stream { peer, direction, is_open } => {
                 self.cx.links.record(self.cx.now, peer, direction, is_open);
             }
+            Input::UrlTried { url, works } => self.cx.record_url_attempt(&url, works),
             Input::Stop => self.cx.exit = Some(self.lifecycle.stop.exit()),
             _ => {}
         }

@@ -5,6 +5,7 @@
 
 use alloc::collections::BTreeSet;
 use alloc::string::String;
+use alloc::string::ToString as _;
 use alloc::vec::Vec;
 
 use serde::{Deserialize, Serialize};
@@ -17,7 +18,7 @@ use crate::base::retry::Retry;
 use crate::base::thresholds::{Threshold, Thresholds};
 use crate::base::time::Instant;
 use crate::internal::Effects;
-use crate::node::repair_calls::{REPORT_INTERVAL, RETRY_INTERVAL, RecordFetch, peer_urls};
+use crate::node::repair_calls::{REPORT_INTERVAL, RETRY_INTERVAL, RecordFetch};
 use crate::node::replica::context::Context;
 use crate::node::replica::disk::snapshots::Snapshots;
 use crate::state::cluster::identity::Incarnation;
@@ -100,13 +101,15 @@ impl ValueRepair {
             return;
         }
         // A round asks each peer once, and then pauses. Meanwhile, it tries the disk again.
-        let mut peers: Vec<_> = peer_urls(cx.members().iter(), cx.owner.member).collect();
+        let others = cx.members().iter().filter(|it| it.id != cx.owner.member);
+        let mut peers =
+            Vec::from_iter(others.filter_map(|it| Some((cx.current_url(it.id)?, it.id))));
         // The leader is known to be reachable, so it is asked first.
         peers.sort_by_key(|(_, id)| Some(*id) != cx.raft.leader());
         let step = self.failures % (peers.len() + 1);
         plant!(AskForValuesOnce, let step = self.failures);
         if let Some((url, _)) = peers.get(step) {
-            self.fetch = Some(RecordFetch::new(url.clone(), self.missing.clone()));
+            self.fetch = Some(RecordFetch::new(url.to_string(), self.missing.clone()));
             return;
         }
         let round = self.failures / (peers.len() + 1);

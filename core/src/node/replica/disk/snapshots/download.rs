@@ -18,6 +18,7 @@ use crate::base::id::{CallId, LogOwner, MemberId};
 use crate::base::note::Note;
 use crate::base::time::{Duration, Instant};
 use crate::base::transfer::{TransferDirection, TransferStatus};
+use crate::base::url_choice::UrlChoice;
 use crate::internal::Effects;
 use crate::peer::transfer::{APPLIED_BYTES_HEADER, CheckpointOffer, TransferReport, chunk_request};
 use crate::raft::Snapshot;
@@ -66,8 +67,6 @@ pub(super) struct Download {
     missing: VecDeque<DownloadFile>,
     offset: u64,
     request: Option<ChunkRequest>,
-    /// How many requests have failed. Each failure tries the leader's next URL.
-    failures: usize,
     pacer: Pacer,
     /// The chunks that wait for the disk.
     arrived: VecDeque<(DownloadFile, Bytes)>,
@@ -139,7 +138,6 @@ impl Download {
             missing,
             offset: 0,
             request: None,
-            failures: 0,
             pacer: Pacer::new(now, source.min_chunk, source.timeout),
             arrived: VecDeque::new(),
             segments: SegmentWriter::begin(fx.ops),
@@ -173,7 +171,7 @@ impl Download {
     }
 
     /// Writes the chunk that has arrived, and requests the next, as far as disk and pace allow.
-    pub(super) fn advance(&mut self, now: Instant, fx: &mut Effects<'_>) {
+    pub(super) fn advance(&mut self, now: Instant, urls: &UrlChoice, fx: &mut Effects<'_>) {
         self.write_arrived(fx);
         let Some(file) = self.missing.front() else { return };
         if self.deadline().is_none_or(|at| now < at) {
@@ -184,7 +182,7 @@ impl Download {
         let chunk = self.pacer.chunk_bytes();
         let rest = file.len - self.offset;
         let len = if rest <= chunk + chunk / 2 { rest } else { chunk };
-        let url = &self.offer.urls[self.failures % self.offer.urls.len()];
+        let Some(url) = urls.current(&self.offer.urls) else { return };
         let range = self.offset..self.offset + len;
         let request =
             chunk_request(url, &self.file_name(file.segment), range, owner, incarnation, timeout);
@@ -216,7 +214,6 @@ impl Download {
             Err(cause) => Some(cause.clone()),
         };
         if failure.is_some() {
-            self.failures += 1;
             self.pacer.record_failure(now);
         }
         let has_changed = failure.is_some() != self.status.failure.is_some();

@@ -107,11 +107,11 @@ impl Snapshots {
         fx: &mut Effects<'_>,
     ) {
         let SnapshotJob::Downloading(download) = &mut self.job else { return };
-        plant!(FetchFromFormerLeader, return download.advance(cx.now, fx));
+        plant!(FetchFromFormerLeader, return download.advance(cx.now, &cx.links.url_choice, fx));
         if download.is_outdated_in(cx.raft.term()) {
             return self.abort_download(cx, log, &DownloadError::LeaderChanged, fx);
         }
-        download.advance(cx.now, fx);
+        download.advance(cx.now, &cx.links.url_choice, fx);
     }
 
     /// Handles the response to a call, if it is a chunk of the download.

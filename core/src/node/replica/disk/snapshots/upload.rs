@@ -50,8 +50,6 @@ struct UploadTarget {
     /// The poll that is in flight.
     call: Option<CallId>,
     poll_at: Instant,
-    /// How many requests have failed. Each failure tries its next URL.
-    failures: usize,
     last_contact: Instant,
     status: TransferStatus,
     /// The file that it has received corrupt, until this member has verified its own copy.
@@ -116,7 +114,6 @@ impl UploadTarget {
             stage: UploadStage::Unknown,
             call: None,
             poll_at: now,
-            failures: 0,
             last_contact: now,
             status: TransferStatus::default(),
             damaged: None,
@@ -283,8 +280,7 @@ impl Snapshots {
                 continue;
             }
             follower.poll_at = cx.now + cx.config.election_timeout;
-            let urls = cx.state.cluster.members.get(id).map_or(&[][..], |m| &m.peer_urls);
-            let Some(url) = urls.get(follower.failures % urls.len().max(1)) else { continue };
+            let Some(url) = cx.current_url(*id) else { continue };
             let timeout = cx.request_timeout();
             let request = Call::get(format!("{url}{STATUS_PATH}"), TlsRole::Peer, timeout);
             follower.call = Some(fx.http(request));
@@ -323,7 +319,6 @@ impl Snapshots {
                 return;
             }
             Err(cause) => {
-                follower.failures += 1;
                 return follower.fail(
                     id,
                     format!("the follower does not report its progress: {cause}"),

@@ -20,6 +20,7 @@ use crate::base::member::Member;
 use crate::base::migration::Implementation;
 use crate::base::note::Note;
 use crate::base::time::{Duration, Instant, Now};
+use crate::base::url_choice::UrlChoice;
 use crate::internal::Effects;
 use crate::state::cluster::Cluster;
 use crate::state::v3::keyspace::KeyspaceImage;
@@ -51,6 +52,7 @@ pub(super) struct Inputs<'a> {
     pub(super) keys: &'a KeyspaceImage,
     pub(super) applied: u64,
     pub(super) leader: Option<MemberId>,
+    pub(super) urls: &'a UrlChoice,
     pub(super) implementation: &'a dyn Fn(MemberId) -> Implementation,
 }
 
@@ -189,10 +191,7 @@ impl HashComparison {
             .any(|peer| inputs.is_learner() || implementation(peer.id) != Implementation::Unknown);
         let mut members: Vec<_> = peers
             .filter(|peer| !are_etcd || may_be_etcd_voter(peer))
-            .filter_map(|peer| {
-                let url = peer.peer_urls.get(self.rounds.checked_rem(peer.peer_urls.len())?)?;
-                Some((peer.id, url.clone()))
-            })
+            .filter_map(|peer| Some((peer.id, inputs.urls.current(&peer.peer_urls)?.clone())))
             .collect();
         let first = self.rounds.checked_rem(members.len()).unwrap_or(0);
         members.rotate_left(first);

@@ -27,8 +27,6 @@ const MAX_WAITING: usize = 64;
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub(crate) struct Promotions {
     waiting: Vec<Promotion>,
-    /// Selects one of the leader's peer URLs. Each retry uses the next.
-    url_index: usize,
 }
 
 #[derive(Clone, Debug, Serialize, Deserialize)]
@@ -91,7 +89,6 @@ impl Promotions {
         changes: &mut ConfChanges,
         fx: &mut Effects<'_>,
     ) {
-        let url_index = self.url_index;
         self.waiting.retain_mut(|promotion| {
             if !matches!(promotion.stage, PromotionStage::DueAt(at) if at <= cx.now) {
                 return true;
@@ -101,7 +98,7 @@ impl Promotions {
                 changes.add(cx, now, promotion.client, request, promotion.since);
                 return false;
             }
-            promotion.stage = match promotion.to_call(cx, url_index) {
+            promotion.stage = match promotion.to_call(cx) {
                 Some(call) => PromotionStage::Sent(fx.http_for(Owner::Promotions, call)),
                 None => PromotionStage::DueAt(cx.now + cx.config.heartbeat_interval),
             };
@@ -148,7 +145,6 @@ impl Promotions {
                 cx.reply(client, Response::Members(Err(MembersFailure::NotFound)));
             }
             _ => {
-                self.url_index = self.url_index.wrapping_add(1);
                 self.waiting[at].stage =
                     PromotionStage::DueAt(cx.now + cx.config.election_timeout / 2);
             }
@@ -158,13 +154,9 @@ impl Promotions {
 
 impl Promotion {
     /// The request to the leader, if one is known.
-    fn to_call(&self, cx: &Context, url_index: usize) -> Option<Call> {
-        let urls = &cx.members().members.get(&cx.raft.leader()?)?.peer_urls;
-        let url = format!(
-            "{}{PROMOTE_PREFIX}{}",
-            urls.get(url_index % urls.len().max(1))?,
-            self.learner.0
-        );
+    fn to_call(&self, cx: &Context) -> Option<Call> {
+        let leader = cx.current_url(cx.raft.leader()?)?;
+        let url = format!("{leader}{PROMOTE_PREFIX}{}", self.learner.0);
         let ClientToken(token) = &self.token;
         let authorization = (!token.is_empty()).then(|| ("Authorization".into(), token.clone()));
         Some(Call {

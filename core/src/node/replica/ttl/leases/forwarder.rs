@@ -54,8 +54,6 @@ pub(super) struct Forwarder {
     lacks_batches: bool,
     /// When forwarding resumes after a failure.
     retry: Retry,
-    /// Selects one of the leader's peer URLs. Each retry uses the next.
-    url_index: usize,
 }
 
 #[derive(Clone, Debug, Serialize, Deserialize)]
@@ -106,7 +104,7 @@ impl Forwarder {
 
     /// Resumes forwarding if the pause after a failure is over.
     pub(super) fn tick(&mut self, now: Instant) {
-        self.url_index += usize::from(self.retry.take_due(now));
+        self.retry.take_due(now);
     }
 
     /// When a pause is over, or the delay of the `queued` requests.
@@ -123,14 +121,14 @@ impl Forwarder {
         batches.map(|call| call.sent_at + MAX_BATCH_DELAY).max().filter(|at| now < *at)
     }
 
-    /// Moves requests from `queued` into calls to one of the leader's `urls`, which `send` starts.
+    /// Moves requests from `queued` into calls to the leader's `url`, which `send` starts.
     ///
     /// A batch is as slow as its slowest renewal. So the leases for which `needs_log` holds have
     /// their own batches, and the others do not wait for a disk.
     pub(super) fn forward(
         &mut self,
         now: Instant,
-        urls: &[Url],
+        url: &Url,
         queued: &mut Vec<LeaseRequest>,
         needs_log: impl Fn(i64) -> bool,
         mut send: impl FnMut(Call) -> CallId,
@@ -138,7 +136,6 @@ impl Forwarder {
         if self.retry.is_scheduled() {
             return;
         }
-        let Some(url) = urls.get(self.url_index % urls.len().max(1)) else { return };
         let lacks_batches = self.lacks_batches;
         let kind_of = |request: &LeaseRequest| match request.is_renewal {
             true if lacks_batches => CallKind::Renewal(request.lease),

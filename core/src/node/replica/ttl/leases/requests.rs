@@ -164,14 +164,12 @@ impl Leases {
     }
 
     fn forward_requests(&mut self, cx: &Context, fx: &mut Effects<'_>) {
-        let leader = cx.raft.leader().and_then(|leader| cx.members().members.get(&leader));
-        let urls = leader.map_or(&[][..], |leader| &leader.peer_urls);
+        let Some(url) = cx.raft.leader().and_then(|leader| cx.current_url(leader)) else { return };
         let keys = cx.state.keys.as_image();
         let needs_log = |id| keys.lease(id).is_some_and(|lease| lease.remaining_ttl() > 0);
         let LeaseRequests { queued, forwarder, .. } = &mut self.requests;
-        forwarder.forward(cx.now, urls, queued, needs_log, |request| {
-            fx.http_for(Owner::Leases, request)
-        });
+        forwarder
+            .forward(cx.now, url, queued, needs_log, |request| fx.http_for(Owner::Leases, request));
     }
 
     /// Handles the leader's response, if the call belongs to forwarded requests.

@@ -43,11 +43,11 @@ fn fetch_again(stored: &Bytes, served: &Bytes) -> (Bytes, Option<String>) {
     let (mut last_call, mut out) = (0, Vec::new());
     let fx = &mut Effects::new(&mut ops, &mut last_call, &mut out);
     let mut download = begin(now, id, served.len() as u64, &mut files, fx);
-    download.advance(now, fx);
+    download.advance(now, &UrlChoice::default(), fx);
     let call = download.request.unwrap().call;
     let response = CallResponse { status: 200, headers: vec![], body: served.clone() };
     download.handle_response(now, call, &Ok(response), fx).unwrap();
-    download.advance(now, fx);
+    download.advance(now, &UrlChoice::default(), fx);
 
     let error = settle(&mut download, &mut disk, &mut files, fx).err();
     assert_eq!(files.is_reusable(id), error.is_none());

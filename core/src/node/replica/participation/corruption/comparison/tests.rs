@@ -78,6 +78,7 @@ impl Harness {
                 keys: self.keys.as_image(),
                 applied: 7,
                 leader: Some(MemberId(1)),
+                urls: &UrlChoice::default(),
                 implementation: &|id| match self.quorate.contains(&id.0) {
                     true => Implementation::Quorate,
                     false => Implementation::Etcd(Version::new(3, 5, 30)),

@@ -41,9 +41,9 @@ impl Follower {
             self.calls += 1;
             CallId(self.calls)
         };
-        let urls = [Url::parse("http://leader:2380").unwrap()];
+        let url = Url::parse("http://leader:2380").unwrap();
         self.forwarder.tick(self.now);
-        self.forwarder.forward(self.now, &urls, &mut self.queued, |lease| lease < 0, send);
+        self.forwarder.forward(self.now, &url, &mut self.queued, |lease| lease < 0, send);
         sent
     }
 
