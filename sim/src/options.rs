@@ -267,6 +267,11 @@ options! {
     /// Whether the name of every second host first resolves to an address that never responds; only
     /// in `world`.
     dead_addresses,
+    /// Gives members a further peer URL that is dead: 1 refuses, 2 is silent, and 3 falls silent among the
+    /// faults. It stays dead after them. In bootstrap runs, it is that of the machines with two addresses.
+    dead_url,
+    /// Whether another cluster gets the address of a removed member, in a bootstrap run with a proxy.
+    reused_address,
     /// Whether members use TLS between each other.
     tls,
     /// Mean time between two faults of a host's certificate. The first is at time 0.
@@ -499,6 +504,10 @@ impl Options {
         self.normalize_auto_join();
         self.normalize_features();
         self.normalize_hosts();
+        // An SRV record has one URL. The other runs build their member lists themselves.
+        if self.srv + self.neighbours + self.imported > 0 || self.auto_joins() {
+            self.dead_url = 0;
+        }
         self
     }
 

@@ -107,6 +107,8 @@ pub enum RngStream {
     RoutineOptions = 177,
     /// Those operations themselves.
     Routines = 178,
+    /// The options for dead URLs and reused addresses.
+    UrlOptions = 190,
 }
 
 /// The random streams that a world draws from during a run.

@@ -30,6 +30,8 @@ use crate::rng::{RngStream, SimRng};
 
 /// The port for peers.
 pub(crate) const PEER_PORT: u16 = 2380;
+/// The port of the option `dead_url`. Its URL sorts first.
+pub(crate) const DEAD_PORT: u16 = 2370;
 /// The port for clients.
 pub(crate) const CLIENT_PORT: u16 = 2379;
 
@@ -115,6 +117,9 @@ fn initial_cluster(options: &Options, wrong: Option<WrongList>) -> (String, Stri
     let entry = |n| match wrong {
         Some(WrongList::Url(other)) if other == n => {
             format!("m{n}={scheme}://elsewhere:{PEER_PORT}")
+        }
+        _ if options.dead_url > 0 => {
+            format!("m{n}={scheme}://n{n}:{DEAD_PORT},m{n}={scheme}://n{n}:{PEER_PORT}")
         }
         _ => format!("m{n}={scheme}://n{n}:{PEER_PORT}"),
     };
@@ -202,11 +207,18 @@ pub(crate) fn flags(
 ) -> Settings {
     let (_, token) = initial_cluster(options, first_start.wrong_list());
     let name = if options.addresses == 0 { "n" } else { ADDRESS_PREFIX };
-    let advertised = format!("{}://{name}{host}:{PEER_PORT}", scheme(options));
+    let mut advertised = format!("{}://{name}{host}:{PEER_PORT}", scheme(options));
+    let mut listened = peer_url(options, at).to_string();
+    if options.dead_url > 0 && !matches!(first_start, FirstStart::Join { .. }) {
+        advertised += &format!(",{}://{name}{host}:{DEAD_PORT}", scheme(options));
+        if options.dead_url > 1 {
+            listened += &format!(",{}://{}:{DEAD_PORT}", scheme(options), host_name(at));
+        }
+    }
     let flags = with_security(bootstrap_flags(options, first_start), options)
         .flag("name", format!("m{host}"))
         .flag("data-dir", format!("m{host}.quorate"))
-        .flag("listen-peer-urls", peer_url(options, at).as_str())
+        .flag("listen-peer-urls", listened)
         .flag("listen-client-urls", client_url(at).as_str())
         .flag("advertise-client-urls", client_url(host).as_str())
         .flag("initial-advertise-peer-urls", advertised)

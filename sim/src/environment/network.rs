@@ -1,7 +1,11 @@
 //! The network between hosts: which directions are cut, and how long messages take.
 
+use super::members::DEAD_PORT;
 use crate::options::Options;
 use crate::rng::MessageRng;
+
+/// The port of the second peer URL in a bootstrap run.
+pub(crate) const SECOND_PORT: u16 = 7001;
 
 /// The maximum random delay of a message, in nanoseconds. By then, both ends of a connection have
 /// timed out.
@@ -18,6 +22,8 @@ pub(crate) struct Network {
     /// The site of each host that can run a member. Clients and other servers are near all sites.
     sites: Vec<u64>,
     round_trip: u64,
+    /// From when the further peer URLs are silent, in nanoseconds.
+    silent_from: Option<u64>,
     pub(crate) link: LinkModel,
 }
 
@@ -51,8 +57,19 @@ impl Network {
             last_cut: 0,
             sites: (0..options.hosts() as u64).map(|host| host % options.sites.max(1)).collect(),
             round_trip: options.round_trip_ms * 1_000_000,
+            silent_from: match options.dead_url {
+                0 | 1 => None,
+                2 => Some(0),
+                _ => Some(options.safety_ms * 1_000_000 / 3),
+            },
             link,
         }
+    }
+
+    /// Whether all packets to and from this port are lost. Hosts that share a machine have an offset.
+    pub(crate) fn is_silent(&self, port: u16, now: u64) -> bool {
+        matches!(port % 10_000, DEAD_PORT | SECOND_PORT)
+            && self.silent_from.is_some_and(|at| at <= now)
     }
 
     pub(crate) fn is_cut(&self, from: usize, to: usize) -> bool {

@@ -36,6 +36,11 @@ impl Options {
             options.start_script = rng.pick(&[0, 1, 1, 2]);
         }
 
+        // The addresses.
+        let rng = &mut SimRng::new(seed, RngStream::UrlOptions);
+        options.dead_url = rng.pick(&[0, 0, 0, 2]);
+        options.reused_address = u64::from(rng.below(4) == 0 && has_proxy);
+
         options.normalized()
     }
 
@@ -115,6 +120,10 @@ impl Options {
             && (self.members < 3 || self.discovery + self.srv + self.auto_join > 0)
         {
             self.last_founder = 0;
+        }
+        // Members with `-auto-join` keep dialling their founders, and so stop another cluster there.
+        if self.members < 2 || self.auto_join > 0 {
+            self.reused_address = 0;
         }
         // A corrected token must be given, and so must a password, which no directory stores.
         if self.last_founder == 2 || self.discovery_login_calls > 0 {

@@ -1,4 +1,4 @@
-//! The options for members that are far apart, and for the place of the leader.
+//! The options for members that are far apart or have several URLs, and for the place of the leader.
 
 use super::Options;
 use crate::rng::{RngStream, SimRng};
@@ -11,6 +11,8 @@ impl Options {
         self.learner_serves = rng.below(2);
         self.changed_ppm = [0, 0, 500, 5000][rng.index(4)];
         self.resolves_dials = rng.below(2);
+        self.dead_url =
+            SimRng::new(seed, RngStream::UrlOptions).pick(&[0, 0, 0, 0, 0, 0, 0, 0, 1, 2, 2, 3]);
         if rng.below(8) > 0 || self.unchecked_changes > 0 {
             return;
         }

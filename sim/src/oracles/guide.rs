@@ -44,7 +44,7 @@ pub(crate) enum Outcome {
     Refused(u8, String),
     /// It exits with status 0, and says that it was removed.
     Removed,
-    /// It belongs to the cluster of the discovery service.
+    /// It belongs to another cluster, such as that of the discovery service.
     Service,
 }
 
@@ -161,6 +161,13 @@ impl Guide {
                 Output::Route(routes) if self.outcomes[host] == Outcome::Proxy => {
                     let urls = routes.available.iter().chain(&routes.down);
                     observed.endpoints = urls.map(ToString::to_string).collect();
+                    let mut machines = self.deployment.machines.iter().zip(&self.outcomes);
+                    if machines.any(|(machine, outcome)| {
+                        *outcome == Outcome::Service
+                            && observed.endpoints.contains(&machine.client_url)
+                    }) {
+                        return Err("forwards to another cluster".to_owned());
+                    }
                 }
                 Output::Route(_) => return Err(self.unexpected(host, "runs as a proxy")),
                 Output::Dns { query: DnsQuery::Services(_), .. } => observed.has_searched = true,

@@ -9,7 +9,7 @@ use crate::worlds::WorldKind;
 pub const fn world_of(bug: Bug) -> WorldKind {
     match bug {
         FormWithMajority | IgnoreOtherList | SkipUnresolvable | FormBeforeLast | RegisterTwice
-        | KeepExpiredToken | NeverFailOver => WorldKind::Bootstrap,
+        | KeepExpiredToken | NeverFailOver | FollowRetiredAddress => WorldKind::Bootstrap,
         LogSessionsAmongEtcd | CheckpointAmongEtcd | ApplyOwnRules | KeepShortTtl
         | FinishUnasked | ReportLatestVersion | SendEmptyDatabase | OmitLeaseHeader
         | ConvertWithoutLock => WorldKind::Migration,
@@ -80,6 +80,8 @@ pub(super) fn suits(bug: Bug, it: &Options) -> bool {
         }
         CountPreVotes | VoteDespiteLeader | CompareTermsOnly | KeepOverwritten => it.members > 1,
         ForgetReplayedMembers => it.catch_up_bytes > 0 && it.kill_mean_ms > 0,
+        UseFirstUrl => it.dead_url > 0,
+        FollowRetiredAddress => it.reused_address > 0,
         ForceUnasked => it.forced_starts > 0,
         SkipLazyWrite => it.operations > 0,
         HashLaterState => it.corrupt_check_ms > 0,

@@ -20,6 +20,8 @@ const SIMPLER_VALUES: &[(&str, &[u64])] = &[
     ("proxy_traffic", &[0]),
     ("shape_seed", &[0]),
     ("dead_addresses", &[0]),
+    ("dead_url", &[0]),
+    ("reused_address", &[0]),
     ("extra", &[0]),
     ("real_service", &[0]),
     ("discovery_errors", &[0]),

@@ -3,6 +3,7 @@
 use std::net::IpAddr;
 
 use super::{Flags, Shape};
+use crate::environment::network::SECOND_PORT;
 use crate::options::Options;
 
 /// Where the process of a host runs. Two hosts may share their names and addresses, as containers do.
@@ -26,7 +27,8 @@ impl Machine {
     pub(super) fn draw(host: usize, is_shared: bool, options: &Options, shape: &mut Shape) -> Self {
         let (number, offset) =
             if is_shared { (host / 2, 10_000 * (1 + host as u16 % 2)) } else { (host, 0) };
-        let [client_port, peer_port, second_port] = [2379, 2380, 7001].map(|port| port + offset);
+        let [client_port, peer_port, second_port] =
+            [2379, 2380, SECOND_PORT].map(|port| port + offset);
         let last = 10 + number as u8;
         let mut addresses = vec![IpAddr::from([10, 0, 1, last])];
         let mut address = addresses[0].to_string();

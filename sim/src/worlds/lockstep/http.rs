@@ -31,6 +31,10 @@ fn is_members_call(request: &Call) -> bool {
     request.url.split('?').next().is_some_and(|url| url.ends_with("/members"))
 }
 
+fn origin(request: &Call) -> Option<Url> {
+    Url::parse(&request.url.splitn(4, '/').take(3).collect::<Vec<_>>().join("/")).ok()
+}
+
 /// The next action for a request to the peer port of a node.
 pub(super) enum RouteStep {
     Reply(Reply),
@@ -70,8 +74,8 @@ impl World {
     pub(super) fn send_call(&mut self, process: Process, call: CallId, request: Call) {
         let Some(request) = self.border.divert(process, call, request) else { return };
         let host_count = self.hosts.len();
-        let base = request.url.splitn(4, '/').take(3).collect::<Vec<_>>().join("/");
-        let to = Url::parse(&base).ok().and_then(|url| {
+        let to = origin(&request).and_then(|url| {
+            let base = url.to_string();
             let host = host_number(url.host(), host_count)?;
             // Each member of a migration has a port of its own.
             let installation = self.hosts[host].installation.as_ref();
@@ -127,9 +131,14 @@ impl World {
             || to.is_some_and(|to| {
                 self.network.is_cut(to, from.host) || self.is_dial_blocked(from.host, to)
             });
-        let (result, delay) = if lost || cut || delay > timeout {
+        let url = origin(request);
+        let is_silent =
+            url.as_ref().is_some_and(|url| self.network.is_silent(url.port(), self.time));
+        let (result, delay) = if lost || cut || is_silent || delay > timeout {
             self.stats.http_failed += 1;
             (Err("timed out".to_owned()), timeout)
+        } else if url.is_some_and(|url| self.is_dead(&url)) {
+            (Err("connection refused".to_owned()), delay)
         } else {
             match self.serve_at(from, to, call, request) {
                 Err(cause) => (Err(cause), delay),

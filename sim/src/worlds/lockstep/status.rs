@@ -67,7 +67,7 @@ impl World {
                 return Some(to_response(RelayedReport::reply(&survey.into_reports())));
             }
             for (url, _) in urls {
-                let peer = Url::parse(&url).ok().and_then(|url| {
+                let peer = Url::parse(&url).ok().filter(|url| !self.is_dead(url)).and_then(|url| {
                     let peer = host_number(url.host(), self.hosts.len())?;
                     self.can_dial(host, peer, has_host_name(&url)).then_some(peer)
                 });

@@ -7,10 +7,12 @@
 use std::collections::BTreeSet;
 
 use quorate_core::base::id::MemberId;
+use quorate_core::base::url::Url;
 use quorate_core::interface::LinkEvent;
 use quorate_core::internal::{Input, StreamDirection};
 
-use super::{Event, MS, PeerAddr, World};
+use super::{Event, MS, PeerAddr, Process, World};
+use crate::environment::members::DEAD_PORT;
 use crate::options::Firewall;
 use crate::report::Violation;
 use crate::scenario::plan::{AddUrl, Change, Fault};
@@ -50,6 +52,12 @@ impl World {
             && !self.is_dial_blocked(from, to)
     }
 
+    /// Whether this is the URL of the option `dead_url`, and refuses or is silent by now.
+    pub(super) fn is_dead(&self, url: &Url) -> bool {
+        url.port() == DEAD_PORT
+            && (self.options.dead_url == 1 || self.network.is_silent(DEAD_PORT, self.time))
+    }
+
     pub(super) fn schedule_stream_update(&mut self) {
         self.queue.push(self.time + UPDATE_INTERVAL, Event::UpdateStreams);
     }
@@ -69,6 +77,9 @@ impl World {
             }
             let before = std::mem::replace(&mut running.streams, open.clone());
             for stream @ &(peer, direction) in before.symmetric_difference(&open) {
+                if direction == StreamDirection::Outgoing && open.contains(stream) {
+                    self.report_dials(process, peer);
+                }
                 self.deliver_input(
                     process,
                     Input::Stream { peer, direction, is_open: open.contains(stream) },
@@ -76,6 +87,17 @@ impl World {
             }
         }
         self.schedule_stream_update();
+    }
+
+    /// Reports the URLs that a driver has tried until its stream has opened.
+    fn report_dials(&mut self, process: Process, peer: MemberId) {
+        let member =
+            self.hosts[process.host].view().and_then(|view| view.cluster.members.get(&peer));
+        let urls = member.map(|it| it.peer_urls.clone()).filter(|urls| urls.len() > 1);
+        for url in urls.into_iter().flatten() {
+            let works = !self.is_dead(&url);
+            self.deliver_input(process, Input::UrlTried { url, works });
+        }
     }
 
     /// The driver keeps dialing its streams, and so learns of a removal. This world relies on refused

@@ -5,6 +5,7 @@
 
 mod client;
 mod overlap;
+mod reused_address;
 mod routines;
 mod service;
 mod supervisor;
@@ -93,6 +94,9 @@ impl Operator {
         self.await_outcomes().await?;
         self.world.lock().supervisor().start_script = 0;
         self.check_cluster().await?;
+        if options.reused_address > 0 {
+            self.reuse_address().await?;
+        }
         let traffic = self.begin_traffic();
         for routine in [options.first_routine, options.second_routine] {
             self.do_routine(routine).await?;

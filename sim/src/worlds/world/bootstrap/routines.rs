@@ -97,7 +97,7 @@ impl Operator {
     }
 
     /// Removes a running member, which must exit, and again at its next start.
-    async fn remove(&mut self, host: usize) -> Verdict {
+    pub(super) async fn remove(&mut self, host: usize) -> Verdict {
         self.record(|| format!("remove n{host}"));
         let flags = self.world.lock().supervisor().flags(host).expect("a member runs");
         let id = self.id(host);

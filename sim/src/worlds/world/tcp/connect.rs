@@ -87,7 +87,7 @@ impl Tcp {
         let network = wire.network;
         let is_reachable =
             |to| !network.is_cut(from, to) && !network.is_cut(to, from) && self.powered[to];
-        let cut = !to.is_some_and(is_reachable);
+        let cut = !to.is_some_and(is_reachable) || network.is_silent(dial.port, wire.now);
         wire.stats.unreachable += u64::from(cut);
         let listener = to.and_then(|to| self.listeners.get_mut(&(to, dial.port)));
         let full = listener.as_ref().is_some_and(|l| l.queue.len() >= BACKLOG);

@@ -83,7 +83,8 @@ impl Tcp {
                 return;
             }
             let [from, to] = [side, 1 - side].map(|side| conn.ends[side].owner.host);
-            if wire.network.is_cut(from, to) || !self.powered[to] {
+            let is_silent = wire.network.is_silent(conn.port, wire.now);
+            if wire.network.is_cut(from, to) || is_silent || !self.powered[to] {
                 if conn.ends[side].state == EndState::Gone {
                     // The machine that would retransmit the segment has lost power.
                     conn.pipes[side].drop_in_flight();
