@@ -9,6 +9,7 @@ mod servers;
 #[cfg(target_env = "gnu")]
 mod static_libc;
 mod system;
+mod udp;
 
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
 use std::{env, fs};

@@ -18,6 +18,8 @@ use quorate_core::base::dns::DnsError;
 use quorate_core::base::dns::resolv_conf::NameServer;
 use quorate_core::internal::ResolverSettings;
 
+use super::udp::ConnectedUdpRuntime;
+
 /// The defaults, unless resolv.conf sets them. The first attempt is short, because a server that is
 /// down delays every lookup. Later attempts wait as long as the system does, for a slow server.
 const FIRST_TIMEOUT: Duration = Duration::from_secs(2);
@@ -99,7 +101,7 @@ impl NameServers {
         let runtime = TokioRuntimeProvider::default();
         let options = DnsRequestOptions::default();
         if !self.is_tcp_only {
-            let udp = UdpClientStream::builder(server, runtime.clone());
+            let udp = UdpClientStream::builder(server, ConnectedUdpRuntime(runtime.clone()));
             let udp = udp.with_timeout(Some(timeout)).exchange();
             match udp.lookup(query.clone(), options).first_answer().await {
                 Ok(response) if !response.truncation => return Ok(response.into_message()),
@@ -149,6 +151,16 @@ fn address(server: &NameServer) -> Option<SocketAddr> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[tokio::test]
+    async fn query_to_a_closed_port_is_refused() {
+        // The socket keeps its port from other tests, and accepts datagrams only from itself.
+        let socket = std::net::UdpSocket::bind("127.0.0.1:0").unwrap();
+        let closed = socket.local_addr().unwrap();
+        socket.connect(closed).unwrap();
+        let error = NameServers::only(closed).lookup("a.test.", RecordType::SRV).await.unwrap_err();
+        assert!(matches!(&error, DnsError::Failed(it) if it.contains("refused")), "{error:?}");
+    }
 
     #[test]
     fn server_address_gets_its_configured_zone() {
