@@ -144,10 +144,11 @@ pub(super) async fn serve_http2<P: Platform, S: Service>(
             if excluding.as_mut().poll(cx).is_ready() {
                 conn.liveness.record_go_away(platform.mono());
             }
-            // A later GOAWAY must not name a higher stream than an earlier one.
             if ending.as_mut().poll(cx).is_ready() && !conn.liveness.is_going_away() {
                 conn.meter.linger();
-                conn.connection.graceful_shutdown();
+                if go_away.leave_to_h2() {
+                    conn.connection.graceful_shutdown();
+                }
                 conn.liveness.record_go_away(platform.mono());
             }
             conn.poll(cx)
@@ -249,7 +250,9 @@ impl<P: Platform, S: Service> Http2Connection<P, S> {
                     self.liveness.record_ping(platform.mono());
                 }
                 Some(TimeoutAction::GoAway) => {
-                    self.connection.graceful_shutdown();
+                    if self.client.2.go_away.leave_to_h2() {
+                        self.connection.graceful_shutdown();
+                    }
                     self.liveness.record_go_away(platform.mono());
                 }
                 Some(TimeoutAction::Withdraw) => {

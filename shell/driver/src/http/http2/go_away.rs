@@ -50,6 +50,8 @@ struct Streams {
     last_begun: StreamId,
     /// Whether the streams after `last_begun` are excluded.
     is_closed: bool,
+    /// Whether h2 sends the frames of this connection.
+    is_left_to_h2: bool,
     /// The frame that is still to be written.
     frame: Option<Bytes>,
 }
@@ -82,10 +84,25 @@ impl GoAway {
     /// Excludes the streams after the last one that has begun.
     pub(crate) fn exclude_waiting(&self, cause: &str) {
         let mut streams = lock(&self.0.streams);
-        if !std::mem::replace(&mut streams.is_closed, true) {
+        if std::mem::replace(&mut streams.is_closed, true) {
+            return;
+        }
+        if streams.is_left_to_h2 {
+            self.0.stage.raise(Stage::Written);
+        } else {
             streams.frame = Some(frame(streams.last_begun, cause));
             self.0.stage.raise(Stage::Requested);
         }
+    }
+
+    /// Returns whether h2 may send its own frames, which name the last stream that it has received.
+    /// A later frame must not name a higher stream than an earlier one (RFC 9113, 6.8), so only one
+    /// of the two sends any. If that is h2, an excluded stream gets only its `REFUSED_STREAM`.
+    #[must_use]
+    pub(super) fn leave_to_h2(&self) -> bool {
+        let mut streams = lock(&self.0.streams);
+        streams.is_left_to_h2 |= !streams.is_closed;
+        streams.is_left_to_h2
     }
 
     /// Asks the client to open no more streams. Those on their way can still begin, or be excluded.
@@ -206,6 +223,17 @@ mod tests {
             go_away.take_frame().unwrap(),
             &b"\0\0\x0b\x07\0\0\0\0\0\0\0\0\x05\0\0\0\0why"[..]
         );
+        assert_eq!(go_away.take_frame(), None);
+        assert!(!go_away.leave_to_h2());
+    }
+
+    #[test]
+    fn stream_is_excluded_without_a_frame_after_the_shutdown_of_h2() {
+        let go_away = GoAway::default();
+        assert!(go_away.leave_to_h2());
+        go_away.exclude_waiting("why");
+        assert!(!go_away.begin(1));
+        assert_eq!(futures_util::FutureExt::now_or_never(go_away.written()), Some(()));
         assert_eq!(go_away.take_frame(), None);
     }
 }
