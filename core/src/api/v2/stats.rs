@@ -92,7 +92,10 @@ fn leader(StatsSources { view, stats, .. }: StatsSources<'_>) -> Reply {
         fields.plain_string("leader", member);
         fields.value("followers", |w| {
             w.object(|fields| {
-                for (member, follower) in stats.followers() {
+                // The statistics outlast the removal of a member.
+                let followers =
+                    stats.followers().filter(|(id, _)| view.cluster.members.contains_key(id));
+                for (member, follower) in followers {
                     fields.value(&member.to_string(), |w| write_follower(w, follower));
                 }
             });
@@ -141,8 +144,9 @@ fn store(StatsSources { view, watchers, .. }: StatsSources<'_>) -> Reply {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::api::v2::fixture::{text, view};
-    use crate::base::id::MemberId;
+    use crate::api::v2::fixture::{MEMBER, text, view, with_cluster};
+    use crate::base::id::{LogId, MemberId};
+    use crate::raft::{Body, Message};
 
     #[test]
     fn leader_stats_are_served_only_by_the_leader() {
@@ -156,6 +160,22 @@ mod tests {
         let following = leader(StatsSources { view: &view, stats: &stats, watchers: 0, now });
         let expected = r#"{"message":"not current leader"}"#;
         assert_eq!((following.status, text(&following)), (403, expected));
+    }
+
+    #[test]
+    fn leader_stats_omit_a_removed_member() {
+        let (now, removed) = (Now::default(), MemberId(0xdead));
+        let mut stats = MemberStats::new(now);
+        let body = Body::Append { prev: LogId::default(), entries: [].into(), commit: 0 };
+        stats.record_sent(now, &Message { from: MEMBER, to: removed, term: 2, body });
+        let is_listed = |view: &View| {
+            text(&leader(StatsSources { view, stats: &stats, watchers: 0, now })).contains("dead")
+        };
+        let after = view();
+        let before = with_cluster(&after, |cluster| {
+            cluster.members.insert(removed, cluster.members[&MEMBER].clone());
+        });
+        assert_eq!([&before, &after].map(is_listed), [true, false]);
     }
 
     #[test]
