@@ -113,6 +113,11 @@ impl Replica {
 
     fn handle_message(&mut self, message: Message, intro: Introduction, fx: &mut Effects<'_>) {
         let from = message.from;
+        // A deposed etcd leader forwards requests under the ID of their first sender. So this is the
+        // member's own request, and no sign of a second process with its ID.
+        if from == self.cx.owner.member && message.body.is_forwarded() {
+            return;
+        }
         self.versions.record_peer(&mut self.cx, from, intro);
         self.cx.record_sender(&message, intro);
         migration::refuse_partial_import(&mut self.cx, from, intro);

@@ -331,3 +331,13 @@ proptest! {
         }
     }
 }
+
+#[test]
+fn own_request_that_etcd_forwards_is_no_refused_peer() {
+    let mut member = Member::start(settings());
+    member.deliver_from(member.id(), 0, Body::ReadIndex { context: Bytes::new() });
+    member.deliver_from(member.id(), 0, Body::Propose { entries: Vec::new() });
+    assert_eq!(member.refusals, 0);
+    member.deliver_from(member.id(), 1, Body::HeartbeatResponse { context: Bytes::new() });
+    assert_eq!(member.refusals, 1);
+}

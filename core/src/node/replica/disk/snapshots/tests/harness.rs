@@ -12,6 +12,7 @@ use crate::base::disk::mock::MockDisk;
 use crate::base::disk::{DiskError, DiskErrorKind, Op};
 use crate::base::http::CallResponse;
 use crate::base::id::{CallId, ClientId, LogId, MemberId};
+use crate::base::note::Note;
 use crate::base::time::{Duration, Instant, Now, WallTime};
 use crate::base::transfer::EtcdSnapshotOrder;
 use crate::config::{Config, Settings};
@@ -64,6 +65,8 @@ pub(super) struct Member {
     pub(super) sent: Vec<Message>,
     pub(super) snapshots: Vec<OutgoingSnapshot>,
     pub(super) responses: Vec<(ClientId, Response)>,
+    /// How many refusals of a peer the member has logged.
+    pub(super) refusals: usize,
     pub(super) exit: Option<Exit>,
 }
 
@@ -111,6 +114,7 @@ impl Member {
             sent: Vec::new(),
             snapshots: Vec::new(),
             responses: Vec::new(),
+            refusals: 0,
             exit: None,
         };
         member.settle();
@@ -177,6 +181,7 @@ impl Member {
             Output::SendSnapshot(snapshot) => self.snapshots.push(*snapshot),
             Output::Send(message) => self.sent.push(message),
             Output::Reply { id, response, .. } => self.responses.push((id, *response)),
+            Output::Log(Note::PeerRefused { .. }) => self.refusals += 1,
             Output::Halt(exit) => self.exit = Some(exit),
             _ => {}
         }
@@ -256,7 +261,12 @@ impl Member {
 
     /// Delivers a message from the peer.
     pub(super) fn deliver(&mut self, term: u64, body: Body) {
-        let message = Message { from: self.peer(), to: self.id(), term, body };
+        self.deliver_from(self.peer(), term, body);
+    }
+
+    /// Delivers a message that the peer forwards under the ID `from`.
+    pub(super) fn deliver_from(&mut self, from: MemberId, term: u64, body: Body) {
+        let message = Message { from, to: self.id(), term, body };
         self.inputs.push(Input::Peer { message, said: self.intro });
         self.settle();
     }
