@@ -64,7 +64,8 @@ problems! {
          backup lacks any later writes, so restore it only if no other member has newer data";
     /// A write of the log takes longer than an election timeout.
     DiskStalled = "disk_stalled",
-        "has a stalled disk: its fsync latency exceeds the election timeout",
+        "has a stalled disk: its fsync latency exceeds the election timeout, or the process was \
+         paused",
         "check the device and the kernel log, or move the WAL to a faster disk (-wal-dir). The \
          member resumes once the disk responds";
     /// The log cannot grow, for lack of space or of file descriptors.
