@@ -35,6 +35,9 @@ fn proxy_forwards_grpc_and_metrics_with_tls_and_writes_no_file() {
     wait_until("the proxy has the member's metrics", || {
         cluster.client.get(&metrics).is_ok_and(|it| it.body.contains("etcd_server_has_leader 1"))
     });
+    let get = |path: &str| cluster.client.get(&format!("https://{host}:2401{path}")).unwrap().ok();
+    assert_eq!(get("/proxy/health").at("/health"), "true");
+    assert!(get("/proxy/metrics").body.contains("process_resident_memory_bytes"));
     assert!(Client::with_tls(&ca, None).get(&metrics).is_err());
     let mut put = quorate(&format!("etcdctl --endpoints {host}:2400 {tls} put key value"));
     wait_until("a call is forwarded", || sandbox::run(put.current_dir(&dir)).is_ok());

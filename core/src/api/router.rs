@@ -12,6 +12,7 @@ use super::v2::{auth, form};
 use super::v3::{self, gateway};
 use super::{KeyTarget, progress, status};
 use crate::base::http::{Method, Reply, RequestHead, reply};
+use crate::interface::routes::{PROXY_HEALTH_PATH, PROXY_METRICS_PATH};
 use crate::interface::v3::NodeRequest;
 use crate::interface::{Request, Response, View};
 
@@ -181,6 +182,7 @@ pub fn admit_on_metrics_port(head: &RequestHead) -> Result<(), Reply> {
         Route::Metrics | Route::Resource(ViewResource::Health(_) | ViewResource::Probe(_)) => {
             Ok(())
         }
+        _ if [PROXY_HEALTH_PATH, PROXY_METRICS_PATH].contains(&head.path.as_str()) => Ok(()),
         _ => Err(reply::not_found()),
     }
 }

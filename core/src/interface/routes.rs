@@ -10,6 +10,12 @@ use crate::base::json;
 use crate::base::url::Url;
 use crate::config::{ProxyConfig, ProxyMode};
 
+/// The probe of a proxy. A proxy is healthy if it reaches a healthy member, so it asks for `/health`.
+pub const PROXY_HEALTH_PATH: &str = "/proxy/health";
+
+/// The metrics of the proxy's own process. `/metrics` has those of a member.
+pub const PROXY_METRICS_PATH: &str = "/proxy/metrics";
+
 /// The current endpoints of a proxy. Routes are immutable; the node publishes a new value instead.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Routes {

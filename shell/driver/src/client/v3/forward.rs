@@ -8,6 +8,7 @@ use quorate_core::api::v3::{RpcMethod, RpcRequest, Status, cost, frame, gateway}
 use quorate_core::api::{Route, route};
 use quorate_core::base::http::Reply;
 use quorate_core::interface::Routes;
+use quorate_core::internal::{PROXY_HEALTH_PATH, PROXY_METRICS_PATH};
 
 use super::gateway::upgrade_refusal;
 use super::grpc::{refusal, success};
@@ -26,13 +27,22 @@ impl<P: Platform> ClientPort<P> {
         mut request: ServerRequest<'_>,
         caller: &ConnectInfo,
     ) -> ServerResponse {
+        if request.head.path == PROXY_METRICS_PATH {
+            let (Ok(reply) | Err(reply)) = self.handle_metrics().await;
+            return reply.into();
+        }
         let method = if let Route::V3(method) = route(&request.head) { Some(method) } else { None };
         let plan = plan_http(routes, &request.head, method);
         if plan.is_upgrade && !request.body.can_upgrade() {
             return upgrade_refusal().into();
         }
         // Reading the body may free the head.
-        let head = request.body.forwarded_head();
+        let mut head = request.body.forwarded_head();
+        if let Some(head) = head.as_mut().filter(|head| head.uri.path() == PROXY_HEALTH_PATH)
+            && let Ok(uri) = format!("/health?{}", head.uri.query().unwrap_or_default()).parse()
+        {
+            head.uri = uri;
+        }
         let checked = match plan.checked {
             Some(method) => match self.read_checked_json(method, &mut request.body).await {
                 Ok(json) => Some(json),
