@@ -6,17 +6,18 @@
 //!
 //! | | no other member can be serving | others may be serving |
 //! |---|---|---|
-//! | HTTP/2 handshake | at once | once this member serves, or after [`handshake_delay`] |
+//! | HTTP/2 handshake | at once | once this member serves, or has had its data and no leader for [`handshake_delay`] |
 //! | a gRPC call that it cannot serve | waits, and gets the cause before its deadline | GOAWAY |
 //! | an HTTP request that it cannot serve | waits for the request timeout | the same, and `/version` too |
 
+use super::router::ViewResource;
 use super::v2::error::{V2Code, V2Error};
-use super::v3::admission::{check_in_service, is_always_served, is_v3_support_undecided};
+use super::v3::admission::{check_in_service, is_v3_support_undecided};
 use super::v3::method::Streaming;
-use super::v3::{RpcError, RpcMethod, Status, unapplied};
+use super::v3::{RpcError, RpcMethod, RpcRequest, Status, unapplied};
 use super::{lacks_leader, not_serving};
 use crate::base::http::prefer::PREFER_NO_WAIT;
-use crate::base::http::{PROXY_HEADER, Reply, RequestHead};
+use crate::base::http::{PROXY_HEADER, Reply, RequestHead, reply};
 use crate::base::phase::Phase;
 use crate::base::time::Duration;
 use crate::interface::View;
@@ -30,6 +31,9 @@ const BRIEF_WAIT: Duration = Duration::from_millis(500);
 /// The range of the time that a refusal has for reaching its client before the deadline.
 const MIN_REFUSAL_TIME: Duration = Duration::from_millis(50);
 const MAX_REFUSAL_TIME: Duration = Duration::from_millis(500);
+
+/// The query with which a survey asks for a member list that may lack all client URLs.
+const PROVISIONAL_QUERY: &str = "provisional=true";
 
 /// How a client gets to another member.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -65,9 +69,10 @@ impl Patience {
 pub enum Handshake {
     /// At once.
     Now,
-    /// After [`handshake_delay`], because the client may want this very member's status or backup.
+    /// Once this state has lasted for [`handshake_delay`], because the client may want this very
+    /// member's status or backup.
     Late,
-    /// Not in this state, in which the member has nothing to offer.
+    /// Not in this state. A handshake attracts calls, and gRPC cannot repeat a large one elsewhere.
     Withheld,
 }
 
@@ -75,13 +80,12 @@ impl Handshake {
     /// Decides from the current view. A waiting connection asks again after each change.
     pub fn of(view: &View) -> Self {
         match view.phase() {
-            // Until it has loaded its data, it does not even know whether there is another member.
-            Phase::Starting { others_may_serve: true, is_stalled: false, .. }
-                if !view.knows_users() =>
-            {
-                Self::Withheld
+            // Without its data, the member has no status or backup to offer. With a leader, the other
+            // members have better ones.
+            Phase::Starting { others_may_serve: true, .. } => {
+                let has_data = view.knows_users() || view.serves_local_backup();
+                if has_data && view.leader.is_none() { Self::Late } else { Self::Withheld }
             }
-            Phase::Starting { others_may_serve: true, .. } => Self::Late,
             Phase::Draining { .. } if !view.ready => Self::Withheld,
             Phase::Starting { .. } | Phase::Serving | Phase::Draining { .. } => Self::Now,
         }
@@ -114,6 +118,9 @@ enum Source {
     Version,
     /// The member's own status. It must know its users to authorize that.
     Status,
+    /// Its own member list, once that has a client URL. Clients replace their endpoints with the
+    /// listed URLs, and a health check of no URLs would pass.
+    Members,
     /// A backup of its state, which a survivor serves without a quorum.
     Backup,
     /// Its state. It must have caught up, or a client could read older data than before a restart.
@@ -129,8 +136,28 @@ impl CallNeeds {
     /// A write, a quorum read or a watch of the v2 API.
     pub const V2_CLUSTER: Self = Self { source: Source::Cluster, ..Self::V2_STATE };
 
+    /// A member list of the v2 API.
+    pub const V2_MEMBERS: Self = Self { source: Source::Members, ..Self::V2_STATE };
+
     /// `GET /version`. It succeeds after its wait in any case.
     pub const VERSION: Self = Self { source: Source::Version, ..Self::V2_STATE };
+
+    /// The needs of a request for `resource`, if that is a member list. A survey takes any list,
+    /// because the status shows the founders that still wait.
+    pub fn of_member_list(resource: ViewResource, head: &RequestHead) -> Option<Self> {
+        let is_list = matches!(resource, ViewResource::Members | ViewResource::Machines);
+        (is_list && head.query != PROVISIONAL_QUERY).then_some(Self::V2_MEMBERS)
+    }
+
+    /// The needs of a v3 request with one response. See [`Self::v3`].
+    pub fn of_request(request: &RpcRequest, needs_leader: bool) -> Self {
+        let is_local = match request {
+            RpcRequest::Range(range) => range.serializable,
+            RpcRequest::MemberList(list) => !list.linearizable,
+            _ => false,
+        };
+        Self::v3(request.method(), is_local, needs_leader)
+    }
 
     /// The needs of a v3 call. `is_local` marks one that only reads this member's state.
     /// `needs_leader` means that the client prefers an error to a member without a leader.
@@ -138,13 +165,15 @@ impl CallNeeds {
         let source = match method {
             RpcMethod::HealthCheck => Source::Process,
             RpcMethod::Snapshot => Source::Backup,
-            _ if is_always_served(method) => Source::Status,
+            RpcMethod::Status => Source::Status,
+            RpcMethod::MemberList if is_local => Source::Members,
             _ if is_local => Source::State,
             _ => Source::Cluster,
         };
         // A renewal waits for the next leader in the node, so its stream may open without one.
-        let needs_leader =
-            needs_leader && !is_always_served(method) && method != RpcMethod::LeaseKeepAlive;
+        let needs_leader = needs_leader
+            && !matches!(source, Source::Process | Source::Status | Source::Members)
+            && method != RpcMethod::LeaseKeepAlive;
         Self { source, method: Some(method), needs_leader }
     }
 
@@ -164,6 +193,12 @@ impl CallNeeds {
                 !matches!(view.phase(), Phase::Starting { others_may_serve: true, .. })
             }
             Source::Status => view.knows_users(),
+            Source::Members => {
+                // The v2 list needs no login.
+                let can_authorize = self.method.is_none() || view.knows_users();
+                let has_client_url = || view.cluster.iter().any(|it| !it.client_urls.is_empty());
+                view.ready || can_authorize && has_client_url()
+            }
             Source::Backup => view.serves_local_backup(),
             Source::State => view.ready,
             Source::Cluster => view.ready && !view.phase().is_starting(),
@@ -216,8 +251,12 @@ impl CallNeeds {
 
     /// The reply to a v2 request that is not served.
     pub fn v2_refusal(self, view: &View) -> Reply {
-        let error = V2Error::new(V2Code::RaftInternal, &*self.refusal(view).message);
-        not_serving::with_headers(error.reply(view.cluster_id))
+        let cause = self.refusal(view).message;
+        not_serving::with_headers(match self.source {
+            // The members API has its own format for errors.
+            Source::Members => reply::with_cluster(reply::message(503, &cause), view.cluster_id),
+            _ => V2Error::new(V2Code::RaftInternal, &*cause).reply(view.cluster_id),
+        })
     }
 }
 

@@ -48,7 +48,9 @@ use quorate_core::base::id::ClusterId;
 use quorate_core::base::time::{Instant, WallTime};
 use quorate_core::config::{ClientLimits, Resources};
 use quorate_core::interface::{self, Request, Task, TaskResult, View};
-use quorate_core::internal::{Handshake, RELAY_PATH, RelayedReport, Threshold, Thresholds};
+use quorate_core::internal::{
+    CallNeeds, Handshake, RELAY_PATH, RelayedReport, Threshold, Thresholds,
+};
 use quorate_core::tools::backup::continuous::ChangesRequest;
 use tokio::sync::{Semaphore, oneshot};
 
@@ -340,6 +342,9 @@ impl<P: Platform> ClientPort<P> {
     ) -> Result<Reply, Reply> {
         if resource == ViewResource::Version {
             self.delay_version(head).await;
+        }
+        if let Some(needs) = CallNeeds::of_member_list(resource, head) {
+            self.await_v2(needs, head).await?;
         }
         let (resource, view) = self.resolve_resource(resource).await?;
         let reply = resource.reply(&view);

@@ -24,9 +24,12 @@ use crate::base::transfer::TransferStatus;
 use crate::interface::condition::{LeaderLoss, MemberCondition, OpenAccess};
 use crate::proto::cluster::MembersResponse;
 
-/// The paths to request from each URL, in this order.
+/// Without the query, a founder that waits would withhold its list. etcd ignores the query.
+const MEMBERS_PATH: &str = "/v2/members?provisional=true";
+
+/// The paths to request from each URL, in this order. A path may have a query.
 pub const SURVEY_PATHS: [&str; 6] =
-    ["/v2/members", "/debug/vars", "/metrics", "/health", "/version", "/quorate/members"];
+    [MEMBERS_PATH, "/debug/vars", "/metrics", "/health", "/version", "/quorate/members"];
 
 /// The [`SURVEY_PATHS`], and then the one that a `ClusterStatus` needs for its usage.
 pub const STATUS_PATHS: [&str; 7] = {
@@ -369,7 +372,7 @@ impl Responses {
             usage::PATH if response.status == 401 => self.withholds_usage = true,
             _ if response.status != 200 => {}
             usage::PATH => self.usage = serde_json::from_slice(&response.body).ok(),
-            "/v2/members" => self.members = parse_or_default::<MemberListBody>(response).members,
+            MEMBERS_PATH => self.members = parse_or_default::<MemberListBody>(response).members,
             "/debug/vars" => self.vars = parse_or_default(response),
             "/metrics" => {
                 self.metrics = ScrapedMetrics::parse(&String::from_utf8_lossy(&response.body));

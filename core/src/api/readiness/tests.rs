@@ -2,10 +2,13 @@
 
 use super::Patience::{UntilGoAway, UntilRefusal, UntilTimeout};
 use super::*;
+use crate::api::diagnosis::SURVEY_PATHS;
 use crate::api::health::{HealthQuery, Probe};
 use crate::api::v2::fixture::{self, with_cluster};
 use crate::api::v3::unapplied::is_unapplied_call;
 use crate::base::fitness::Impairment::{self, *};
+use crate::base::http::Method;
+use crate::proto::cluster::MemberListRequest;
 use crate::state::cluster::identity::Nonce;
 
 fn view(causes: &[Impairment]) -> View {
@@ -78,7 +81,7 @@ fn member_is_slow_while_others_may_serve() {
     for causes in
         [&[CatchingUp][..], &[CatchingUp, StartStalled, ClusterNotStarted], &[AwaitingPromotion]]
     {
-        let view = view(causes);
+        let view = View { leader: None, ..view(causes) };
         assert_eq!(Handshake::of(&view), Handshake::Late, "{causes:?}");
         assert!(gets_go_away(&view, UntilGoAway));
         assert_eq!(wait(put(), &view, UntilGoAway, Some(60_000)), Some(0));
@@ -122,4 +125,35 @@ fn client_that_asks_for_a_refusal_waits_only_for_a_start_that_makes_progress() {
         assert!(is_unapplied_call(put().refusal(&view).message.as_bytes()));
     }
     assert!(!is_unapplied_call(RpcError::TimedOut.text().as_bytes()));
+}
+
+#[test]
+fn handshake_is_withheld_with_a_leader_or_without_data() {
+    for causes in [&[CatchingUp][..], &[CatchingUp, StartStalled], &[AwaitingPromotion]] {
+        assert_eq!(Handshake::of(&view(causes)), Handshake::Withheld, "{causes:?}");
+    }
+    let mut loading = View { leader: None, ..view(&[CatchingUp, StartStalled]) };
+    loading.users = loading.users.with_provisional(true);
+    assert_eq!(Handshake::of(&loading), Handshake::Withheld);
+}
+
+#[test]
+fn starting_member_serves_only_a_plain_member_list_with_a_client_url() {
+    let v3 = |linearizable| {
+        CallNeeds::of_request(&RpcRequest::MemberList(MemberListRequest { linearizable }), false)
+    };
+    let v2 =
+        |resource, target| CallNeeds::of_member_list(resource, &fixture::head(Method::Get, target));
+    let members = v2(ViewResource::Members, "/v2/members").unwrap();
+    let machines = v2(ViewResource::Machines, "/v2/machines").unwrap();
+    let served = |view: &View| [v3(true), v3(false), members, machines].map(|it| it.are_met(view));
+    let restarted = view(&[CatchingUp]);
+    let founder = with_cluster(&restarted, |cluster| {
+        cluster.members.values_mut().for_each(|member| member.client_urls.clear());
+    });
+    assert_eq!(served(&view(&[])), [true; 4]);
+    assert_eq!(served(&restarted), [false, true, true, true]);
+    assert_eq!(served(&founder), [false; 4]);
+    assert_eq!(members.v2_refusal(&founder).status, 503);
+    assert_eq!(v2(ViewResource::Members, SURVEY_PATHS[0]), None);
 }

@@ -8,7 +8,7 @@ use crate::api::{lacks_leader, refuses_as_learner};
 pub use crate::compat::api::v3::admission::*;
 use crate::interface::View;
 
-/// These methods describe the member itself, so they are served in any cluster state.
+/// These methods describe the member itself, so learners and mixed clusters serve them too.
 pub(crate) const fn is_always_served(method: RpcMethod) -> bool {
     matches!(method, RpcMethod::Status | RpcMethod::HealthCheck | RpcMethod::MemberList)
 }

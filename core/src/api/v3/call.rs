@@ -30,6 +30,7 @@ use super::response::RpcResponse;
 use super::settings::V3Settings;
 use super::status::{GrpcCode, Status};
 use super::write_reads::WriteReads;
+use crate::api::lacks_leader;
 use crate::base::id::MemberId;
 pub use crate::compat::api::v3::call::*;
 use crate::interface::response::failure_message;
@@ -205,7 +206,12 @@ fn dispatch(request: RpcRequest, context: CallContext<'_>) -> Result<CallStep, S
         RpcRequest::MemberAdd(request) => cluster::add(&request, context.view),
         RpcRequest::MemberUpdate(request) => cluster::update(&request, context.view),
         RpcRequest::MemberRemove(request) => Ok(cluster::remove(request)),
-        RpcRequest::MemberList(list) if list.linearizable => Ok(linearizable(ViewRead::Members)),
+        RpcRequest::MemberList(list) if list.linearizable => {
+            if context.needs_leader && lacks_leader(context.view) {
+                return Err(RpcError::NoLeader.into());
+            }
+            Ok(linearizable(ViewRead::Members))
+        }
         RpcRequest::MemberList(_) => ViewRead::Members.step(context),
         RpcRequest::MemberPromote(request) => {
             Ok(ask_node(NodeRequest::Latest, Awaiting::Promotion(MemberId(request.id))))

@@ -48,7 +48,7 @@ struct MemberState {
     has_leader: bool,
     term: u64,
     /// Whether a few calls may begin. That changes for no other call, unless one of these or the phase does.
-    served: [bool; 4],
+    served: [bool; 5],
     is_proxy: bool,
     /// The compacted revision, and whether the history before it has been freed.
     compaction: (i64, bool),
@@ -79,6 +79,7 @@ impl PublishedView {
             has_leader,
             term: view.term,
             served: [
+                CallNeeds::V2_MEMBERS,
                 CallNeeds::v3(RpcMethod::Status, true, false),
                 CallNeeds::v3(RpcMethod::Snapshot, true, false),
                 CallNeeds::v3(RpcMethod::Range, true, false),

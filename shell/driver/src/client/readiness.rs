@@ -26,8 +26,14 @@ impl<P: Platform> ClientPort<P> {
     pub(super) async fn await_handshake(&self) -> Handshake {
         let published = &self.shared.published;
         let late = async {
-            self.platform.sleep(handshake_delay(self.rng.next_u64())).await;
-            published.wait_for(|view| Handshake::of(view) == Handshake::Late).await;
+            let delay = handshake_delay(self.rng.next_u64());
+            loop {
+                published.wait_for(|view| Handshake::of(view) == Handshake::Late).await;
+                let changed = published.wait_for(|view| Handshake::of(view) != Handshake::Late);
+                if with_timeout(&self.platform, delay, changed).await.is_none() {
+                    return;
+                }
+            }
         };
         tokio::select! {
             biased;

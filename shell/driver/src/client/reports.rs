@@ -61,11 +61,12 @@ impl<P: Platform> ClientPort<P> {
         paths: &[&str],
     ) -> Vec<Result<CallResponse, CallError>> {
         let mut responses = Vec::new();
-        for &path in paths {
+        for &target in paths {
+            let (path, query) = target.split_once('?').unwrap_or((target, ""));
             let head = RequestHead {
                 method: Method::Get,
                 path: path.to_owned(),
-                query: String::new(),
+                query: query.to_owned(),
                 headers: Vec::new(),
             };
             let responding = async {

@@ -87,13 +87,14 @@ impl World {
             .collect()
     }
 
-    fn status_reply(&self, host: usize, path: &str) -> Option<Reply> {
+    fn status_reply(&self, host: usize, target: &str) -> Option<Reply> {
+        let (path, query) = target.split_once('?').unwrap_or((target, ""));
         let running = self.hosts[host].running.as_ref()?;
         let (view, stats) = (running.view.as_deref()?, running.member_stats.as_ref()?);
         let head = RequestHead {
             method: Method::Get,
             path: path.to_owned(),
-            query: String::new(),
+            query: query.to_owned(),
             headers: Vec::new(),
         };
         Some(match route(&head) {

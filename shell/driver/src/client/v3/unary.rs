@@ -90,8 +90,7 @@ impl<P: Platform> ClientPort<P> {
         metadata: &CallMetadata,
         trace: &mut RequestTrace<'_, P>,
     ) -> Result<UnaryResponse, Status> {
-        let is_local = matches!(&request, RpcRequest::Range(range) if range.serializable);
-        let needs = CallNeeds::v3(request.method(), is_local, metadata.needs_leader);
+        let needs = CallNeeds::of_request(&request, metadata.needs_leader);
         if !self.can_serve(needs) {
             trace.stamp(RequestRecord::begin_wait);
             self.await_v3(needs, metadata.patience, metadata.deadline).await?;

@@ -302,3 +302,15 @@ async fn gzip_message_is_decompressed_within_the_limit() {
     let response = call(&[&header[..], &[0; 8192], &(8_u32 << 20).to_le_bytes()].concat()).await;
     assert_eq!(response.headers()["grpc-status"], "8", "the message is too large");
 }
+
+#[tokio::test(start_paused = true)]
+async fn late_handshake_needs_the_whole_delay_without_a_leader() {
+    let leader_time = Some(Duration::from_secs(20));
+    let script = Script { unready: true, leader_time, ..Script::default() };
+    let started = Instant::now();
+    let running = start(&Network::default(), script);
+    running.inputs.wait("listening Ok", 1).await;
+    let mut stream = send_raw(&running, PREFACE).await;
+    timeout(DAY, stream.read_u8()).await.expect("the handshake comes").unwrap();
+    assert_eq!(started.elapsed().as_secs(), 22);
+}

@@ -68,6 +68,8 @@ pub(super) struct Script {
     pub(super) peers: Vec<u16>,
     /// Whether the node never becomes ready.
     pub(super) unready: bool,
+    /// For how long after its start the node knows a leader.
+    pub(super) leader_time: Option<Duration>,
     /// Whether the node sends every message back.
     pub(super) echo: bool,
     /// How many messages of each kind the node sends to each peer at startup.
@@ -90,6 +92,7 @@ pub(super) struct ScriptedNode {
     keys: Keyspace,
     users: Users,
     started: bool,
+    leader_until: Option<Instant>,
 }
 
 pub(super) struct RunningNode {
@@ -133,6 +136,7 @@ impl ScriptedNode {
             keys: Keyspace::new(),
             users: Users::new(),
             started: false,
+            leader_until: None,
         }
     }
 
@@ -169,7 +173,7 @@ impl ScriptedNode {
             stamp: IndexStamp { store_index: 3, raft_index: 4, raft_term: 2 },
             applied: 4,
             term: 2,
-            leader: None,
+            leader: self.leader_until.map(|_| MemberId(1)),
         }
     }
 
@@ -300,13 +304,18 @@ impl ScriptedNode {
 }
 
 impl StateMachine for ScriptedNode {
-    fn handle(&mut self, _: Now, input: Input, out: &mut Vec<Output>) {
+    fn handle(&mut self, now: Now, input: Input, out: &mut Vec<Output>) {
         match input {
             Input::Wake if !self.started => {
                 self.started = true;
+                self.leader_until = self.script.leader_time.map(|time| now.mono + time);
                 self.start(out);
             }
-            Input::Wake => {}
+            Input::Wake => {
+                if self.leader_until.take_if(|at| *at <= now.mono).is_some() {
+                    out.push(Output::Publish(Arc::new(self.view())));
+                }
+            }
             Input::Client { id, request } => {
                 self.inputs.record(format!("client {}", id.0));
                 self.handle_client(id, request, out);
@@ -345,7 +354,7 @@ impl StateMachine for ScriptedNode {
     }
 
     fn deadline(&self) -> Option<(Instant, Timer)> {
-        None
+        self.leader_until.map(|at| (at, Timer::Flush))
     }
 }
 
