@@ -151,6 +151,52 @@ fn write_skips_a_member_that_hangs() {
     assert_eq!(sh(&cluster, &script), "OK\n");
 }
 
+#[test]
+fn writes_and_logins_leave_an_endpoint_without_a_leader() {
+    let (mut leaderless, healthy) = (started(Cluster::new(2)), started(Cluster::new(1)));
+    leaderless.kill(1);
+    wait_until("the member has no leader", || {
+        leaderless.metric(0, "etcd_server_has_leader") == Some(0.0)
+    });
+    let url = leaderless.url(0, "");
+    let script = format!(
+        "ETCDCTL_ENDPOINTS={url},$ETCDCTL_ENDPOINTS
+         ctl put a 1
+         ctl --user root:secret put a 2
+         ctl --api 3 --no-sync set a 3
+         ctl -3 member list --consistency l | wc -l
+         ctl get a -w fields | grep Version
+         quorate put a 4 --endpoints {url} --command-timeout 2s 2>&1 | grep -o 'no reachable.*;'"
+    );
+    let expected = "OK\nOK\n3\n1\n\"Version\" : 3\nno reachable endpoint has a leader;\n";
+    assert_eq!(sh(&healthy, &script), expected);
+}
+
+#[test]
+fn commands_take_no_member_list_from_a_waiting_founder() {
+    let (mut waiting, healthy) = (Cluster::new(2), started(Cluster::new(1)));
+    waiting.start(0);
+    waiting.await_log(0, "onnection refused");
+    let url = waiting.url(0, "");
+    let script = format!(
+        "quorate endpoint health --cluster --endpoints {url} --command-timeout 1s &>log || echo $?
+         quorate status --endpoints {url} | grep -o -m1 '^infra1'
+         ETCDCTL_ENDPOINTS={url},$ETCDCTL_ENDPOINTS
+         quorate endpoint health --cluster 2>&1 | grep -c 'is healthy'
+         ctl cluster-health | tail -1"
+    );
+    assert_eq!(sh(&healthy, &script), "1\ninfra1\n1\ncluster is healthy\n");
+    let impatient = [("Prefer".into(), "wait=0".into())].into();
+    for (method, path, body) in [
+        ("GET", "/v2/members", None),
+        ("GET", "/v2/machines", None),
+        ("POST", "/v3/cluster/member/list", Some("{}")),
+    ] {
+        let response = waiting.client.request(method, &waiting.url(0, path), &impatient, body);
+        assert_eq!(response.expect("the member responds").status, 503, "{path}");
+    }
+}
+
 /// Relays one connection, and cuts it instead of relaying the response to a request with `marker`.
 fn cut_after(cluster: &Cluster, marker: &'static [u8]) -> String {
     let listener = TcpListener::bind((cluster.host(), 0)).expect("a port");

@@ -6,7 +6,7 @@ use quorate_shell::Platform;
 use serde_json::Value;
 
 use crate::console::Console;
-use crate::failure::{CliError, NOT_HEALTHY};
+use crate::failure::{CliError, NOT_HEALTHY, RequestError};
 use crate::net::{ClusterClient, Member, Request};
 
 const CHECK_INTERVAL: Duration = Duration::from_secs(10);
@@ -17,7 +17,11 @@ pub(crate) async fn print<P: Platform>(
     console: Console,
     forever: bool,
 ) -> Result<(), CliError> {
-    let members = cluster.members().await.map_err(|error| {
+    let members = cluster.members().await.and_then(|members| {
+        // A check of no members would pass.
+        if members.is_empty() { Err(RequestError::new("the list is empty")) } else { Ok(members) }
+    });
+    let members = members.map_err(|error| {
         console.println("cluster may be unhealthy: failed to list members");
         error.into_server_error()
     })?;

@@ -31,6 +31,8 @@ pub(crate) struct Request {
     pub(crate) retryable: bool,
     /// Whether it is exempt from the timeouts, as a watch is.
     pub(crate) long_poll: bool,
+    /// Whether a member without a leader refuses it unapplied. Only the v3 API offers that.
+    pub(crate) needs_leader: bool,
     /// A v3 auth token, which replaces the user's credentials in the `Authorization` header.
     pub(crate) token: Option<String>,
 }
@@ -44,6 +46,7 @@ impl Request {
             body: Bytes::new(),
             retryable: true,
             long_poll: false,
+            needs_leader: false,
             token: None,
         }
     }
@@ -71,6 +74,10 @@ impl Request {
             (CONTENT_TYPE, self.content_type),
             (AUTHORIZATION, credentials),
             (HeaderName::from_static(PREFER_NO_WAIT.0), Some(PREFER_NO_WAIT.1)),
+            (
+                HeaderName::from_static("grpc-metadata-hasleader"),
+                self.needs_leader.then_some("true"),
+            ),
         ] {
             let Some(value) = value.map(HeaderValue::try_from) else { continue };
             let value = value.map_err(|_| "a header cannot have line breaks")?;

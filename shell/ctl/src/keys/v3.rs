@@ -53,7 +53,8 @@ impl<'a, P: Platform> V3Client<'a, P> {
 
     async fn call(&self, path: &str, body: &Value) -> Result<GatewayResponse, RequestError> {
         let mutates = matches!(path, "kv/put" | "kv/txn" | "lease/grant");
-        let request = Request { retryable: !mutates, ..self.request(path, body) };
+        let request =
+            Request { retryable: !mutates, needs_leader: true, ..self.request(path, body) };
         parse_response(&self.cluster.send(&request).await?)
     }
 

@@ -4,8 +4,9 @@ use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use bytes::Bytes;
+use quorate_core::api::v3::RpcError;
 use quorate_core::base::http::CallResponse;
-use quorate_core::internal::{CallError, CallErrorKind, shell_quote};
+use quorate_core::internal::{CallError, CallErrorKind, is_unapplied_call, shell_quote};
 use quorate_core::tools::client::{EndpointError, Endpoints};
 use quorate_shell::Platform;
 use quorate_shell::outbound::{HttpClient, PendingResponse};
@@ -188,6 +189,10 @@ impl<P: Platform> ClusterClient<P> {
                         self.endpoints().answered(&attempt);
                         return Ok(response);
                     }
+                    Ok(response) if request.needs_leader && is_unapplied(&response) => {
+                        unreachable = false;
+                        EndpointError::Unsent(format!("client: etcd member {url} has no leader"))
+                    }
                     Ok(response) => {
                         unreachable = false;
                         EndpointError::Status(response.status)
@@ -287,6 +292,12 @@ impl<P: Platform> ClusterClient<P> {
         self.http.recycle(incoming);
         Ok(response)
     }
+}
+
+/// Whether the JSON gateway has refused a call before it could take effect.
+fn is_unapplied(response: &CallResponse) -> bool {
+    let ErrorBody { message } = serde_json::from_slice(&response.body).unwrap_or_default();
+    message == RpcError::NoLeader.text() || is_unapplied_call(message.as_bytes())
 }
 
 /// Builds the error after the last attempt. A non-retryable request reports only the last cause.

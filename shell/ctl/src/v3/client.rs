@@ -14,6 +14,7 @@ use prost::Message;
 use quorate_core::api::v3::{RpcError, RpcMethod, RpcRequest};
 use quorate_core::internal::trim_password;
 use quorate_core::proto::auth::{AuthenticateRequest, AuthenticateResponse};
+use quorate_core::proto::cluster::{MemberListRequest, MembersResponse};
 use quorate_shell::Platform;
 use quorate_shell::grpc_client::GrpcChannel;
 use quorate_shell::timer::with_timeout;
@@ -149,6 +150,25 @@ impl<P: Platform> Client<P> {
     pub(super) async fn try_call<R: Message + Default>(&self, request: RpcRequest) -> Option<R> {
         let policy = RetryPolicy { is_single_round: true, ..self.policy(&request) };
         self.unary(&request, policy).await.ok()
+    }
+
+    /// Lists the members. A starting member of an earlier release may list no client URL. A command
+    /// would check nothing then, so the next endpoint is asked.
+    pub(super) async fn members(&self, linearizable: bool) -> Result<MembersResponse, CallError> {
+        let mut others = 1..self.settings.endpoints.len();
+        loop {
+            let list: MembersResponse =
+                self.call(RpcRequest::MemberList(MemberListRequest { linearizable })).await?;
+            if list.members.iter().any(|member| !member.client_ur_ls.is_empty()) {
+                return Ok(list);
+            }
+            if others.next().is_none() {
+                let hint = "the members are still starting; 'quorate status' says why".to_owned();
+                let error = CallError::fatal("no endpoint lists a client URL".to_owned());
+                return Err(error.with_hints([hint]));
+            }
+            self.leave_endpoint(self.current.get());
+        }
     }
 
     /// Starts a call with many responses, and returns the first one.

@@ -4,7 +4,7 @@ use prost::Message;
 use quorate_core::api::v3::{GrpcCode, RpcRequest};
 use quorate_core::base::secret::redact;
 use quorate_core::base::time::go_duration;
-use quorate_core::proto::cluster::{MemberListRequest, MembersResponse};
+use quorate_core::proto::cluster::MembersResponse;
 use quorate_core::proto::kv::{RangeRequest, RangeResponse};
 use quorate_core::proto::maintenance::{
     AlarmAction, AlarmRequest, AlarmResponse, DefragmentRequest, HashKvRequest, HeaderResponse,
@@ -27,10 +27,13 @@ async fn endpoints<P: Platform>(
     let Context { settings, client, .. } = context;
     let endpoint = |name: &str, url: &str| (redact(name).to_string(), client.for_endpoint(url));
     if !context.line.flags.is_set("cluster") {
+        if settings.common.endpoints.is_empty() {
+            return Err(error(FAILED, "there are no endpoints"));
+        }
         let given = settings.endpoint_names.iter().zip(&settings.common.endpoints);
         return Ok(given.map(|(name, url)| endpoint(name, url)).collect());
     }
-    let listed = client.call(RpcRequest::MemberList(MemberListRequest::default())).await;
+    let listed = client.members(false).await;
     let MembersResponse { members, .. } = listed
         .map_err(|error| error.within("failed to fetch endpoints from etcd cluster member list"))?;
     let urls = members.iter().flat_map(|member| &member.client_ur_ls);

@@ -3,8 +3,8 @@
 use quorate_core::api::v3::RpcRequest;
 use quorate_core::proto::ResponseHeader;
 use quorate_core::proto::cluster::{
-    Member, MemberAddRequest, MemberAddResponse, MemberListRequest, MemberPromoteRequest,
-    MemberRemoveRequest, MemberUpdateRequest, MembersResponse,
+    Member, MemberAddRequest, MemberAddResponse, MemberPromoteRequest, MemberRemoveRequest,
+    MemberUpdateRequest, MembersResponse,
 };
 use quorate_core::proto::maintenance::{
     DowngradeAction, DowngradeRequest, DowngradeResponse, MoveLeaderRequest, StatusRequest,
@@ -27,8 +27,7 @@ pub(super) async fn run<P: Platform>(
         // Without the flag, the list is the member's own, as with etcdctl 3.5. It needs no quorum.
         let is_given = line.flags.value("consistency").is_some();
         let linearizable = is_given && !kv::is_serializable(&line.flags)?;
-        let response =
-            client.call(RpcRequest::MemberList(MemberListRequest { linearizable })).await?;
+        let response = client.members(linearizable).await?;
         return printer.print(&Report::Members(&response));
     }
     if command == "add" {
@@ -53,8 +52,7 @@ pub(super) async fn list<P: Platform>(
     context: &Context<'_, P>,
     linearizable: bool,
 ) -> Result<Vec<Member>, CliError> {
-    let request = RpcRequest::MemberList(MemberListRequest { linearizable });
-    Ok(context.client.call::<MembersResponse>(request).await?.members)
+    Ok(context.client.members(linearizable).await?.members)
 }
 
 /// Resolves an ID or a name. A name such as `db1` is also a number, so a listed ID wins.

@@ -180,6 +180,11 @@ impl CallError {
         self.kind == Kind::Unapplied
     }
 
+    /// Whether the request has not reached a server.
+    pub(super) fn is_unsent(&self) -> bool {
+        self.is_unapplied() && self.origin == Origin::Client
+    }
+
     pub(in crate::v3) fn needs_login(&self) -> bool {
         self.status_text().is_some_and(needs_login)
     }
@@ -235,6 +240,8 @@ impl From<GrpcError> for CallError {
                 let kind = match code {
                     _ if is_unapplied_call(message.as_bytes()) => Kind::Unapplied,
                     _ if message == RpcError::NotCapable.text() => Kind::Unapplied,
+                    // etcd and Quorate check for a leader before they propose a request.
+                    _ if message == RpcError::NoLeader.text() => Kind::Unapplied,
                     // A member that stops cancels its calls.
                     UNAVAILABLE | CANCELED => Kind::Uncertain,
                     _ => Kind::Final,
@@ -284,6 +291,12 @@ mod tests {
         let local = CallError::from(GrpcError::Unsent(denied.into()));
         assert!(!local.is_permission_denied() && !local.is(RpcError::PermissionDenied));
         assert!(!CallError::timed_out().with_hints([denied.into()]).is_permission_denied());
+    }
+
+    #[test]
+    fn missing_leader_is_unapplied_and_a_timeout_is_not() {
+        let is_unapplied = |error: RpcError| status(error.code(), error.text()).is_unapplied();
+        assert_eq!([RpcError::NoLeader, RpcError::TimedOut].map(is_unapplied), [true, false]);
     }
 
     #[test]

@@ -9,11 +9,12 @@ use prost::Message;
 use quorate_core::api::v3::{RpcError, RpcMethod, RpcRequest};
 use quorate_core::base::secret::redact;
 use quorate_core::internal::PREFER_NO_WAIT;
+use quorate_core::proto::kv::{Operation, RequestOp};
 use quorate_shell::Platform;
 use quorate_shell::grpc_client::{ChannelOptions, GrpcChannel, GrpcError};
 use quorate_shell::internal::is_not_http2;
 use quorate_shell::timer::with_timeout;
-use tokio::time::sleep;
+use tokio::time::{Instant, sleep};
 
 use super::{
     CallError, Client, Limits, MIN_PING_INTERVAL, RETRY_INTERVAL, ResponseStream, RetryPolicy,
@@ -24,6 +25,8 @@ use crate::settings::Settings;
 
 /// The timeout for connecting if `--dial-timeout` is 0.
 const DEFAULT_DIAL_TIMEOUT: Duration = Duration::from_secs(20);
+
+const NO_LEADER_HINT: &str = "no reachable endpoint has a leader; 'quorate status' says why";
 
 impl<P: Platform> Client<P> {
     /// Sends a request to the endpoints in turn, until one responds.
@@ -41,7 +44,10 @@ impl<P: Platform> Client<P> {
         if count == 0 {
             return Err(CallError::fatal("there are no endpoints".to_owned()));
         }
-        let mut causes = BTreeMap::<usize, String>::new();
+        let mut errors = BTreeMap::<usize, CallError>::new();
+        // A single round cannot come back after an election, so it waits at the member.
+        let needs_leader = needs_leader(request) && !policy.is_single_round;
+        let started = Instant::now();
         // The endpoint that has the request, and has not responded yet.
         let mut pending = None;
         let attempts = async {
@@ -51,7 +57,8 @@ impl<P: Platform> Client<P> {
                 let result = async {
                     let channel = self.connect(endpoint).await?;
                     pending = Some(endpoint);
-                    self.send(&channel, endpoint, request, token, message.clone()).await
+                    self.send(&channel, endpoint, request, token, message.clone(), needs_leader)
+                        .await
                 };
                 let error = match result.await {
                     Ok(response) => return Ok(response),
@@ -68,10 +75,14 @@ impl<P: Platform> Client<P> {
                 if learners == count || policy.is_single_round && attempt == count {
                     return Err(error.into_final());
                 }
-                causes.insert(endpoint, error.cause().to_owned());
+                errors.insert(endpoint, error);
                 self.leave_endpoint(endpoint);
                 if attempt % count == 0 {
-                    sleep(RETRY_INTERVAL).await;
+                    // A write that the deadline interrupts has an unknown outcome, so none is sent
+                    // just before it.
+                    let left = policy.timeout.checked_sub(started.elapsed());
+                    let is_last = left.is_some_and(|left| left < 2 * RETRY_INTERVAL);
+                    sleep(if is_last { policy.timeout } else { RETRY_INTERVAL }).await;
                 }
             }
             Err(CallError::timed_out())
@@ -80,6 +91,12 @@ impl<P: Platform> Client<P> {
         {
             return result;
         }
+        let has_no_leader = |error: &CallError| error.is(RpcError::NoLeader);
+        let is_leaderless = errors.len() == count
+            && errors.values().any(has_no_leader)
+            && errors.values().all(|error| has_no_leader(error) || error.is_unsent());
+        let mut causes: BTreeMap<_, _> =
+            errors.iter().map(|(endpoint, error)| (*endpoint, error.cause().to_owned())).collect();
         let silent = pending.unwrap_or_else(|| self.current.get());
         if pending.is_some() || causes.is_empty() {
             // A start that makes progress delays each refusal, so the deadline may end a later attempt.
@@ -90,7 +107,9 @@ impl<P: Platform> Client<P> {
         }
         self.leave_endpoint(silent);
         let hint = |(endpoint, cause): (usize, String)| format!("{}: {cause}", self.name(endpoint));
-        let error = CallError::timed_out().with_hints(causes.into_iter().map(hint));
+        let error = CallError::timed_out()
+            .with_hints(causes.into_iter().map(hint))
+            .with_hints(is_leaderless.then(|| NO_LEADER_HINT.to_owned()));
         Err(if pending.is_some() && !policy.is_repeatable { error.of_write() } else { error })
     }
 
@@ -145,6 +164,7 @@ impl<P: Platform> Client<P> {
         request: &RpcRequest,
         token: &str,
         message: Bytes,
+        needs_leader: bool,
     ) -> Result<(R, ResponseStream), CallError> {
         let path = request.method().path();
         if self.settings.debug {
@@ -153,10 +173,6 @@ impl<P: Platform> Client<P> {
         let is_watch = request.method() == RpcMethod::Watch;
         let credentials = self.server(endpoint)?.credentials.unwrap_or_default();
         // A member without a leader then refuses the call, so that another one can serve it.
-        let needs_leader = match request {
-            RpcRequest::Range(range) | RpcRequest::RangeStream(range) => !range.serializable,
-            _ => is_watch,
-        };
         let has_leader = if needs_leader { "true" } else { "" };
         let mut metadata = vec![
             ("token", token),
@@ -174,6 +190,20 @@ impl<P: Platform> Client<P> {
         }
         let first = stream.next().await?;
         Ok((first.ok_or_else(|| GrpcError::Broken("the response is empty".into()))?, stream))
+    }
+}
+
+/// Whether a member needs a leader to serve the request.
+fn needs_leader(request: &RpcRequest) -> bool {
+    use RpcRequest as R;
+    let is_local_read =
+        |op: &RequestOp| matches!(&op.request, Some(Operation::Range(range)) if range.serializable);
+    match request {
+        R::Range(range) | R::RangeStream(range) => !range.serializable,
+        R::Txn(txn) => !txn.success.iter().chain(&txn.failure).all(is_local_read),
+        R::MemberList(list) => list.linearizable,
+        R::Status(_) | R::Hash(_) | R::HashKv(_) | R::Snapshot(_) | R::Defragment(_) => false,
+        _ => true,
     }
 }
 

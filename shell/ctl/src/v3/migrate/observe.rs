@@ -5,7 +5,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use quorate_core::api::v3::RpcRequest;
 use quorate_core::proto::auth::{AuthStatusResponse, EmptyRequest};
-use quorate_core::proto::cluster::{Member, MemberListRequest, MembersResponse};
+use quorate_core::proto::cluster::{Member, MembersResponse};
 use quorate_core::proto::kv::{RangeRequest, RangeResponse};
 use quorate_core::proto::lease::{LeaseLeasesRequest, LeaseLeasesResponse};
 use quorate_core::proto::maintenance::{
@@ -73,7 +73,7 @@ pub(super) async fn cluster<P: Platform>(
 pub(super) async fn members<P: Platform>(
     context: &Context<'_, P>,
 ) -> Result<Vec<(ObservedMember, Client<P>)>, CliError> {
-    let listed = context.client.call(RpcRequest::MemberList(MemberListRequest::default())).await;
+    let listed = context.client.members(false).await;
     let MembersResponse { members, .. } = listed.map_err(|error| {
         error.within("cannot list the members").hint(
             "give --endpoints, and the TLS and login flags, as for etcdctl. etcd 2 has no v3 API, \
