@@ -268,6 +268,22 @@ fn join_is_refused_when_the_member_list_differs() {
 }
 
 #[test]
+fn joiners_accept_the_lists_that_member_add_has_printed() {
+    let mut cluster = partial_cluster(1, 4);
+    for member in 1..4 {
+        add(&cluster, 0, member);
+    }
+    let [first, second] = [1, 2].map(|member| cluster.peer_url(member));
+    let unnamed = format!("{},={first},={second}", cluster.peer_list(&[0, 3]));
+    let command = join_command(&cluster, 3, &unnamed);
+    cluster.start_with(3, command);
+    cluster.await_member(3);
+    assert!(!cluster.process(3).log().contains("the cluster has no such member"));
+    join(&mut cluster, 1, &[0, 1]);
+    cluster.await_member(1);
+}
+
+#[test]
 fn join_is_refused_when_no_peer_is_reachable() {
     let cluster = Cluster::new(2);
     let exit = join_refused(&cluster, 1, &cluster.initial_cluster());

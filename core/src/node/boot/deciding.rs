@@ -83,8 +83,7 @@ impl BootSequence {
         list: InitialCluster,
         name: &str,
     ) -> Result<BootStage, Failure> {
-        // The token does not matter here: the cluster has assigned the IDs already.
-        list.try_check(name, "")?;
+        list.check_for_joiner(name)?;
         let joiner = Joiner::new(name, Locator::Listed(list), self.incarnation());
         self.begin_survey(now, Role::Joiner(joiner));
         Ok(BootStage::Joining)

@@ -137,6 +137,17 @@ impl InitialCluster {
         Ok(self.check_routable()?)
     }
 
+    /// Validates the list for the member `name`, which joins a running cluster. That cluster has
+    /// assigned the IDs, and `member add` prints no name for the other members that have not started.
+    pub(crate) fn check_for_joiner(&self, name: &str) -> Result<(), Failure> {
+        self.try_require(name)?;
+        if name.is_empty() {
+            self.check_names()?;
+        }
+        self.check_duplicate_urls()?;
+        Ok(self.check_routable()?)
+    }
+
     /// The peer URLs of `name`.
     ///
     /// # Errors

@@ -23,6 +23,8 @@ pub(crate) struct Joiner {
     pub(crate) locator: Locator,
     /// The addresses of the hosts in the last response at each URL.
     pub(super) resolved: BTreeMap<Url, ResolvedHosts>,
+    /// The members in the responses that have listed this one. The list in the flags may lack some.
+    members: Vec<Member>,
     /// This member's IDs, once a response has listed it.
     listed_as: Option<LogOwner>,
     /// The incarnations by which the peers have known it.
@@ -34,7 +36,7 @@ pub(crate) struct Joiner {
 /// How the member finds itself in a member list.
 #[derive(Debug)]
 pub(crate) enum Locator {
-    /// By its name in the initial cluster, which must match the running members.
+    /// By its name in the initial cluster, whose URLs must all belong to running members.
     Listed(InitialCluster),
     /// By the ID that a running cluster has at its URLs.
     Found(JoinInfo),
@@ -42,9 +44,12 @@ pub(crate) enum Locator {
 
 impl Joiner {
     pub(crate) fn new(name: &str, locator: Locator, incarnation: Option<Incarnation>) -> Self {
-        let listed_as = if let Locator::Found(found) = &locator { Some(found.owner) } else { None };
+        let (listed_as, members) = match &locator {
+            Locator::Listed(_) => (None, Vec::new()),
+            Locator::Found(found) => (Some(found.owner), found.members.clone()),
+        };
         let (resolved, known) = Default::default();
-        Self { name: name.into(), locator, resolved, listed_as, known, incarnation }
+        Self { name: name.into(), locator, resolved, members, listed_as, known, incarnation }
     }
 
     /// The IDs under which this member says that it has no data. Another joining voter may need that.
@@ -53,18 +58,20 @@ impl Joiner {
         self.incarnation.and(self.listed_as)
     }
 
-    /// The other members, by name or ID.
+    /// The other members, by name, ID or URL: those in the flags, then those in the responses.
     pub(super) fn peers(&self) -> Vec<(String, &[Url])> {
-        match &self.locator {
-            Locator::Listed(list) => {
-                let others = list.iter().filter(|(name, _)| *name != self.name);
-                others.map(|(name, urls)| (name.to_string(), urls)).collect()
-            }
-            Locator::Found(JoinInfo { owner, members, .. }) => {
-                let others = members.iter().filter(|member| member.id != owner.member);
-                others.map(|member| (name_or_id(member), &*member.peer_urls)).collect()
-            }
-        }
+        let local = self.listed_as.map(|owner| owner.member);
+        let known = self.members.iter().filter(|member| Some(member.id) != local);
+        let known = known.map(|member| (name_or_id(member), &*member.peer_urls));
+        let Locator::Listed(list) = &self.locator else { return known.collect() };
+        let named = list.iter().filter(|(name, _)| *name != self.name && !name.is_empty());
+        // The URLs without a name may belong to several members.
+        let unnamed = list.urls("").unwrap_or_default().chunks(1);
+        let is_listed = |url: &Url| list.has_url(url, &ResolvedHosts::new());
+        (named.map(|(name, urls)| (name.to_string(), urls)))
+            .chain(unnamed.map(|urls| (urls[0].to_string(), urls)))
+            .chain(known.filter(|(_, urls)| !urls.iter().all(is_listed)))
+            .collect()
     }
 
     pub(super) fn targets(&self) -> Vec<Target> {
@@ -83,7 +90,7 @@ impl Joiner {
     /// Finds this member in the response from `url`.
     ///
     /// # Errors
-    /// The cluster lacks this member, or its members differ from the list.
+    /// The cluster lacks this member, or another URL of the list.
     pub(super) fn find_in<'a>(
         &self,
         url: &Url,
@@ -110,10 +117,8 @@ impl Joiner {
         self.known.extend(info.incarnation_of(entry.id));
         plant!(KeepFoundPeers, return);
         // A voter must hear from all members. None is dropped, because the responder may lag.
-        if let Locator::Found(JoinInfo { members, .. }) = &mut self.locator {
-            members.retain(|known| info.member(known.id).is_none());
-            members.extend_from_slice(&info.members);
-        }
+        self.members.retain(|known| info.member(known.id).is_none());
+        self.members.extend_from_slice(&info.members);
     }
 
     pub(super) fn facts(&self, seen: &Observations, may_retry: bool) -> Facts {

@@ -554,3 +554,14 @@ fn removed_member_has_a_place_only_if_a_quorum_has_added_it_again() {
     }
     assert_eq!(removed().after(10).hear(BootQuery::Place, 'a', silence()), StayOut);
 }
+
+#[test]
+fn joining_voter_asks_the_voters_that_its_list_lacks() {
+    let mut c = Process::new(Role::Joiner(Joiner::new("c:1", Locator::Listed(list("ac")), None)));
+    c.hear(BootQuery::Confirmed, 'a', reply('a', "abc").confirmed());
+    assert_eq!(c.hear(BootQuery::Confirmed, 'b', silence()), Wait(VotersMissing));
+    assert!(c.text().starts_with("b:1 ("), "{}", c.text());
+    let started = reply('b', "abc").started('c');
+    assert_eq!(c.hear(BootQuery::Confirmed, 'b', started), Refuse(DataLost(1)));
+    assert_eq!(c.hear(BootQuery::Confirmed, 'b', reply('b', "abc")), Join(0));
+}

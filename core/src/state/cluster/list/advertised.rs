@@ -123,6 +123,12 @@ pub(super) fn same_endpoint(a: &Url, b: &Url, resolved: &ResolvedHosts) -> bool 
         || same_except_host(a, b) && !resolved.addresses(a).is_disjoint(&resolved.addresses(b))
 }
 
+/// Whether two URLs have the same host, textually or after resolving it.
+pub(super) fn same_host(a: &Url, b: &Url, resolved: &ResolvedHosts) -> bool {
+    a.canonical_host() == b.canonical_host()
+        || !resolved.addresses(a).is_disjoint(&resolved.addresses(b))
+}
+
 /// Two IP literals can be compared directly. If a host is a name, only DNS can tell.
 fn may_be_same_host(a: &Url, b: &Url) -> bool {
     match (literal_address(a), literal_address(b)) {

@@ -69,7 +69,7 @@ impl Operator {
         self.check_cluster().await
     }
 
-    /// A joiner's list must match the members. So no removal is undecided while a joiner starts.
+    /// A joiner's list may name only members. So no removal is undecided while a joiner starts.
     async fn do_pair(&mut self, roles: Roles) -> Verdict {
         let Roles { victim, anchor, target, second_target } = roles;
         let (mut other, newcomer) = (self.fork(), self.newcomer());

@@ -75,14 +75,37 @@ impl Operator {
                 self.request(via, "POST /v2/members", &body(via), &[409]).await?;
             }
             self.request(via, "POST /v2/members", &body(host), &[201, 409]).await?;
-            if is_careless && members.len() > 2 && deployment.source != Source::Srv {
+            if is_careless && deployment.source != Source::Srv {
+                let too_many = [&members[..], &[deployment.host(Spare::Stranger)]].concat();
                 let outcome = Outcome::Refused(1, "member count is unequal".to_owned());
-                self.start(host, deployment.joiner_flags(host, &[via, host]), outcome);
+                self.start(host, deployment.joiner_flags(host, &too_many), outcome);
                 self.await_outcomes().await?;
             }
         }
-        self.start(host, deployment.joiner_flags(host, &members), Outcome::Added);
+        let flags = self.draw_joiner_flags(host, via, &members);
+        self.start(host, flags, Outcome::Added);
         Ok(())
+    }
+
+    /// The list from `member add` lacks the members that are added later, and has no names for those
+    /// that have not started. `via` is a running member.
+    fn draw_joiner_flags(&mut self, host: usize, via: usize, members: &[usize]) -> Flags {
+        let deployment = &self.deployment;
+        let flags = deployment.joiner_flags(host, members);
+        if deployment.options.auto_join > 0 || deployment.source == Source::Srv {
+            return flags;
+        }
+        match self.rng.below(3) {
+            0 => deployment.joiner_flags(host, &[via, host]),
+            1 => {
+                let others = members.iter().filter(|other| **other != host);
+                let urls = others.flat_map(|other| &deployment.machines[*other].peer_urls);
+                let pairs = urls.map(|url| format!("={url}")).chain([deployment.list([host])]);
+                let list = Vec::from_iter(pairs).join(",");
+                flags.without("initial-cluster").with("initial-cluster", list)
+            }
+            _ => flags,
+        }
     }
 
     /// Replaces all members with a new one. A proxy must follow, although its flags name only the old ones.

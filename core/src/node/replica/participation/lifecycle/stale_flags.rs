@@ -57,16 +57,19 @@ fn differences(config: &Config, local: &Member, cluster: &Cluster, has_quorum: b
     let list = list.unwrap_or_default();
     let mut notes = Vec::new();
 
-    let is_absent = |(name, urls): &(&str, &[Url])| {
-        let removed = list.member_id(name, &bootstrap.token);
-        *name != config.name
-            && cluster.iter().all(|member| !may_be_same(urls, &member.peer_urls))
-            && !removed.is_some_and(|id| cluster.removed.contains(&id))
-    };
     let pairs = |(name, urls): (&str, &[Url])| -> Vec<String> {
         urls.iter().map(|url| format!("{name}={url}")).collect()
     };
-    let listed: Vec<String> = list.iter().filter(is_absent).flat_map(pairs).collect();
+    let is_removed = |name| {
+        list.member_id(name, &bootstrap.token).is_some_and(|id| cluster.removed.contains(&id))
+    };
+    let others = list.iter().filter(|(name, _)| *name != config.name && !is_removed(name));
+    // URL by URL, because the list from `member add` has all unstarted members under the empty name.
+    let others = others.flat_map(|(name, urls)| urls.chunks(1).map(move |url| (name, url)));
+    let is_absent = |(_, url): &(&str, &[Url])| {
+        !cluster.iter().flat_map(|it| it.peer_urls.chunks(1)).any(|known| may_be_same(url, known))
+    };
+    let listed: Vec<String> = others.filter(is_absent).flat_map(pairs).collect();
     if !listed.is_empty() {
         // If other members were removed, it is clear why this one is alone.
         notes.push(if cluster.members.len() == 1 && cluster.removed.is_empty() {
@@ -135,6 +138,8 @@ mod tests {
         let by_name = ("initial-advertise-peer-urls", "http://a.example:1");
         assert_eq!(notes_for(&[by_name], &cluster), [], "only DNS could tell, and it is not asked");
         assert_eq!(notes_for(&[("initial-cluster", "nonsense")], &cluster), []);
+        let unnamed = "a=http://10.0.0.1:1,=http://10.0.0.2:1,=http://10.0.0.3:1";
+        assert_eq!(notes_for(&[("initial-cluster", unnamed)], &cluster), []);
     }
 
     #[test]
