@@ -45,8 +45,18 @@ impl SavedFlags {
 
     /// Whether none of these flags selects another cluster than the `earlier` ones.
     pub(crate) fn agrees_with(&self, earlier: &Self) -> bool {
-        SOURCE_FLAGS.into_iter().chain(SELECTORS).all(|flag| {
-            let default = flags::get(flag).default;
+        self.keeps(SOURCE_FLAGS.into_iter().chain(SELECTORS), earlier)
+    }
+
+    /// Whether none of these flags gives the member other peer URLs than the `earlier` ones.
+    pub(crate) fn keeps_peer_urls_of(&self, earlier: &Self) -> bool {
+        self.keeps(["initial-advertise-peer-urls", "peer-addr"], earlier)
+    }
+
+    /// Whether each of the `names` is omitted here, or has its `earlier` value.
+    fn keeps(&self, names: impl IntoIterator<Item = &'static str>, earlier: &Self) -> bool {
+        names.into_iter().all(|flag| {
+            let default = flags::find(flag).map_or("", |it| it.default);
             let before = earlier.values.get(flag).map_or(default, String::as_str);
             self.values.get(flag).is_none_or(|now| items(now) == items(before))
         })

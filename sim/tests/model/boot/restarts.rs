@@ -43,6 +43,8 @@ enum Directory {
     Absent,
     /// The record is unfinished or damaged, or an earlier release wrote none.
     Unreadable,
+    /// The directory is a copy of another founder's, which waited with the right flags.
+    Copied,
     Saved {
         flags: Flags,
         has_seen_cluster: bool,
@@ -57,7 +59,7 @@ struct Host {
     waits_with: Option<Flags>,
     /// Whether a caller has made it wait, since its list was last replaced or lost.
     was_blocked: bool,
-    /// Whether the operator has answered that wait with the state `existing`.
+    /// Whether the operator has given the state `existing` after that wait, or to a copied directory.
     must_join: bool,
 }
 
@@ -66,6 +68,7 @@ enum Action {
     Restart(Flags),
     Crash,
     LoseRecord,
+    BootFromImage,
     Decide,
     DecideAfterDial,
 }
@@ -76,13 +79,17 @@ impl Host {
     }
 
     fn restart(self, given: Flags) -> Self {
+        let has_other_url = self.directory == Directory::Copied;
+        let record = |flags: Flags, has_seen_cluster| {
+            let only_joins = flags.is_existing;
+            (EarlierStart::Saved { only_joins, has_seen_cluster, has_other_url }, flags)
+        };
         let (earlier, saved) = match self.directory {
             Directory::Log(_) => return self,
             Directory::Absent => (EarlierStart::None, LATER[0]),
             Directory::Unreadable => (EarlierStart::Unknown, LATER[0]),
-            Directory::Saved { flags, has_seen_cluster } => {
-                (EarlierStart::Saved { only_joins: flags.is_existing, has_seen_cluster }, flags)
-            }
+            Directory::Copied => record(RIGHT, false),
+            Directory::Saved { flags, has_seen_cluster } => record(flags, has_seen_cluster),
         };
         let source = match given.list {
             None => GivenSource::None,
@@ -105,7 +112,7 @@ impl Host {
             directory: Directory::Saved { flags, has_seen_cluster },
             waits_with: Some(flags),
             was_blocked,
-            must_join: was_blocked && given.is_existing,
+            must_join: (was_blocked || has_other_url) && given.is_existing,
         }
     }
 
@@ -165,11 +172,11 @@ impl Model for Restarts {
     }
 
     fn actions(&self, hosts: &Self::State, actions: &mut Vec<Self::Action>) {
-        use Action::{Crash, Decide, DecideAfterDial, LoseRecord, Restart};
+        use Action::{BootFromImage, Crash, Decide, DecideAfterDial, LoseRecord, Restart};
         for (at, host) in hosts.iter().enumerate() {
             match host.directory {
                 Directory::Log(_) => continue,
-                Directory::Absent => {}
+                Directory::Absent => actions.push((at, BootFromImage)),
                 _ => actions.extend(LATER.map(|flags| (at, Restart(flags)))),
             }
             actions.extend(
@@ -185,6 +192,7 @@ impl Model for Restarts {
             Action::Restart(flags) => host.restart(flags),
             Action::Crash => Host { waits_with: None, must_join: false, ..host },
             Action::LoseRecord => Host::stopped(Directory::Unreadable),
+            Action::BootFromImage => Host::stopped(Directory::Copied),
             Action::Decide => host.decide(peer, false),
             Action::DecideAfterDial => host.decide(peer, true),
         };
@@ -208,7 +216,7 @@ impl Model for Restarts {
                 forms_with(*hosts, RIGHT)
             }),
             Property::<Self>::always(
-                "after a caller, the state existing never forms",
+                "after a caller, or on a copy, the state existing never forms",
                 |_, hosts| {
                     !hosts
                         .iter()

@@ -21,6 +21,8 @@ pub enum EarlierStart {
         only_joins: bool,
         /// See [`shows_cluster`].
         has_seen_cluster: bool,
+        /// Whether this start is given another peer URL than that one had.
+        has_other_url: bool,
     },
 }
 
@@ -58,10 +60,17 @@ pub const fn choose_flags(
         // Typos must stay correctable.
         (_, GivenSource::Other) => FlagChoice::Given,
         // Once a cluster has shown itself, `existing` is the operator's answer to that, and must rule
-        // out forming even while that cluster is down.
-        (EarlierStart::Saved { only_joins: false, has_seen_cluster: false }, _) if is_existing => {
-            FlagChoice::ResumeAsFounder
-        }
+        // out forming even while that cluster is down. At another peer URL, the directory is a copy, as
+        // in a machine image. If each copy resumed, the machines would form an empty cluster whenever
+        // they boot without their volumes.
+        (
+            EarlierStart::Saved {
+                only_joins: false,
+                has_seen_cluster: false,
+                has_other_url: false,
+            },
+            _,
+        ) if is_existing => FlagChoice::ResumeAsFounder,
         (EarlierStart::Saved { .. }, GivenSource::None) => FlagChoice::Resume,
         // The default list would form a cluster of one, while the peers wait for this member.
         (EarlierStart::Unknown, GivenSource::None) if !is_existing => FlagChoice::Refuse,

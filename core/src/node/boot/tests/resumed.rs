@@ -102,3 +102,17 @@ fn passwords_and_tls_flags_must_be_repeated() {
         assert_eq!(start(disk, &first[first.len() - 1..])[0], "waits");
     }
 }
+
+#[test]
+fn copy_of_a_waiting_founder_only_joins_at_another_peer_url() {
+    for (name, url, expected) in
+        [("name=default", "http://localhost:2380", "waits"), ("name=b", "http://b:1", "exits")]
+    {
+        let url = format!("initial-advertise-peer-urls={url}");
+        for flags in [&[name, &url, EXISTING, LIST][..], &[name, &url, EXISTING]] {
+            let disk = &mut MockDisk::default();
+            start(disk, &[LIST]);
+            assert_eq!(start(disk, flags)[0], expected, "{flags:?}");
+        }
+    }
+}
