@@ -151,7 +151,8 @@ impl DiscoveryClient {
                 )
                 .hint("set a different -name for this member"));
         }
-        let may_own_key = recorded.as_ref() == Some(&registration);
+        let may_own_key =
+            recorded.as_ref().is_some_and(|it| it.redacted() == registration.redacted());
         self.local = Some(Registrant { name, registration, recorded, may_own_key });
         self.is_persisted = may_own_key;
         Ok(self)

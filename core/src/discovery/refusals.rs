@@ -172,7 +172,7 @@ pub(super) fn flags_changed(
         recorded.key,
         redact(&local.registration.value)
     ))
-    .hint("start it with its earlier -name and -initial-advertise-peer-urls")
+    .hint("start it with its earlier -name and -initial-advertise-peer-urls, and the same token")
     .hint("or start over with an empty -data-dir, and a new discovery token for all members")
 }
 

@@ -13,6 +13,7 @@ use super::{
     DiscoveryEntry, DiscoveryStatus, DiscoveryToken, Registration, TokenListing, refusals,
 };
 use crate::base::error::Refusal;
+use crate::base::secret::redact;
 use crate::base::url::Url;
 use crate::state::cluster::list::InitialCluster;
 
@@ -39,7 +40,8 @@ pub(super) fn evaluate(
             let refusal = refusals::cluster_full(token, size, founders);
             return valid_members(token, founders).map(|list| DiscoveryStatus::Full(list, refusal));
         }
-        let recorded = local.recorded.as_ref().filter(|recorded| recorded.token == token.as_str());
+        let recorded =
+            local.recorded.as_ref().filter(|it| redact(&it.token) == redact(token.as_str()));
         if let Some(recorded) = recorded.filter(|r| founders.iter().any(|entry| entry.key == r.key))
         {
             return Err(refusals::flags_changed(local, token, recorded));

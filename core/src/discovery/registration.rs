@@ -11,6 +11,7 @@ use super::DiscoveryToken;
 use crate::base::disk::{AtomicWrite, DiskOps, SmallFile};
 use crate::base::failure::Failure;
 use crate::base::id::MemberId;
+use crate::base::secret::redact;
 use crate::state::cluster::list::InitialCluster;
 use crate::storage::disk_state::REGISTRATION;
 
@@ -55,16 +56,27 @@ impl Registration {
         serde_json::from_slice(FILE.try_decode(file)?).map_err(|_| FILE.damage())
     }
 
-    /// Starts an atomic write of the record.
+    /// Starts an atomic write of the record, which has no passwords.
     pub fn write(&self, ops: &mut DiskOps) -> AtomicWrite {
-        let content = serde_json::to_vec(self).expect("strings can be encoded as JSON");
+        let content = serde_json::to_vec(&self.redacted()).expect("strings can be encoded as JSON");
         FILE.write(&content, ops)
+    }
+
+    /// The registration without the passwords in its URLs. It is still unique, because the key is
+    /// derived from the full URLs. Releases up to 0.9.2 recorded the passwords, so comparisons with a
+    /// record must redact both sides.
+    pub(super) fn redacted(&self) -> Self {
+        let [token, value] = [&self.token, &self.value].map(|text| redact(text).into_owned());
+        Self { token, key: self.key.clone(), value }
     }
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::base::disk::mock::MockDisk;
+    use crate::base::rng::{Rng, RngStream};
+    use crate::discovery::DiscoveryClient;
 
     #[test]
     fn record_round_trips_and_other_content_is_rejected() {
@@ -93,6 +105,34 @@ mod tests {
             let token = DiscoveryToken::parse(&(String::from(url) + token)).unwrap();
             let local = InitialCluster::parse(member).unwrap();
             assert_eq!(Registration::new(&token, &local).key, key);
+        }
+    }
+
+    #[test]
+    fn record_has_no_password_and_resumes_like_a_released_one() {
+        let token = |text: &str| DiscoveryToken::parse(text).unwrap();
+        let local = InitialCluster::parse("a=http://peer:hunter2@a:1").unwrap();
+        let url = "http://user:hunter2@h/t";
+        let released = Registration::new(&token(url), &local);
+
+        let (mut ops, mut disk) = (DiskOps::default(), MockDisk::default());
+        let mut write = released.write(&mut ops);
+        disk.submit(&mut ops);
+        while let Some(done) = disk.run_all().pop() {
+            write.done(done.ticket, &mut ops);
+            disk.submit(&mut ops);
+        }
+        let file = disk.read(REGISTRATION);
+        assert!(!String::from_utf8_lossy(&file).contains("hunter2"));
+
+        for record in [Registration::try_decode(&file).unwrap(), released] {
+            let resumes = |url| {
+                let rng = Rng::new([0; 32], RngStream::Boot);
+                let client =
+                    DiscoveryClient::new(token(url), None, "dir".into(), rng, Default::default());
+                client.member(&local, Some(record.clone())).unwrap().to_record().is_none()
+            };
+            assert!(resumes(url) && !resumes("http://user:other@h/t"), "{record:?}");
         }
     }
 }
