@@ -151,7 +151,8 @@ impl BootSequence {
                 }
             }
             BootStage::RequestingMemberAdd(enroll) => enroll.wake(now, fx),
-            BootStage::CheckingVersion(versions, _) => versions.poll(now, fx),
+            BootStage::CheckingVersion(versions, _)
+            | BootStage::CheckingEtcdVersion(versions, _) => versions.poll(now, fx),
             BootStage::Discovering(discovering) => discovering.wake(now, fx),
             BootStage::SearchingSrv(srv, _) => srv.wake(now, fx),
             _ => {}

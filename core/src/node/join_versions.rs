@@ -5,8 +5,9 @@
 //! cluster that still has no version may have lost its quorum early, and may need this member to
 //! regain it. Then the members' own versions are checked: the cluster would pick the lowest.
 //!
-//! A member that joins etcd 3.5 to 3.7 takes part in a migration. It must know that before its log
-//! shows it, because an etcd 3.5 leader lowers the cluster version to that of any member.
+//! A member that joins etcd 3.5 to 3.7 takes part in a migration, and so does a founder that starts
+//! after them. It must know that before its log shows it, because an etcd 3.5 leader lowers the
+//! cluster version to that of any member.
 
 use alloc::format;
 use alloc::string::String;
@@ -49,6 +50,8 @@ pub(super) struct VersionCheck {
     servers: Vec<(String, Version)>,
     errors: Vec<String>,
     give_up_at: Instant,
+    /// See [`Self::for_founder`].
+    is_founder: bool,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -69,7 +72,15 @@ impl VersionCheck {
             servers: Vec::new(),
             errors: Vec::new(),
             give_up_at: now + DECISION_TIMEOUT,
+            is_founder: false,
         }
+    }
+
+    /// Makes this the check of a founder that starts after etcd members. Their cluster may need this
+    /// member for its first election, so the check waits only for the members' own versions.
+    pub(super) const fn for_founder(mut self) -> Self {
+        self.is_founder = true;
+        self
     }
 
     /// Sends the requests, if they are due.
@@ -129,7 +140,11 @@ impl VersionCheck {
             let failure = incompatible().with_kind(FailureKind::UnsupportedClusterVersion);
             return Err(failure.hint(format!("{url} reports {version}")));
         }
-        if !self.decided.is_empty() {
+        let is_complete = match self.is_founder {
+            true => self.errors.is_empty() || now >= self.give_up_at,
+            false => !self.decided.is_empty(),
+        };
+        if is_complete {
             return Ok(VersionStatus::Compatible);
         }
         if now >= self.give_up_at {

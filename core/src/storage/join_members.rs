@@ -3,7 +3,8 @@
 //! The member needs the list to reply to its peers until its log contains the membership. Without
 //! the file, a restart before the first entry arrives would leave it with no known peers.
 //!
-//! In a migration from etcd, the cluster version precedes the list, for the same reason.
+//! In a migration from etcd, the cluster version precedes the list, for the same reason. A founder
+//! that starts after etcd members stores only that version.
 
 use alloc::string::ToString as _;
 use alloc::vec::Vec;

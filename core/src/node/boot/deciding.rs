@@ -10,7 +10,7 @@ use super::directory::recovery::Recovery;
 use super::directory::restore::LoadedMember;
 use super::directory::stored_member::StoredMember;
 use super::sources::new_cluster::NewCluster;
-use super::stage::{BootPath, BootStage};
+use super::stage::{BootPath, BootStage, LateStart};
 use super::steps::first_log::InitialWal;
 use super::steps::force::ForceNewCluster;
 use super::survey::founder::{Founder, OtherList};
@@ -258,7 +258,7 @@ impl BootSequence {
                 {
                     return Err(refusals::no_root_password(error).into());
                 }
-                self.begin_first_log(&survey, cluster, identity, fx)
+                self.begin_first_log(now, &survey, cluster, identity, fx)
             }
             (Decision::Join(peer), BootStage::Joining) => {
                 let joined = survey.listed_place(peer);
@@ -293,6 +293,7 @@ impl BootSequence {
 
     fn begin_first_log(
         &self,
+        now: Instant,
         survey: &BootSurvey,
         cluster: NewCluster,
         identity: Identity,
@@ -300,6 +301,12 @@ impl BootSequence {
     ) -> BootStage {
         let has_asked = !matches!(survey.role, Role::HastyFounder);
         let incarnations = survey.incarnations();
+        let etcd = survey.etcd_voters();
+        if !etcd.is_empty() {
+            let versions = Box::new(VersionCheck::new(etcd.iter(), now).for_founder());
+            let late = Box::new(LateStart { cluster, incarnations });
+            return BootStage::CheckingEtcdVersion(versions, late);
+        }
         if has_asked && cluster.list.len() > 1 || !incarnations.is_empty() {
             return BootStage::WritingPeerIncarnations(
                 write_initial(incarnations, fx.ops),

@@ -30,6 +30,7 @@ use crate::node::join_versions::VersionStatus;
 use crate::peer::members::report::MembersReport;
 use crate::state::cluster::identity::Identity;
 use crate::storage::checkpoint::Completion;
+use crate::storage::join_members;
 use crate::storage::origin::{ClusterOrigin, OriginKind};
 
 impl BootSequence {
@@ -250,6 +251,10 @@ impl BootSequence {
                     BootStage::WritingJoinedMembers(file, identity, joined)
                 }
             }
+            BootStage::WritingEtcdVersion(mut file, late) => match file.done(ticket, fx.ops) {
+                true => late.write_incarnations(fx.ops),
+                false => BootStage::WritingEtcdVersion(file, late),
+            },
             BootStage::WritingPeerIncarnations(mut file, cluster) => match self.identity {
                 // Once its log exists, the member with the lowest ID campaigns without waiting for
                 // an election timeout. Its peers have usually finished forming before it does, so
@@ -429,6 +434,21 @@ impl BootSequence {
                 } else {
                     self.stage = BootStage::CheckingVersion(versions, joined);
                 }
+            }
+            BootStage::CheckingEtcdVersion(mut versions, late) => {
+                if versions.handle_response(now, call, result)? == VersionStatus::Waiting {
+                    self.stage = BootStage::CheckingEtcdVersion(versions, late);
+                    return Ok(());
+                }
+                self.join_version = versions.migration_version();
+                self.stage = match self.join_version {
+                    None => late.write_incarnations(fx.ops),
+                    // A founder's log has the members from its first entries on.
+                    version => BootStage::WritingEtcdVersion(
+                        join_members::write(&[], version, fx.ops),
+                        late,
+                    ),
+                };
             }
             BootStage::RequestingMemberAdd(mut enroll) => {
                 match enroll.handle_response(now, call, result, fx)? {

@@ -1,6 +1,7 @@
 //! The stages of the boot sequence, and the paths through it.
 
 use alloc::boxed::Box;
+use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
 
 use super::directory::earlier_start::EarlierStartReader;
@@ -18,14 +19,15 @@ use super::steps::first_log::InitialWal;
 use super::steps::force::ForceNewCluster;
 use super::steps::set_aside::SetAside;
 use super::survey::listing::JoinInfo;
-use crate::base::disk::{AtomicWrite, Ticket};
-use crate::base::id::LogOwner;
+use crate::base::disk::{AtomicWrite, DiskOps, Ticket};
+use crate::base::id::{LogOwner, MemberId};
 use crate::base::member::Member;
 use crate::base::time::Instant;
 use crate::node::join_versions::VersionCheck;
-use crate::state::cluster::identity::Identity;
+use crate::state::cluster::identity::{Identity, Incarnation};
 use crate::state::cluster::list::InitialCluster;
 use crate::storage::disk_state::DiskState;
+use crate::storage::peers::write_initial;
 
 /// The stage that the boot sequence is in.
 #[derive(Debug)]
@@ -66,6 +68,10 @@ pub(super) enum BootStage {
     WritingIdentity(AtomicWrite, Identity, BootPath),
     /// Awaits the decision for a founder.
     Forming(NewCluster, Identity),
+    /// Asks the etcd members that have started before this founder for their versions.
+    CheckingEtcdVersion(Box<VersionCheck>, Box<LateStart>),
+    /// Records that the cluster is migrating, in case this founder restarts before its log shows that.
+    WritingEtcdVersion(AtomicWrite, Box<LateStart>),
     /// Records the incarnations (data directory IDs) of the other members.
     WritingPeerIncarnations(AtomicWrite, NewCluster),
     /// Records the members of the cluster that this member joins.
@@ -83,6 +89,20 @@ pub(super) enum BootStage {
     Forcing(Box<ForceNewCluster>, Ticket),
     /// The boot sequence has a result, or was refused.
     Finished,
+}
+
+/// What a founder keeps from its survey while it checks the version of its etcd peers.
+#[derive(Debug)]
+pub(super) struct LateStart {
+    pub(super) cluster: NewCluster,
+    pub(super) incarnations: BTreeMap<MemberId, Incarnation>,
+}
+
+impl LateStart {
+    /// Takes the first step towards the founder's log.
+    pub(super) fn write_incarnations(self, ops: &mut DiskOps) -> BootStage {
+        BootStage::WritingPeerIncarnations(write_initial(self.incarnations, ops), self.cluster)
+    }
 }
 
 /// What a start does once its ports are bound, its directory is locked, and it has an identity.
@@ -149,7 +169,9 @@ impl BootStage {
             Self::Idle => Some(Instant::default()),
             Self::Loading(recovery) => recovery.deadline(),
             Self::RequestingMemberAdd(enroll) => enroll.deadline(),
-            Self::CheckingVersion(versions, _) => versions.deadline(),
+            Self::CheckingVersion(versions, _) | Self::CheckingEtcdVersion(versions, _) => {
+                versions.deadline()
+            }
             Self::Discovering(discovering) => discovering.deadline(),
             Self::SearchingSrv(srv, _) => srv.deadline(),
             _ => None,
@@ -161,6 +183,9 @@ impl BootStage {
         match self {
             Self::Forming(cluster, _) | Self::WritingPeerIncarnations(_, cluster) => {
                 Some(cluster.local_ids())
+            }
+            Self::CheckingEtcdVersion(_, late) | Self::WritingEtcdVersion(_, late) => {
+                Some(late.cluster.local_ids())
             }
             Self::WritingJoinedMembers(_, _, joined) => Some(joined.owner),
             Self::CreatingLog(initial_wal) => Some(initial_wal.owner),
@@ -174,6 +199,9 @@ impl BootStage {
         match self {
             Self::Forming(cluster, _) | Self::WritingPeerIncarnations(_, cluster) => {
                 cluster.members()
+            }
+            Self::CheckingEtcdVersion(_, late) | Self::WritingEtcdVersion(_, late) => {
+                late.cluster.members()
             }
             Self::WritingJoinedMembers(_, _, joined) => joined.members.clone(),
             Self::CreatingLog(initial_wal) => initial_wal.members.clone(),

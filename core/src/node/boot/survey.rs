@@ -29,6 +29,7 @@ use super::decision::{blocks, doubt};
 use super::sources::list_check::HostLookups;
 use crate::base::dns::DnsResult;
 use crate::base::id::{CallId, MemberId};
+use crate::base::member::Member;
 use crate::base::time::{Duration, Instant};
 use crate::base::url::Url;
 use crate::internal::Effects;
@@ -313,6 +314,11 @@ impl BootSurvey {
     /// The incarnations of the other members, for a founder that starts.
     pub(super) fn incarnations(&self) -> BTreeMap<MemberId, Incarnation> {
         self.founder().map(|founder| founder.incarnations(&self.seen)).unwrap_or_default()
+    }
+
+    /// The voters that run etcd, for a founder that starts late.
+    pub(super) fn etcd_voters(&self) -> Vec<Member> {
+        self.founder().map(|founder| founder.etcd_voters(&self.seen)).unwrap_or_default()
     }
 
     /// The list that a founder has decided to adopt from this peer.

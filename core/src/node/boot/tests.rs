@@ -1,21 +1,25 @@
 //! Tests what a start reports: why it waits, and damaged files in both layouts of a directory.
 
+mod peers;
 mod resumed;
 
 use alloc::collections::VecDeque;
 use alloc::format;
 use alloc::string::String;
+use alloc::sync::Arc;
 use alloc::vec::Vec;
 
 use crate::base::corruption::CheckEvent;
 use crate::base::disk::DiskOps;
 use crate::base::disk::mock::MockDisk;
 use crate::base::error::Refusal;
+use crate::base::http::CallResponse;
 use crate::base::id::{LogOwner, MemberId};
 use crate::base::note::Note;
 use crate::base::repair::RepairEvent;
 use crate::base::time::{Duration, Instant, Now, WallTime};
 use crate::config::{Config, Settings};
+use crate::interface::View;
 use crate::internal::{Exit, FailureCause, FailureKind, Input, Notice, Output};
 use crate::node::Node;
 use crate::state::cluster::identity::Nonce;
@@ -48,6 +52,28 @@ fn run_with_contact(
     disk: &mut MockDisk,
     contact: Option<MemberId>,
 ) -> (Vec<Note>, Vec<Notice>, Option<Exit>) {
+    let Run { notes, notices, exit, .. } = run_among(settings, layout, disk, contact, |_| None);
+    (notes, notices, exit)
+}
+
+/// What a node has reported.
+#[derive(Default)]
+struct Run {
+    notes: Vec<Note>,
+    notices: Vec<Notice>,
+    exit: Option<Exit>,
+    /// The last view.
+    view: Option<Arc<View>>,
+}
+
+/// Like [`run_with_contact`]. `respond` gives the response at a URL, if a peer runs there.
+fn run_among(
+    settings: Settings,
+    layout: DirLayout,
+    disk: &mut MockDisk,
+    contact: Option<MemberId>,
+    respond: impl Fn(&str) -> Option<CallResponse>,
+) -> Run {
     let mut settings = settings.flag("data-dir", "dir");
     settings.layout_found(layout);
     let mut config = Config::validate(settings, [7; 32]).unwrap();
@@ -55,7 +81,7 @@ fn run_with_contact(
     let mut now = Now { mono: Instant::from_nanos(1), wall: WallTime::from_unix_nanos(1) };
     let end = now.mono + RUN_TIME;
     let mut node = Node::new(config, [1; 32], now);
-    let (mut inputs, mut notes, mut notices) = (VecDeque::new(), Vec::new(), Vec::new());
+    let (mut inputs, mut run) = (VecDeque::new(), Run::default());
     disk.kill_process();
     while now.mono < end {
         let input = inputs.pop_front().unwrap_or_else(|| {
@@ -71,18 +97,26 @@ fn run_with_contact(
             match output {
                 Output::Disk(op) => disk.push(op),
                 Output::Listen { .. } => inputs.push_back(Input::Listening { result: Ok(()) }),
-                Output::Http { call, .. } => {
-                    inputs.push_back(Input::Http { call, result: Err("refused".into()) });
+                Output::Http { call, request } => {
+                    let result = respond(&request.url).ok_or_else(|| "refused".into());
+                    inputs.push_back(Input::Http { call, result });
                 }
-                Output::Note(note) => notes.push(note),
-                Output::Notice(notice) => notices.push(notice),
-                Output::Halt(exit) => return (notes, notices, Some(exit)),
+                Output::Note(note) => run.notes.push(note),
+                Output::Notice(notice) => run.notices.push(notice),
+                Output::Publish(view) => run.view = Some(view),
+                Output::Halt(exit) => return Run { exit: Some(exit), ..run },
                 _ => {}
             }
         }
         inputs.extend(disk.run_all().into_iter().map(Input::Disk));
     }
-    (notes, notices, None)
+    run
+}
+
+/// The settings for flags in the form `NAME=VALUE`.
+fn settings(flags: &[&str]) -> Settings {
+    let pairs = flags.iter().map(|flag| flag.split_once('=').unwrap());
+    pairs.fold(Settings::new(), |settings, (flag, value)| settings.flag(flag, value))
 }
 
 /// The directory of the only member of a cluster, after its first run.

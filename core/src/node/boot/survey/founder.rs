@@ -88,6 +88,21 @@ impl Founder {
         self.others().chain(listed.filter(|it| !it.learner && it.id != self.local.id))
     }
 
+    /// The voters that run etcd, each with the URLs at which it has responded.
+    pub(super) fn etcd_voters(&self, seen: &Observations) -> Vec<Member> {
+        let runs_etcd = |url: &Url| {
+            seen.running(BootQuery::Members).any(|(it, info)| it == url && !info.runs_quorate)
+        };
+        let mut voters = BTreeMap::new();
+        for mut voter in self.voters(seen).cloned() {
+            voter.peer_urls.retain(runs_etcd);
+            if !voter.peer_urls.is_empty() {
+                voters.insert(voter.id, voter);
+            }
+        }
+        voters.into_values().collect()
+    }
+
     pub(super) fn targets(&self, seen: &Observations) -> Vec<Target> {
         let mut urls: Vec<&Url> = self.voters(seen).flat_map(|voter| &voter.peer_urls).collect();
         // A caller may be the only way to the cluster, if all other founders are gone.

@@ -6,11 +6,6 @@ use crate::storage::saved_flags::PATH;
 const LIST: &str = "initial-cluster=default=http://localhost:2380,b=http://b:1";
 const EXISTING: &str = "initial-cluster-state=existing";
 
-fn settings(flags: &[&str]) -> Settings {
-    let pairs = flags.iter().map(|flag| flag.split_once('=').unwrap());
-    pairs.fold(Settings::new(), |settings, (flag, value)| settings.flag(flag, value))
-}
-
 /// Returns how a start ends, followed by the flags that it has resumed.
 fn start(disk: &mut MockDisk, flags: &[&str]) -> Vec<String> {
     let (notes, notices, exit) = run_with_contact(settings(flags), DirLayout::Member, disk, None);
