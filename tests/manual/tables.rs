@@ -15,7 +15,12 @@ fn generated_boot_table_is_up_to_date() {
     text.push_str(&"---|".repeat(COLUMNS.len()));
     for row in ROWS {
         text.push_str(&format!("\n| {} |", row_label(row)));
-        text.extend(COLUMNS.map(|column| format!(" {} |", cell_label(cell(row, column)))));
+        text.extend(COLUMNS.map(|column| match (row, cell(row, column)) {
+            (DirKind::Proxy, BootAction::Join) => {
+                " **join** if the list has its name, else **proxy** |".to_owned()
+            }
+            (_, action) => format!(" {} |", cell_label(action)),
+        }));
     }
     assert_generated("generated/boot-table.md", "boot-table", &text);
 }

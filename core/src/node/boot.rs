@@ -88,6 +88,9 @@ pub(crate) struct BootSequence {
     /// Empty WAL segments left by an earlier start. They are removed only once this start writes
     /// something, because a refused start must change nothing.
     blank_segments: Vec<Arc<str>>,
+    /// Whether a proxy has used the directory. Its file stays until the member has a log, so that an
+    /// interrupted join cannot leave an empty directory, on which other flags would form a cluster.
+    has_proxy_file: bool,
     /// See [`BootOutcome::join_version`].
     join_version: Option<Version>,
     /// See [`BootOutcome::is_marked_migrating`].
@@ -113,6 +116,7 @@ impl BootSequence {
             survey: None,
             rejoin: None,
             blank_segments: Vec::new(),
+            has_proxy_file: false,
             join_version: None,
             is_marked_migrating: false,
             origin: None,

@@ -145,8 +145,9 @@ pub(crate) fn note_with_names(note: &Note, names: MemberNames<'_>) {
         // The data directory belongs to a proxy.
         Note::ProxyAgain { data_dir } => warn!(
             event = "proxy_restarting",
-            "a proxy has used the data directory {data_dir} before: starting as a proxy, \
-             regardless of the flags"
+            "a proxy has used the data directory {data_dir} before: starting as a proxy. To make \
+             it a member, run quorate member add. Then start it without -proxy, and with the \
+             -name, -initial-cluster and -initial-cluster-state existing that the command prints"
         ),
         Note::ProxyPeers { peers } => {
             info!(event = "proxy_peers", "proxy: using peer urls {}", join_urls(peers, " "));

@@ -48,6 +48,7 @@ impl BootSequence {
             BootStage::CreatingLog(mut initial_wal) => {
                 if let Some(wal) = initial_wal.handle_disk(&self.config, &done, fx.ops)? {
                     fx.log(if initial_wal.joined { Note::Joined } else { Note::Formed });
+                    self.remove_proxy_file(fx.ops);
                     let booted = initial_wal.into_booted(wal, self.join_version, fx.ops);
                     self.result = Some(BootResult::Member(Box::new(booted)));
                 } else {
@@ -139,7 +140,10 @@ impl BootSequence {
             }
             BootStage::Probing(mut probe) => match probe.handle_disk(&self.config, done, fx.ops)? {
                 None => self.stage = BootStage::Probing(probe),
-                Some(found) => self.choose_path(now, found, fx)?,
+                Some(found) => {
+                    self.has_proxy_file = probe.has_proxy_file();
+                    self.choose_path(now, found, fx)?;
+                }
             },
             BootStage::ReadingFlags(mut reader, disk) => {
                 match reader.handle_disk(&self.config, done, fx.ops)? {
@@ -200,6 +204,7 @@ impl BootSequence {
     pub(super) fn finish_restart(&mut self, loaded: LoadedMember, fx: &mut Effects<'_>) {
         if let Some(identity) = self.identity {
             self.log_restart(&loaded, fx);
+            self.remove_proxy_file(fx.ops);
             self.result = Some(BootResult::Member(Box::new(loaded.into_booted(identity))));
         }
     }

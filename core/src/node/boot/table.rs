@@ -10,6 +10,7 @@ use crate::base::command_line::quote;
 use crate::base::error::Refusal;
 use crate::base::failure::{Failure, FailureKind};
 use crate::config::{Bootstrap, Config, MemberSource, ProxyMode};
+use crate::state::cluster::list::InitialCluster;
 use crate::storage::disk_state::DiskState;
 // The short names keep the columns of `TABLE` narrow.
 use BootAction::{
@@ -72,7 +73,7 @@ pub enum StartMode {
 pub enum BootAction {
     /// Form the cluster that `-initial-cluster` lists.
     Form,
-    /// Join the cluster that `-initial-cluster` lists.
+    /// Join the cluster that `-initial-cluster` lists. A proxy stays one, unless the list has its name.
     Join,
     /// Join the cluster that runs at the listed URLs, or form one.
     FormOrJoin,
@@ -127,7 +128,7 @@ pub const TABLE: [[BootAction; 8]; 6] = [
     /* empty       */ [Form,    Join,     FormOrJoin, Discover,  LookUp,  Flags,      Proxy,   NoData],
     /* beside etcd */ [Beside,  Beside,   Beside,     Beside,    Beside,  Beside,     Beside,  Beside],
     /* member      */ [Restart, Restart,  Restart,    Restart,   Restart, Restart,    Restart, Force],
-    /* proxy       */ [Proxy,   Proxy,    Proxy,      Proxy,     Proxy,   Proxy,      Proxy,   NoData],
+    /* proxy       */ [Proxy,   Join,     Proxy,      Proxy,     Proxy,   Proxy,      Proxy,   NoData],
     /* etcd        */ [Etcd,    Etcd,     Etcd,       Etcd,      Etcd,    Etcd,       Etcd,    Etcd],
     /* foreign     */ [Form,    Join,     FormOrJoin, Discover,  LookUp,  Flags,      Proxy,   NoData],
 ];
@@ -145,6 +146,8 @@ pub(super) fn try_decide(disk: &DiskState, config: &Config) -> Result<BootPlan, 
     let bootstrap = config.bootstrap();
     let column = column(config, &bootstrap);
     match (cell(row(disk, config), column), bootstrap) {
+        // A proxy's list names only the members, and its state may be `existing` too.
+        (Join, _) if *disk == DiskState::Proxy && !lists_itself(config) => Ok(BootPlan::Proxy),
         (Form | FormOrJoin | Join | Discover | LookUp, Ok(first)) => {
             Ok(BootPlan::First(Box::new(first)))
         }
@@ -160,6 +163,12 @@ pub(super) fn try_decide(disk: &DiskState, config: &Config) -> Result<BootPlan, 
 /// The cell in this row and column.
 pub fn cell(row: DirKind, column: StartMode) -> BootAction {
     TABLE[row as usize][column as usize]
+}
+
+/// Whether `-initial-cluster` is given, and has this process's name.
+fn lists_itself(config: &Config) -> bool {
+    let list = config.given_initial_cluster().and_then(|list| InitialCluster::parse(list).ok());
+    list.is_some_and(|list| list.urls(&config.name).is_some())
 }
 
 fn row(disk: &DiskState, config: &Config) -> DirKind {

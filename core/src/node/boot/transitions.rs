@@ -342,7 +342,7 @@ impl BootSequence {
         Ok(())
     }
 
-    /// Starts as if the directory were empty, because an earlier start left a WAL without entries.
+    /// Starts as if the directory had no log, because an earlier start left a WAL without entries.
     pub(super) fn start_over(
         &mut self,
         now: Instant,
@@ -352,7 +352,16 @@ impl BootSequence {
         self.identity = None;
         self.origin = None;
         self.blank_segments = segments;
-        self.choose_path(now, ProbeResult::Dir(DiskState::Empty), fx)
+        let disk = if self.has_proxy_file { DiskState::Proxy } else { DiskState::Empty };
+        self.choose_path(now, ProbeResult::Dir(disk), fx)
+    }
+
+    /// Removes the file of the proxy that this member was. A crash may keep the file, so a restart
+    /// repeats this.
+    pub(super) fn remove_proxy_file(&self, ops: &mut DiskOps) {
+        if self.has_proxy_file {
+            ops.push(Op::Remove { path: disk_state::PROXY.into() });
+        }
     }
 
     /// Removes the empty WAL segments of an earlier start, before this start writes anything.

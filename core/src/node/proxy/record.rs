@@ -1,6 +1,7 @@
 //! The file that marks a data directory as a proxy's, and holds its cluster with the last known peer URLs.
 //!
-//! Once the file exists, the process starts as a proxy whatever the flags say. The URLs are a hint.
+//! Once the file exists, the process starts as a proxy, unless the flags make it join the cluster.
+//! The URLs are a hint.
 
 use alloc::string::String;
 use alloc::vec::Vec;

@@ -50,6 +50,11 @@ impl DirProbe {
         self.pending.insert(list_dir(path, ops).0, path.into());
     }
 
+    /// Whether the directory has the file that marks it as a proxy's. A log overrides that mark.
+    pub(crate) fn has_proxy_file(&self) -> bool {
+        etcd_files::has(self.listing(""), disk_state::PROXY)
+    }
+
     fn listing(&self, path: &str) -> &[DirEntry] {
         self.listings.get(path).map_or(&[], Vec::as_slice)
     }

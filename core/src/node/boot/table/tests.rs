@@ -22,7 +22,9 @@ fn flags(column: StartMode) -> Settings {
     let settings = Settings::default();
     match column {
         StartMode::New => settings,
-        StartMode::Existing => settings.flag("initial-cluster-state", "existing"),
+        StartMode::Existing => settings
+            .flag("initial-cluster-state", "existing")
+            .flag("initial-cluster", "default=http://a:1,b=http://b:1"),
         StartMode::Auto => settings.flag("initial-cluster-state", "auto"),
         StartMode::Discovery => settings.flag("discovery", "https://discovery.etcd.io/token"),
         StartMode::Srv => settings.flag("discovery-srv", "example.com"),
@@ -134,5 +136,18 @@ fn import_hint_follows_the_wal_dir() {
         let command = import_command(dir, Some(wal_dir));
         let end = std::format!(" -from-wal-dir {from_wal_dir} -wal-dir {wal_dir}");
         assert!(command.starts_with(start) && command.ends_with(&end), "{command}");
+    }
+}
+
+#[test]
+fn proxy_joins_only_with_its_name_in_the_given_list() {
+    let existing = || Settings::default().flag("initial-cluster-state", "existing");
+    for settings in [
+        existing(),
+        existing().flag("initial-cluster", "b=http://b:1"),
+        existing().flag("initial-cluster", "%%%"),
+        flags(StartMode::Existing).flag("proxy", "on"),
+    ] {
+        assert_eq!(outcome(DirKind::Proxy, settings), "Proxy");
     }
 }

@@ -12,7 +12,7 @@ fn run_beside_etcd(flags: &[&str], version: &str, disk: &mut MockDisk) -> Run {
     run_among(settings(flags), DirLayout::Member, disk, None, |url| {
         let body = match url.strip_prefix("http://b:1")?.split('?').next()? {
             "/members" => json::encode_members(&list.members("etcd-cluster")),
-            "/version" => format!(r#"{{"etcdserver":"{version}","etcdcluster":"not_decided"}}"#),
+            "/version" => format!(r#"{{"etcdserver":"{version}","etcdcluster":"3.0.0"}}"#),
             _ => return None,
         };
         let id = list.cluster_id("etcd-cluster").to_string();
@@ -32,4 +32,33 @@ fn founder_that_starts_after_etcd_3_5_migrates_also_after_a_restart() {
             assert_eq!(run.view.unwrap().migration().is_some(), migrates, "{version}");
         }
     }
+}
+
+#[test]
+fn proxy_keeps_its_file_until_it_has_joined() {
+    let flags = [&format!("initial-cluster={MEMBERS}"), "initial-cluster-state=existing"];
+    let is_marked = |disk: &MockDisk| disk.list("").iter().any(|entry| entry.name == PROXY);
+    let disk = &mut MockDisk::default();
+    disk.add_durable(PROXY, b"");
+    let (_, cause) = refusal(settings(&flags), DirLayout::Member, disk);
+    assert_eq!((cause.kind, is_marked(disk)), (FailureKind::NoCluster, true));
+
+    assert!(run_beside_etcd(&flags, "3.5.30", disk).notes.contains(&Note::Joined));
+    assert!(!is_marked(disk));
+
+    // A crash has undone the removal.
+    disk.add_durable(PROXY, b"");
+    assert!(run_beside_etcd(&[], "3.5.30", disk).exit.is_none() && !is_marked(disk));
+}
+
+#[test]
+fn proxy_forms_no_cluster_after_an_interrupted_join() {
+    let disk = &mut MockDisk::default();
+    disk.add_durable(PROXY, b"");
+    disk.add_durable(IDENTITY, &used_disk(DirLayout::Member).read(IDENTITY));
+    disk.add_durable(&format!("{WAL}/0000000000000000-0000000000000001.wal"), b"");
+    let alone = settings(&["initial-cluster=default=http://localhost:2380"]);
+    // Only a proxy reads the file, which is empty here.
+    let (refusal, _) = refusal(alone, DirLayout::Member, disk);
+    assert!(refusal.message.contains(PROXY), "{refusal:?}");
 }

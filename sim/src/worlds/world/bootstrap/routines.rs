@@ -20,7 +20,7 @@ impl Operator {
             (6, _) => self.force(host).await?,
             (7, ..=3) => self.relocate().await?,
             // A cluster whose size does not suit the routine grows instead.
-            _ => self.add(self.newcomer()).await?,
+            _ => self.grow().await?,
         }
         self.world.lock().stats.routines += 1;
         self.check_cluster().await
@@ -57,7 +57,27 @@ impl Operator {
         }
     }
 
+    /// Adds a new machine, or turns the proxy into a member if no client depends on it.
+    async fn grow(&mut self) -> Verdict {
+        let (options, proxy) = (&self.deployment.options, self.deployment.host(Spare::Proxy));
+        // A proxy joins only with the state `existing` and a list.
+        let may_promote = options.proxy_traffic == 0
+            && options.auto_join == 0
+            && self.deployment.source != Source::Srv
+            && self.guide(|guide| guide.outcomes[proxy] == Outcome::Proxy);
+        if !may_promote || self.rng.coin() {
+            return self.add(self.newcomer()).await;
+        }
+        self.stop(proxy).await?;
+        self.add_with_directory(proxy).await
+    }
+
     async fn add(&mut self, host: usize) -> Verdict {
+        self.wipe(host);
+        self.add_with_directory(host).await
+    }
+
+    async fn add_with_directory(&mut self, host: usize) -> Verdict {
         self.record(|| format!("add n{host}"));
         self.has_founders = false;
         let mut members = self.members();
@@ -65,7 +85,6 @@ impl Operator {
         members.push(host);
         let deployment = &self.deployment;
         deployment.list_members(&mut self.world.lock().dns, members.clone());
-        self.wipe(host);
         if deployment.options.auto_join == 0 {
             let body = |host: usize| {
                 json!({ "peerURLs": deployment.machines[host].peer_urls }).to_string()
