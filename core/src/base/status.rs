@@ -46,6 +46,8 @@ pub(crate) struct MemberStatus {
     pub(crate) election_timeout_ms: u64,
     /// Whether the member runs with `-force-new-cluster`, which its next start would then ignore.
     pub(crate) has_force_flag: bool,
+    /// If the member has formed alone, and never had a peer: how its flags describe a larger cluster.
+    pub(crate) stray_flags: Option<String>,
     pub(crate) extended_quota: Option<u64>,
     pub(crate) nearer_limit: Option<u64>,
     pub(crate) transfers: Transfers,

@@ -30,6 +30,13 @@ impl SavedFlags {
         SOURCE_FLAGS.iter().any(|flag| self.values.contains_key(*flag))
     }
 
+    /// The flag that names a discovery service or an SRV domain, if there is one.
+    pub(crate) fn discovery_flag(&self) -> Option<&'static str> {
+        SOURCE_FLAGS
+            .into_iter()
+            .find(|it| *it != "initial-cluster" && self.values.contains_key(*it))
+    }
+
     /// Whether the state is `existing`.
     pub(crate) fn only_joins(&self) -> bool {
         self.values.get(STATE).is_some_and(|state| state == "existing")

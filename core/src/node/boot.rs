@@ -99,6 +99,8 @@ pub(crate) struct BootSequence {
     origin: Option<ClusterOrigin>,
     is_origin_damaged: bool,
     has_lost_identity: bool,
+    /// See [`BootOutcome::stray_flags`].
+    stray_flags: Option<String>,
     result: Option<BootResult>,
 }
 
@@ -122,6 +124,7 @@ impl BootSequence {
             origin: None,
             is_origin_damaged: false,
             has_lost_identity: false,
+            stray_flags: None,
             result: None,
         }
     }
@@ -130,6 +133,7 @@ impl BootSequence {
     pub(crate) fn take_result(&mut self) -> Option<BootResult> {
         if let Some(BootResult::Member(booted)) = &mut self.result {
             booted.is_marked_migrating = self.is_marked_migrating;
+            booted.stray_flags = self.stray_flags.take();
             if let Some(origin) = self.origin.take() {
                 booted.origin = origin;
             }

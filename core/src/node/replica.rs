@@ -39,6 +39,7 @@ mod requests;
 
 use alloc::boxed::Box;
 use alloc::collections::BTreeSet;
+use alloc::string::String;
 use alloc::sync::Arc;
 use alloc::vec::Vec;
 
@@ -132,6 +133,9 @@ pub(crate) struct Replica {
     space: Space,
     /// The start and the drain.
     lifecycle: Lifecycle,
+    /// See [`BootOutcome::stray_flags`]. Only the status reads it.
+    #[serde(skip)]
+    stray_flags: Option<String>,
 }
 
 impl Replica {
@@ -205,6 +209,7 @@ impl Replica {
             sessions: SessionExpiry::default(),
             space: Space::new(config, now.mono),
             lifecycle,
+            stray_flags: booted.stray_flags,
             cx,
         };
         plant!(ReadTooEarly, replica.cx.ready = true);
@@ -540,6 +545,11 @@ impl Replica {
             learner_serves: cx.flags.learner_serves,
             election_timeout_ms: cx.config.election_timeout.as_millis() as u64,
             has_force_flag: cx.config.force_new_cluster,
+            // Until the member is ready, it may not have applied the addition of its peers.
+            stray_flags: self
+                .stray_flags
+                .clone()
+                .filter(|_| ready && cx.state.cluster.has_had_one_member()),
             nearer_limit: self.space.nearer_limit(cx),
             extended_quota: self.space.extended_quota,
             transfers: self.snapshots.transfers().unwrap_or_default(),

@@ -49,6 +49,11 @@ impl FromIterator<Member> for Cluster {
 }
 
 impl Cluster {
+    /// Whether the cluster has a single member, and has never had another.
+    pub(crate) fn has_had_one_member(&self) -> bool {
+        self.members.len() == 1 && self.removed.is_empty()
+    }
+
     /// The members in ascending order of their IDs.
     pub fn iter(&self) -> impl Iterator<Item = &Member> {
         self.members.values()

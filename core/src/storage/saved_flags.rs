@@ -1,6 +1,6 @@
 //! The file with the bootstrap flags of a first start, which a later start can resume.
 //!
-//! It is the first file of a directory, and is read only while the directory has no log. Earlier
+//! It is the first file of a directory, and supplies flags only while the directory has no log. Earlier
 //! releases ignore it.
 
 use alloc::collections::{BTreeMap, BTreeSet};

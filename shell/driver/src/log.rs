@@ -56,9 +56,10 @@ pub(crate) fn note_with_names(note: &Note, names: MemberNames<'_>) {
         Note::AloneDespiteList { listed, data_dir } => warn!(
             event = "single_member_cluster",
             "this member is a single-member cluster: -initial-cluster also lists {}, which were \
-             never members of it. It may have been started before it was configured. To start \
-             over, stop all members, and delete their data directories (here {data_dir}). To keep \
-             one member's data, delete only the others, and add them with quorate join",
+             never members of it. It may have been started before it was configured. If its data \
+             is in another directory, restart it with that -data-dir. Otherwise stop it, move \
+             {data_dir} aside, and start it again, without its present keys. To keep those keys \
+             instead, add the other machines with quorate join",
             listed.join(", ")
         ),
         Note::ListDiffers { listed, known, quorum } => {

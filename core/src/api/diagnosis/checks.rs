@@ -92,6 +92,7 @@ pub(super) fn findings(
         check_no_members(report, results, &mut found);
         return found;
     }
+    health::check_strays(results, &mut found);
     health::check_leaders(report, results, &mut found);
     histories::check_clusters(members, results, strangers, &mut found);
     let has_quorum = histories::check_logs(report, members, &mut found)

@@ -235,6 +235,10 @@ pub struct HealthReport {
     pub(crate) election_timeout_ms: u64,
     /// Whether the member was added as a learner and serves clients, so that it is meant to stay one.
     pub(crate) is_serving_learner: bool,
+    /// If the member has formed alone, and never had a peer: how its flags describe a larger cluster.
+    /// This is no [`HealthProblem`], because the member serves, and its probes must keep passing.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) stray_flags: Option<String>,
 }
 
 impl HealthReport {
@@ -263,6 +267,7 @@ impl HealthReport {
             links,
             rejected_by: rejected_by.map(MemberId::to_string).collect(),
             refusals: view.status().and_then(|status| status.refusals.clone()),
+            stray_flags: view.status().and_then(|status| status.stray_flags.clone()),
             election_timeout_ms: view.status().map_or(0, |status| status.election_timeout_ms),
             is_serving_learner: view.status().is_some_and(|status| status.learner_serves)
                 && view.member.is_some_and(|id| needs_manual_promotion(&view.store, id)),

@@ -9,4 +9,5 @@ pub(super) mod recovery;
 mod replay;
 pub(super) mod restore;
 pub(super) mod stored_member;
+pub(super) mod stray;
 pub(super) mod takeover;

@@ -2,11 +2,13 @@
 
 use alloc::boxed::Box;
 
+use super::directory::earlier_start::EarlierStartReader;
 use super::directory::lost_identity::IdentityRepair;
 use super::directory::probe::{DirProbe, ProbeResult};
 use super::directory::recovery::Recovery;
 use super::directory::restore::{LoadResult, LoadedMember};
 use super::directory::stored_member::{StoredMember, StoredMemberReader};
+use super::directory::stray;
 use super::directory::takeover::{Preflight, SourceProgress};
 use super::sources::discovering::DiscoveryDecision;
 use super::stage::{BootPath, BootStage};
@@ -89,15 +91,23 @@ impl BootSequence {
             BootStage::ReadingOrigin(ticket, identity) if ticket == done.ticket => {
                 let origin = check_origin(&self.config, done.result)?;
                 self.is_origin_damaged = origin.is_none();
-                self.origin = Some(origin.unwrap_or_default());
-                let member = StoredMember {
-                    is_marked_migrating: self.is_marked_migrating,
-                    has_lost_identity: self.has_lost_identity,
-                    is_forced: self.should_force(),
-                    ..StoredMember::new(identity)
-                };
-                self.stage =
-                    BootStage::ReadingRoster(Box::new(StoredMemberReader::begin(member, fx.ops)));
+                let is_alone =
+                    stray::has_formed_alone(self.origin.insert(origin.unwrap_or_default()));
+                if is_alone && self.config.flags_to_save().discovery_flag().is_some() {
+                    let reader = EarlierStartReader::begin(fx.ops);
+                    self.stage = BootStage::ReadingFirstFlags(reader, identity);
+                } else {
+                    self.read_roster(identity, false, fx);
+                }
+            }
+            BootStage::ReadingFirstFlags(mut reader, identity) => {
+                match reader.handle_disk(&self.config, done, fx.ops) {
+                    Ok(false) => self.stage = BootStage::ReadingFirstFlags(reader, identity),
+                    // Only the status depends on these files, so an error must not stop the start.
+                    read => {
+                        self.read_roster(identity, read.is_ok() && reader.had_no_discovery(), fx)
+                    }
+                }
             }
             BootStage::ReadingRoster(mut reader) => {
                 self.stage = match reader.handle_disk(&self.config, done)? {
@@ -163,6 +173,22 @@ impl BootSequence {
             }
         }
         Ok(())
+    }
+
+    /// Continues a restart that has read its origin. See [`stray::describe_flags`] for `is_discovery_new`.
+    fn read_roster(&mut self, identity: Identity, is_discovery_new: bool, fx: &mut Effects<'_>) {
+        if self.origin.as_ref().is_some_and(stray::has_formed_alone)
+            && !self.config.force_new_cluster
+        {
+            self.stray_flags = stray::describe_flags(&self.config, is_discovery_new);
+        }
+        let member = StoredMember {
+            is_marked_migrating: self.is_marked_migrating,
+            has_lost_identity: self.has_lost_identity,
+            is_forced: self.should_force(),
+            ..StoredMember::new(identity)
+        };
+        self.stage = BootStage::ReadingRoster(Box::new(StoredMemberReader::begin(member, fx.ops)));
     }
 
     /// Handles the result of a background task.

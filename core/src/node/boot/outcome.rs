@@ -1,6 +1,7 @@
 //! The result of the boot sequence, from which a replica or a proxy is built.
 
 use alloc::boxed::Box;
+use alloc::string::String;
 use alloc::vec::Vec;
 
 use crate::base::id::{LogId, LogOwner};
@@ -25,6 +26,8 @@ pub(crate) struct BootOutcome {
     pub(crate) identity: Identity,
     /// The origin file, as it is on disk.
     pub(crate) origin: ClusterOrigin,
+    /// If the member has formed its cluster alone: how its flags now describe a larger one.
+    pub(crate) stray_flags: Option<String>,
     /// Whether the identity file says that this directory has been part of a migration from etcd.
     pub(crate) is_marked_migrating: bool,
     /// Whether this start created the log, so no data can have been lost.

@@ -78,6 +78,8 @@ pub(super) enum BootStage {
     WritingJoinedMembers(AtomicWrite, Identity, JoinInfo),
     CreatingLog(Box<InitialWal>),
     ReadingOrigin(Ticket, Identity),
+    /// Finds out whether a member that has formed alone had discovery flags then.
+    ReadingFirstFlags(EarlierStartReader, Identity),
     ReadingRoster(Box<StoredMemberReader>),
     /// Awaits the decision for a member with data.
     Restarting(Box<StoredMember>),

@@ -2,6 +2,7 @@
 
 mod peers;
 mod resumed;
+mod stray;
 
 use alloc::collections::VecDeque;
 use alloc::format;

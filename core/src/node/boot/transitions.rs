@@ -351,6 +351,7 @@ impl BootSequence {
     ) -> Result<(), Failure> {
         self.identity = None;
         self.origin = None;
+        self.stray_flags = None;
         self.blank_segments = segments;
         let disk = if self.has_proxy_file { DiskState::Proxy } else { DiskState::Empty };
         self.choose_path(now, ProbeResult::Dir(disk), fx)

@@ -1,6 +1,6 @@
 //! Turns the members' health verdicts into findings, and compares their leaders and clocks.
 
-use alloc::collections::BTreeMap;
+use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::format;
 use alloc::vec::Vec;
 
@@ -100,6 +100,29 @@ pub(super) fn check_waiting(
             format!("{name} has not joined the cluster, and waits for {cause}"),
             own.vars.wait.remedy.as_deref().unwrap_or_default(),
         );
+    }
+}
+
+/// Reports each stray cluster of one. Strays have the same IDs if they began with the same default
+/// flags, so this checks all endpoints, and tells them apart by their nonces.
+pub(super) fn check_strays(results: &[EndpointResult], found: &mut FindingList) {
+    let mut reported = BTreeSet::new();
+    for EndpointResult { url, outcome, .. } in results {
+        let Ok(own) = outcome else { continue };
+        let Some(flags) = &own.vars.health.stray_flags else { continue };
+        if reported.insert((own.member_id(), own.nonce())) {
+            found.add(
+                Severity::Error,
+                format!(
+                    "{url} is a single-member cluster, although {flags}. It formed alone at its \
+                     first start, and a member with data ignores that flag"
+                ),
+                "if the member's data is in another directory, restart it with that -data-dir. \
+                 Otherwise stop it, move its data directory aside, and start it again: it then \
+                 follows its flags, without its present keys. To keep those keys instead, restart \
+                 it without that flag, and add any other machines with quorate join",
+            );
+        }
     }
 }
 

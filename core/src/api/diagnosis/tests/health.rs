@@ -84,3 +84,11 @@ fn stalled_disk_does_not_show_its_earlier_latency() {
     assert!(latency(json!([])).is_some());
     assert_eq!(latency(json!(["disk_stalled"])), None);
 }
+
+#[test]
+fn stray_cluster_of_one_is_an_error() {
+    let flags = |member| (member == 1).then_some("it now has -discovery");
+    let report = survey(|member| Ok(with_health(member, json!({"strayFlags": flags(member)}))));
+    let what = "http://10.0.0.1:2379 is a single-member cluster, although it now has -discovery";
+    assert_only_finding(&report, Severity::Error, what);
+}

@@ -69,6 +69,11 @@ impl EarlierStartReader {
         Ok(true)
     }
 
+    /// Whether the earlier start is known to have used neither a discovery service nor DNS.
+    pub(crate) fn had_no_discovery(&self) -> bool {
+        self.earlier != EarlierStart::Unknown && self.saved.discovery_flag().is_none()
+    }
+
     /// The flags that this start takes from the directory, with their values.
     ///
     /// # Errors

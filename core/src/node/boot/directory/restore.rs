@@ -155,6 +155,7 @@ impl LoadedMember {
             origin: ClusterOrigin::default(),
             is_marked_migrating: false,
             is_first_start: false,
+            stray_flags: None,
             wal: self.wal,
             snap_dir: self.snap_dir,
             segments: self.segments,

@@ -146,6 +146,7 @@ impl InitialWal {
             identity: self.identity,
             is_marked_migrating: false,
             is_first_start: true,
+            stray_flags: None,
             origin: self.origin,
             wal,
             snap_dir: SnapshotDir::with_max_files(self.max_snapshots, &[], &[], ops),

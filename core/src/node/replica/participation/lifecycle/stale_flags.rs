@@ -72,7 +72,7 @@ fn differences(config: &Config, local: &Member, cluster: &Cluster, has_quorum: b
     let listed: Vec<String> = others.filter(is_absent).flat_map(pairs).collect();
     if !listed.is_empty() {
         // If other members were removed, it is clear why this one is alone.
-        notes.push(if cluster.members.len() == 1 && cluster.removed.is_empty() {
+        notes.push(if cluster.has_had_one_member() {
             Note::AloneDespiteList { listed, data_dir: config.data_dir.clone() }
         } else {
             let known = cluster.iter().flat_map(|member| pairs((&member.name, &member.peer_urls)));
