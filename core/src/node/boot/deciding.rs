@@ -33,6 +33,7 @@ impl BootSequence {
         let settings = SurveySettings {
             data_dir: self.config.data_dir.clone(),
             listen_peer_urls: self.config.listen_peer_urls.clone(),
+            listen_client_urls: self.config.listen_client_urls.clone(),
             slack: self.config.peer_slack(),
             election_timeout: self.config.election_timeout,
         };

@@ -75,6 +75,7 @@ pub(super) enum Role {
 pub(super) struct SurveySettings {
     pub(super) data_dir: String,
     pub(super) listen_peer_urls: Vec<Url>,
+    pub(super) listen_client_urls: Vec<Url>,
     /// See [`Config::peer_slack`](crate::Config::peer_slack).
     pub(super) slack: Duration,
     pub(super) election_timeout: Duration,

@@ -565,3 +565,17 @@ fn joining_voter_asks_the_voters_that_its_list_lacks() {
     assert_eq!(c.hear(BootQuery::Confirmed, 'b', started), Refuse(DataLost(1)));
     assert_eq!(c.hear(BootQuery::Confirmed, 'b', reply('b', "abc")), Join(0));
 }
+
+#[test]
+fn founder_names_a_client_port_in_the_list_and_advises_no_start() {
+    let advice = |listen_client_urls, report: MembersReport| {
+        let mut c = static_founder();
+        c.0.settings.listen_client_urls = listen_client_urls;
+        c.hear(BootQuery::Members, 'a', reply('a', "abc").empty());
+        assert_eq!(c.hear(BootQuery::Members, 'b', report), Wait(FoundersMissing));
+        (c.text().contains("client port"), c.text().contains("if down"))
+    };
+    assert_eq!(advice(Vec::new(), silence()), (false, true));
+    assert_eq!(advice([url('c')].into(), silence()), (true, false));
+    assert_eq!(advice(Vec::new(), MembersReport::Unusable("status 404".into())), (true, false));
+}

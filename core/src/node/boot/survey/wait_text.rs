@@ -12,7 +12,7 @@ use super::founder::Founder;
 use super::joiner::Joiner;
 use super::observations::BootQuery;
 use super::restart::Restarter;
-use super::{BootSurvey, Role};
+use super::{BootSurvey, Role, SurveySettings};
 use crate::base::command_line::quote;
 use crate::base::member::Member;
 use crate::base::note::Note;
@@ -169,6 +169,9 @@ impl BootSurvey {
         if !self.differences().is_empty() {
             return "start all listed members with the same list and token".into();
         }
+        if let Some(remedy) = self.remedy_for_wrong_port(founder) {
+            return remedy;
+        }
         let names = Vec::from_iter(missing.iter().map(|(name, _)| name.as_str())).join(" and ");
         let mut start = format!("start {names} if down");
         let (listeners, advertised) = (&self.settings.listen_peer_urls, &founder.local.peer_urls);
@@ -200,6 +203,31 @@ impl BootSurvey {
             "{start}. With -initial-cluster-form majority, the others do not wait, but that forms a \
              second cluster if a missing member has data"
         )
+    }
+
+    /// The remedy if a listed URL leads to another port than a peer port. No start ends that wait.
+    fn remedy_for_wrong_port(&self, founder: &Founder) -> Option<String> {
+        const REMEDY: &str = "use the ports of -listen-peer-urls (2380 by default) in \
+            -initial-advertise-peer-urls, and in -initial-cluster on all members";
+        let SurveySettings { listen_peer_urls, listen_client_urls, .. } = &self.settings;
+        let has_port = |urls: &[Url], url: &Url| urls.iter().any(|it| it.port() == url.port());
+        let own = &founder.local.peer_urls;
+        if own.iter().all(|it| has_port(listen_client_urls, it) && !has_port(listen_peer_urls, it))
+        {
+            return Some(format!(
+                "this member is listed at its client port, {}: {REMEDY}",
+                join_urls(own)
+            ));
+        }
+        let is_other_server = |report: &MembersReport| matches!(report, MembersReport::Unusable(_));
+        let other = founder.others().find(|other| {
+            self.reports_of(other).filter(|it| is_other_server(it)).count() == other.peer_urls.len()
+        })?;
+        Some(format!(
+            "a server responds at {}, but not as a peer. If that is the client port of {}, {REMEDY}",
+            join_urls(&other.peer_urls),
+            name_or_id(other)
+        ))
     }
 
     /// Whether the last call to any peer has failed in this way.

@@ -90,7 +90,25 @@ impl InitialCluster {
         if diff.all_match(|a, b| same_endpoint(a, b, resolved)) {
             return Ok(());
         }
-        Err(mismatch(name, listed, advertised, &diff, resolved))
+        let flag = quote(&Vec::from_iter(listed.iter().map(Url::to_string)).join(","));
+        let is_advertised = |url| advertised.iter().any(|own| same_endpoint(own, url, resolved));
+        let owner =
+            self.iter().find(|(other, urls)| *other != name && urls.iter().any(is_advertised));
+        let remedy = match owner {
+            // The command was probably copied from another machine, and only partly changed.
+            Some((other, _)) => format!(
+                "-initial-cluster lists the advertised URL under {other}. If this machine is {other}, \
+                 start it with -name {}. If it is {name}, start it with \
+                 -initial-advertise-peer-urls {flag}",
+                quote(other)
+            ),
+            None => format!(
+                "start {name} with -initial-advertise-peer-urls {flag}, or list it as {} in \
+                 -initial-cluster on every member",
+                Vec::from_iter(advertised.iter().map(|url| format!("{name}={url}"))).join(","),
+            ),
+        };
+        Err(mismatch(name, listed, advertised, &diff, resolved).hint(remedy))
     }
 }
 
@@ -165,8 +183,6 @@ fn mismatch(
         let texts: Vec<String> = urls.map(|url| resolved.describe(url)).collect();
         if texts.is_empty() { "nothing".into() } else { texts.join(", ") }
     };
-    let pairs: Vec<String> = advertised.iter().map(|url| format!("{name}={url}")).collect();
-    let flag: Vec<String> = listed.iter().map(|url| format!("{url}")).collect();
     setup_error(&format!(
         "{name} has different advertised URLs in the cluster and advertised peer URLs list"
     ))
@@ -176,11 +192,5 @@ fn mismatch(
         "only in -initial-cluster: {}; only in -initial-advertise-peer-urls: {}",
         show(&mut diff.listed.iter().copied()),
         show(&mut diff.advertised.iter().copied()),
-    ))
-    .hint(format!(
-        "start {name} with -initial-advertise-peer-urls {}, or list it as {} in -initial-cluster \
-         on every member",
-        quote(&flag.join(",")),
-        pairs.join(","),
     ))
 }

@@ -233,3 +233,15 @@ proptest! {
         prop_assert_eq!(list(&one.to_string()), one);
     }
 }
+
+#[test]
+fn advertised_url_of_another_member_names_that_member() {
+    let list = InitialCluster::parse("a=http://a:1,b=http://b:1").unwrap();
+    let advertised = [Url::parse("http://B:1").unwrap()];
+    let refusal = list.advertised_matches("a", &advertised, &ResolvedHosts::new()).unwrap_err();
+    let remedy = refusal.hints.last().unwrap();
+    assert!(
+        remedy.contains("start it with -name b.") && !remedy.contains("list it as"),
+        "{remedy}"
+    );
+}
