@@ -27,6 +27,8 @@ pub struct BackupSources {
     local: bool,
     /// The error of each member tried so far.
     causes: Vec<String>,
+    /// Whether one of them has rejected the request itself, as for a missing password.
+    is_rejected: bool,
 }
 
 impl BackupSources {
@@ -41,7 +43,7 @@ impl BackupSources {
                 .hint("specify client URLs of members: http://[USER:PASSWORD@]HOST:PORT,...")
                 .into_syntax_error()
         })?;
-        Ok(Self { addresses, local, causes: Vec::new() })
+        Ok(Self { addresses, local, causes: Vec::new(), is_rejected: false })
     }
 
     /// Uses `user`, which is `USER:PASSWORD`, at the endpoints that have no credentials. Line ends
@@ -88,7 +90,10 @@ impl BackupSources {
 
     pub(super) fn call(&self, path: &str, timeout: Duration) -> Result<Call, Refusal> {
         let Some(address) = self.addresses.get(self.causes.len()) else {
-            return Err(refusals::all_members_failed(self.causes.iter().cloned()));
+            return Err(refusals::all_members_failed(
+                self.causes.iter().cloned(),
+                self.is_rejected,
+            ));
         };
         let mut call = Call::get(address.join(path), TlsRole::Client, timeout).without_wait();
         let credentials = address.credentials.iter();
@@ -98,6 +103,7 @@ impl BackupSources {
 
     /// Records that the current member responded with something other than a backup.
     pub fn refused(&mut self, response: &CallResponse) {
+        self.is_rejected |= matches!(response.status, 401 | 403);
         self.failed(&refusal_cause(response));
     }
 
@@ -148,5 +154,16 @@ mod tests {
         let error = r#"{"errorCode":300,"message":"Raft Internal Error","cause":"no\nleader"}"#;
         assert_eq!(cause(error), "no leader");
         assert_eq!(cause("out of order\n"), "status 500: out of order");
+    }
+
+    #[test]
+    fn salvage_is_not_advised_for_a_missing_password() {
+        for (status, is_advised) in [(401, false), (500, true)] {
+            let mut sources = BackupSources::parse("http://a:1,http://b:1", false).unwrap();
+            sources.refused(&CallResponse { status, headers: Vec::new(), body: "".into() });
+            sources.failed("connection refused");
+            let hints = sources.next_call().unwrap_err().hints.concat();
+            assert_eq!(hints.contains("salvage"), is_advised, "{hints}");
+        }
     }
 }

@@ -81,10 +81,17 @@ pub(super) fn same_cluster(cluster: ClusterId) -> Refusal {
         .hint(UNCHANGED_HINT)
 }
 
-/// No member delivered a backup; `causes` has one line for each member.
-pub(super) fn all_members_failed(causes: impl IntoIterator<Item = String>) -> Refusal {
+/// No member delivered a backup; `causes` has one line for each member. If the request `is_rejected`,
+/// a member is running, and its cause has the remedy.
+pub(super) fn all_members_failed(
+    causes: impl IntoIterator<Item = String>,
+    is_rejected: bool,
+) -> Refusal {
     let refusal = Refusal::new("no member sent a backup");
     let refusal = causes.into_iter().fold(refusal, Refusal::hint);
+    if is_rejected {
+        return refusal;
+    }
     refusal.hint(
         "specify client URLs of running members with -endpoints; if the quorum is lost, use -local \
          to back up what one of them has",
