@@ -102,6 +102,12 @@ pub struct Election {
     pub reason: String,
 }
 
+impl Election {
+    /// The reason for a planned change of the leader. Members report it to the status, so this text
+    /// is protocol.
+    pub(crate) const TRANSFER: &str = "leadership was transferred";
+}
+
 /// The end of a leader's term, as one member saw it. A member lists these in the variable
 /// `quorate.leaderLosses`.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]

@@ -144,6 +144,9 @@ impl MemberStats {
         if let Some(bytes) = append_bytes(message) {
             return self.received.count(now.mono, bytes);
         }
+        if let Body::Vote { transfer: true, .. } = message.body {
+            self.events.transfer_term = Some(message.term);
+        }
         let Some(follower) = self.followers.get_mut(&message.from) else { return };
         match message.body {
             Body::Appended { .. } | Body::Held { .. } | Body::AppendRejected { .. } => {

@@ -8,7 +8,7 @@ pub(super) mod links;
 mod member;
 mod quorum;
 
-use alloc::collections::BTreeSet;
+use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::format;
 use alloc::string::{String, ToString as _};
 use alloc::vec::Vec;
@@ -19,6 +19,7 @@ use super::responses::{EndpointResult, Responses};
 use crate::api::capacity::Capacity;
 use crate::base::http::call_error::CallErrorKind;
 use crate::base::time::{WallTime, rfc3339};
+use crate::interface::condition::Election;
 
 /// This many elections within an hour indicate a problem.
 const ELECTIONS_PER_HOUR_WARN: usize = 4;
@@ -128,6 +129,7 @@ pub(super) fn findings(
     corruption::check(report, members, &mut found);
     check_elections(report, now_s, &mut found);
     check_topology(report, results, &mut found);
+    check_shared_client_urls(report, &mut found);
     let responses = results.iter().flat_map(|result| &result.outcome);
     let is_migrating = responses.into_iter().any(|state| state.vars.migration.is_some());
     check_releases(report, members, is_migrating, &mut found);
@@ -183,14 +185,16 @@ fn check_no_members(report: &ClusterReport, results: &[EndpointResult], found: &
 fn check_elections(report: &ClusterReport, now_s: i64, found: &mut FindingList) {
     let recent = |member: &MemberReport| {
         let elections = member.condition.iter().flat_map(|condition| &condition.elections);
-        let times = elections.filter_map(|election| rfc3339::parse(&election.at));
+        // A rolling restart and a drain hand over leadership on purpose.
+        let unplanned = elections.filter(|election| election.reason != Election::TRANSFER);
+        let times = unplanned.filter_map(|election| rfc3339::parse(&election.at));
         times.filter(|at| now_s - at / 1_000_000_000 < 3600).count()
     };
     let most = report.members.iter().map(recent).max().unwrap_or_default();
     if most >= ELECTIONS_PER_HOUR_WARN {
         found.advise(
             format!("there were at least {most} elections within an hour"),
-            "unless restarts, move-leader or priorities explain them, look for slow disks, \
+            "unless crashes or restarts explain them, look for slow disks, \
              an overloaded machine or a lossy network",
         );
     }
@@ -223,6 +227,21 @@ fn check_topology(report: &ClusterReport, results: &[EndpointResult], found: &mu
         found.advise(
             format!("{} advertises {url}, which is unreachable from here: {cause}", member.label()),
             "correct its -advertise-client-urls. Until then, v2 clients need --no-sync",
+        );
+    }
+}
+
+/// Members may advertise a load balancer on purpose, so this is only advice.
+fn check_shared_client_urls(report: &ClusterReport, found: &mut FindingList) {
+    let mut names: BTreeMap<String, Vec<&str>> = BTreeMap::new();
+    for member in report.members.iter().filter(|member| !member.client_urls.is_empty()) {
+        names.entry(member.client_urls.join(",")).or_default().push(member.label());
+    }
+    for (urls, names) in names.iter().filter(|(_, names)| names.len() > 1) {
+        found.advise(
+            format!("{} advertise the same client URL, {urls}", names.join(" and ")),
+            "unless that is a load balancer, give each member its own -advertise-client-urls. \
+             Clients that read the member list cannot fail over between these members",
         );
     }
 }

@@ -27,6 +27,8 @@ pub(super) struct EventHistory {
     pre_vote: Option<u64>,
     /// Why this member stepped down, if it was the last leader.
     step_down_reason: Option<&'static str>,
+    /// The term of the last vote request that was part of a leadership transfer.
+    pub(super) transfer_term: Option<u64>,
     /// Whether this member has known a leader.
     had_leader: bool,
 }
@@ -40,19 +42,20 @@ impl EventHistory {
             Note::QuorumLost { .. } => {
                 self.step_down_reason = Some("the leader lost its quorum, and stepped down");
             }
-            Note::Transferring { .. } => self.step_down_reason = Some("leadership was transferred"),
+            Note::Transferring { .. } => self.step_down_reason = Some(Election::TRANSFER),
             Note::BecameLeader { term, .. } => {
                 let reason = if !self.had_leader {
                     "the member had just started"
                 } else if self.pre_vote == Some(*term) {
                     "the leader did not respond"
                 } else {
-                    "leadership was transferred"
+                    Election::TRANSFER
                 };
                 self.record_election(now, *term, local.unwrap_or_default(), reason);
             }
             Note::BecameFollower { term, leader: Some(leader) } => {
-                let reason = self.step_down_reason.unwrap_or_default();
+                let transfer = (self.transfer_term == Some(*term)).then_some(Election::TRANSFER);
+                let reason = transfer.or(self.step_down_reason).unwrap_or_default();
                 self.record_election(now, *term, *leader, reason);
             }
             Note::DiskFull { cause } | Note::NoFiles { cause } => {

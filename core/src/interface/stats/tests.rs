@@ -191,3 +191,16 @@ fn leader_loss_is_recorded_once_and_forgotten_if_the_leader_returns() {
     let at = String::from("1970-01-01T00:00:05Z");
     assert_eq!(stats.leader_losses(), [LeaderLoss { term: 3, no_quorum_at: Some(at.clone()), at }]);
 }
+
+#[test]
+fn follower_knows_a_transfer_from_the_vote_request() {
+    let mut stats = new_stats();
+    for (term, transfer) in [(2, true), (3, false)] {
+        let vote = Body::Vote { pre: false, last: LogId::default(), transfer };
+        stats.record_received(at(0), &Message { term, ..message(PEER, LOCAL, vote) });
+        stats.note(at(0), &Note::BecameFollower { term, leader: Some(PEER) });
+    }
+    let elections = stats.condition(HostInfo::default()).elections;
+    let reasons = Vec::from_iter(elections.iter().map(|election| election.reason.as_str()));
+    assert_eq!(reasons, ["leadership was transferred", ""]);
+}

@@ -92,3 +92,21 @@ fn stray_cluster_of_one_is_an_error() {
     let what = "http://10.0.0.1:2379 is a single-member cluster, although it now has -discovery";
     assert_only_finding(&report, Severity::Error, what);
 }
+
+#[test]
+fn leadership_transfers_are_not_counted_as_frequent_elections() {
+    let election = |term| json!({"at": NOW, "term": term, "reason": "leadership was transferred"});
+    let condition = json!({"elections": ([2, 3, 4, 5].map(election))});
+    assert_eq!(survey(|member| Ok(responses(member, 1, &condition))).findings, []);
+}
+
+#[test]
+fn members_with_the_same_client_url_are_named() {
+    let report = survey(|member| {
+        let mut all = responses(member, 1, &healthy_condition());
+        all[0] = response(200, &String::from_utf8_lossy(&all[0].body).replace(&url(2), &url(1)));
+        Ok(all)
+    });
+    let what = "infra1 and infra2 advertise the same client URL, http://10.0.0.1:2379";
+    assert!(report.findings.iter().any(|it| it.what == what), "{:?}", report.findings);
+}
