@@ -207,7 +207,9 @@ pub(crate) fn note_with_names(note: &Note, names: MemberNames<'_>) {
         }
         Note::ClusterVersion { version } => info!(
             event = "peer_protocol",
-            version, "negotiated version {version} of etcd's peer protocol"
+            version,
+            "among themselves, the members use etcd's peer protocol {version}. That is neither \
+             Quorate's version nor the API version for clients, which /version reports"
         ),
         Note::AllQuorate => info!(
             event = "all_members_quorate",
