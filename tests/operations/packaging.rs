@@ -107,6 +107,7 @@ fn systemd_accepts_the_unit() {
     let paths = names.map(|name| {
         let path = dir.path().join(name);
         let text = read(packaged("debian").join(name));
+        let text = text.replace("=/usr/libexec/quorate/start-member ", "=/usr/bin/quorate ");
         let text = text.replace("=/usr/bin/quorate ", &format!("={QUORATE} "));
         fs::write(&path, text.replace("man:quorate(1) ", "")).expect("a file is written");
         path
