@@ -24,6 +24,7 @@ use bytes::Bytes;
 use super::admission::{admit, check_in_service};
 use super::caller::Caller;
 use super::check;
+use super::error::RpcError;
 use super::large_range::LargeRange;
 use super::request::RpcRequest;
 use super::response::RpcResponse;

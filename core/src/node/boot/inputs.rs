@@ -105,7 +105,7 @@ impl BootSequence {
                     Ok(false) => self.stage = BootStage::ReadingFirstFlags(reader, identity),
                     // Only the status depends on these files, so an error must not stop the start.
                     read => {
-                        self.read_roster(identity, read.is_ok() && reader.had_no_discovery(), fx)
+                        self.read_roster(identity, read.is_ok() && reader.had_no_discovery(), fx);
                     }
                 }
             }

@@ -261,7 +261,7 @@ fn write_reports_at_most_its_ttl_at_a_member_whose_clock_lags() {
     let node = NodeView { expiration: Some(NOW + 30 * SECOND), ..file("/1/a", b"v", 7) };
     let ttl = |action, now| {
         let event = StoreEvent { action, node: node.clone(), prev: None, index: 7, refresh: false };
-        let response = Response::Keys { result: Ok(event.into()), stamp: STAMP };
+        let response = Response::Keys { result: Ok(event), stamp: STAMP };
         let now = WallTime::from_unix_nanos(now);
         seconds_left(NOW + 30 * SECOND, time_after_write(&response, store::Expiry::After(30), now))
     };

@@ -181,7 +181,7 @@ impl Member {
             Output::SendSnapshot(snapshot) => self.snapshots.push(*snapshot),
             Output::Send(message) => self.sent.push(message),
             Output::Reply { id, response, .. } => self.responses.push((id, *response)),
-            Output::Log(Note::PeerRefused { .. }) => self.refusals += 1,
+            Output::Note(Note::PeerRefused { .. }) => self.refusals += 1,
             Output::Halt(exit) => self.exit = Some(exit),
             _ => {}
         }
