@@ -107,6 +107,7 @@ mod network {
     mod listeners;
     mod malformed_requests;
     mod open_streams;
+    mod peer_urls;
     mod proxy;
     mod proxy_v3;
     mod sites;

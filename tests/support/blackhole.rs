@@ -23,7 +23,11 @@ pub(crate) struct Blackhole {
 
 impl Blackhole {
     pub(crate) fn new(ports: &[u16]) -> Self {
-        let address = unique_address();
+        Self::at(unique_address(), ports)
+    }
+
+    /// Like [`Self::new`], on an address that the test has already.
+    pub(crate) fn at(address: Ipv4Addr, ports: &[u16]) -> Self {
         let mut listeners = Vec::new();
         let mut queued = Vec::new();
         for port in ports {

@@ -322,6 +322,17 @@ mod tests {
     use super::*;
 
     #[tokio::test]
+    async fn both_ends_of_a_connection_have_the_send_timeout() {
+        let listener = listen((Ipv4Addr::LOCALHOST, 0).into(), false).unwrap();
+        let timeout = Duration::from_secs(20);
+        set_send_timeout(&listener, timeout);
+        let dialed = connect(listener.local_addr().unwrap(), None, Some(timeout)).await.unwrap();
+        let Socket::Tcp(dialed) = dialed else { panic!("the connection uses TCP") };
+        let (accepted, _) = listener.accept().await.unwrap();
+        assert_eq!([dialed, accepted].map(sockopt::tcp_user_timeout), [Ok(20_000); 2]);
+    }
+
+    #[tokio::test]
     async fn dropped_listener_stops_listening_although_its_descriptor_is_shared() {
         let listener = listen((Ipv4Addr::LOCALHOST, 0).into(), false).unwrap();
         let inherited = listener.as_fd().try_clone_to_owned().unwrap();
