@@ -100,7 +100,7 @@ fn quorum_loss_is_logged_once_with_the_missing_members() {
 #[test]
 fn restart_does_not_log_replayed_events() {
     let mut cluster = Cluster::started(1);
-    cluster.await_log(0, "of etcd's peer protocol");
+    cluster.await_log(0, "use etcd's peer protocol");
     cluster.await_log(0, "all members are Quorate");
     assert_eq!(cluster.terminate(0).code(), Some(0));
     cluster.start(0);
@@ -108,7 +108,7 @@ fn restart_does_not_log_replayed_events() {
     let log = cluster.process(0).log();
     assert!(log.contains("restarting member infra0 ("), "{log}");
     assert_eq!(log.matches(" has started").count(), 1, "only this start is logged: {log}");
-    for old in ["of etcd's peer protocol", "all members are Quorate"] {
+    for old in ["use etcd's peer protocol", "all members are Quorate"] {
         assert!(!log.contains(old), "{log}");
     }
 }

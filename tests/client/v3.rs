@@ -161,11 +161,11 @@ fn writes_and_logins_leave_an_endpoint_without_a_leader() {
     let url = leaderless.url(0, "");
     let script = format!(
         "ETCDCTL_ENDPOINTS={url},$ETCDCTL_ENDPOINTS
-         ctl put a 1
-         ctl --user root:secret put a 2
+         quorate put a 1
+         quorate put a 2 --user root:secret
          ctl --api 3 --no-sync set a 3
-         ctl -3 member list --consistency l | wc -l
-         ctl get a -w fields | grep Version
+         quorate member list --consistency l | wc -l
+         quorate get a -w fields | grep Version
          quorate put a 4 --endpoints {url} --command-timeout 2s 2>&1 | grep -o 'no reachable.*;'"
     );
     let expected = "OK\nOK\n3\n1\n\"Version\" : 3\nno reachable endpoint has a leader;\n";

@@ -90,7 +90,7 @@ fn cluster_lives_with_the_first_url_of_every_member_silent() {
         cluster.put(member, "/restarted", &name(member));
     }
     let warning = format!("infra1 does not respond at its peer URL {}", silent_url(&cluster, 1));
-    assert_prints(&cluster, "status", 0, &warning);
+    assert_prints(&cluster, "status", 5, &warning);
 
     let held = json!({"key": base64("held/"), "range_end": base64("held0")});
     assert_eq!(number(&cluster.post_v3(0, "kv/range", &held).ok().at("/count")), 3);

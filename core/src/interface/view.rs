@@ -163,10 +163,11 @@ impl View {
         self.status()?.links.as_deref()
     }
 
-    /// The current one of a peer's `urls`, which its streams, messages and snapshots use.
+    /// The current one of a peer's `urls`, which its streams, messages and snapshots use. `None` if
+    /// there is none, or if the view comes from a state machine that has only the released interface.
     #[doc(hidden)]
     pub fn current_url<'a>(&self, urls: &'a [Url]) -> Option<&'a Url> {
-        self.status().map_or_else(|| urls.first(), |status| status.url_choice.current(urls))
+        self.status()?.url_choice.current(urls)
     }
 
     /// The outline of the log, once that is loaded.

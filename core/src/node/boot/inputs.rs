@@ -50,7 +50,6 @@ impl BootSequence {
             BootStage::CreatingLog(mut initial_wal) => {
                 if let Some(wal) = initial_wal.handle_disk(&self.config, &done, fx.ops)? {
                     fx.log(if initial_wal.joined { Note::Joined } else { Note::Formed });
-                    self.remove_proxy_file(fx.ops);
                     let booted = initial_wal.into_booted(wal, self.join_version, fx.ops);
                     self.result = Some(BootResult::Member(Box::new(booted)));
                 } else {

@@ -357,8 +357,8 @@ impl BootSequence {
         self.choose_path(now, ProbeResult::Dir(disk), fx)
     }
 
-    /// Removes the file of the proxy that this member was. A crash may keep the file, so a restart
-    /// repeats this.
+    /// Removes the file of the proxy that this member was, once a start has found entries in the log. A
+    /// joiner's first log has none, and without the file a start on that log could form a cluster.
     pub(super) fn remove_proxy_file(&self, ops: &mut DiskOps) {
         if self.has_proxy_file {
             ops.push(Op::Remove { path: disk_state::PROXY.into() });

@@ -1,6 +1,7 @@
 //! The state and helpers that the tasks of a peer link share.
 
 use std::sync::Arc;
+use std::sync::atomic::{AtomicUsize, Ordering};
 
 use hyper::header::{HOST, HeaderName, HeaderValue};
 use hyper::{Method, Request};
@@ -81,9 +82,20 @@ pub(super) struct LinkHandle<P: Platform> {
     pub(super) context: PeerContext<P>,
     pub(super) peer: MemberId,
     pub(super) urls: WatchReceiver<Arc<[Url]>>,
+    /// The index after that of the last failed URL. A state machine that has only the released
+    /// interface chooses no URL, so its links use this one.
+    next_url: Arc<AtomicUsize>,
 }
 
 impl<P: Platform> LinkHandle<P> {
+    pub(super) fn new(
+        context: PeerContext<P>,
+        peer: MemberId,
+        urls: WatchReceiver<Arc<[Url]>>,
+    ) -> Self {
+        Self { context, peer, urls, next_url: Arc::default() }
+    }
+
     /// Returns the peer's name and ID for log lines.
     pub(super) fn label(&self) -> String {
         MemberNames::new(&self.context.shared).label(self.peer)
@@ -96,15 +108,22 @@ impl<P: Platform> LinkHandle<P> {
     /// Returns the peer's current URL, which the node chooses.
     pub(super) async fn url(&self) -> Result<Url, HttpError> {
         let view = self.context.shared.published.wait_for_member_id().await;
-        let url = view.current_url(&self.urls.get()).cloned();
+        let urls = self.urls.get();
+        let next = || urls.get(self.next_url.load(Ordering::Relaxed)).or_else(|| urls.first());
+        let url = view.current_url(&urls).or_else(next).cloned();
         url.ok_or_else(|| "the peer has no known URL".to_owned())
     }
 
     /// Tells the node whether a URL works, if there are others to choose from.
     pub(super) fn report_url(&self, url: &Url, works: bool) {
-        if self.urls.get().len() > 1 {
-            self.context.notify(Input::UrlTried { url: url.clone(), works });
+        let urls = self.urls.get();
+        if urls.len() < 2 {
+            return;
         }
+        if !works && let Some(at) = urls.iter().position(|it| it == url) {
+            self.next_url.store(at + 1, Ordering::Relaxed);
+        }
+        self.context.notify(Input::UrlTried { url: url.clone(), works });
     }
 
     pub(super) async fn connect(&self, url: &Url) -> Result<ClientConnection, HttpError> {

@@ -156,7 +156,7 @@ impl Link {
     fn open<P: Platform>(context: PeerContext<P>, peer: MemberId, urls: Vec<Url>) -> Self {
         let (urls, urls_rx) = watch_channel(urls.into());
         let (snapshots, snapshots_rx) = mpsc::channel(SNAPSHOT_QUEUE_LEN);
-        let handle = LinkHandle { context, peer, urls: urls_rx };
+        let handle = LinkHandle::new(context, peer, urls_rx);
         handle.spawn(dial::dial_loop(handle.clone(), StreamKind::MsgApp));
         handle.spawn(dial::dial_loop(handle.clone(), StreamKind::Message));
 
@@ -191,7 +191,7 @@ impl Link {
 impl UnknownPeer {
     fn open<P: Platform>(context: PeerContext<P>, peer: MemberId, urls: Arc<[Url]>) -> Self {
         let (urls, urls_rx) = watch_channel(urls);
-        let pipeline = open_pipeline(&LinkHandle { context, peer, urls: urls_rx });
+        let pipeline = open_pipeline(&LinkHandle::new(context, peer, urls_rx));
         Self { pipeline, _urls: urls }
     }
 }

@@ -31,8 +31,11 @@ fn two_leaders_are_an_error() {
 #[test]
 fn disk_fault_is_a_warning_until_it_costs_the_quorum() {
     for (problem, what) in [
-        ("disk_stalled", "infra1 has a stalled disk"),
-        ("disk_stalled", "or the process was paused"),
+        (
+            "disk_stalled",
+            "infra1 has a stalled disk: its fsync latency exceeds the election timeout, or the \
+             process was paused",
+        ),
         ("disk_full", "infra1 has a full disk"),
         ("directory_lost", "infra1 has lost its data directory"),
     ] {

@@ -44,21 +44,14 @@ fn proxy_keeps_its_file_until_it_has_joined() {
     assert_eq!((cause.kind, is_marked(disk)), (FailureKind::NoCluster, true));
 
     assert!(run_beside_etcd(&flags, "3.5.30", disk).notes.contains(&Note::Joined));
-    assert!(!is_marked(disk));
 
-    // A crash has undone the removal.
-    disk.add_durable(PROXY, b"");
-    assert!(run_beside_etcd(&[], "3.5.30", disk).exit.is_none() && !is_marked(disk));
-}
-
-#[test]
-fn proxy_forms_no_cluster_after_an_interrupted_join() {
-    let disk = &mut MockDisk::default();
-    disk.add_durable(PROXY, b"");
-    disk.add_durable(IDENTITY, &used_disk(DirLayout::Member).read(IDENTITY));
-    disk.add_durable(&format!("{WAL}/0000000000000000-0000000000000001.wal"), b"");
+    // The leader has sent no entry. Only a proxy reads the file, which is empty here.
     let alone = settings(&["initial-cluster=default=http://localhost:2380"]);
-    // Only a proxy reads the file, which is empty here.
     let (refusal, _) = refusal(alone, DirLayout::Member, disk);
     assert!(refusal.message.contains(PROXY), "{refusal:?}");
+
+    let disk = &mut used_disk(DirLayout::Member);
+    disk.add_durable(PROXY, b"");
+    let (_, exit) = run(Settings::new(), DirLayout::Member, disk);
+    assert!(exit.is_none() && !is_marked(disk), "{exit:?}");
 }

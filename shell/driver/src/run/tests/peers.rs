@@ -5,7 +5,6 @@ use std::time::Duration;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 
 use super::script::{RunningNode, Script, client_port, peer_port, start};
-use crate::peer::PIPELINE_WORKERS;
 use crate::testing::Network;
 
 /// The script for member 1 or 2 of a two-member cluster.
@@ -82,12 +81,11 @@ async fn pipeline_carries_messages_without_a_stream() {
     let two = start(&network, pair(2));
     two.inputs.wait("listening Ok", 1).await;
     let one = start(&network, Script { initial_messages: 20, ..pair(1) });
-    // Each worker starts with the peer's first URL, which has no listener, and then advances.
-    one.inputs.wait("link 2 Unreachable", PIPELINE_WORKERS).await;
+    // The peer's first URL has no listener. After one failure there, all workers use the next.
+    one.inputs.wait("link 2 Unreachable", 1).await;
     tokio::time::sleep(Duration::from_secs(1)).await;
-    assert_eq!(one.inputs.count("link 2 Unreachable"), PIPELINE_WORKERS);
-    let received = two.inputs.count("message") + two.inputs.count("append");
-    assert_eq!(received, 40 - PIPELINE_WORKERS);
+    assert_eq!(one.inputs.count("link 2 Unreachable"), 1);
+    assert_eq!(two.inputs.count("message") + two.inputs.count("append"), 39);
 }
 
 #[tokio::test(start_paused = true)]
@@ -96,7 +94,8 @@ async fn unknown_peer_gets_responses_through_the_pipeline() {
     let newcomer = start(&network, Script { member_id: 3, echo: true, ..Script::default() });
     newcomer.inputs.wait("listening Ok", 1).await;
     let one = start(&network, Script { peers: vec![3], initial_messages: 20, ..pair(1) });
-    let delivered = 40 - PIPELINE_WORKERS;
+    // One message is lost at the first URL.
+    let delivered = 39;
     one.inputs.wait("listening Ok", 1).await;
     tokio::time::sleep(Duration::from_secs(5)).await;
     assert_eq!(newcomer.inputs.count("message") + newcomer.inputs.count("append"), delivered);
