@@ -16,7 +16,7 @@ use serde_json::Value;
 use super::super::MS;
 use super::super::http::{client_endpoint, connect};
 use super::{Operator, Verdict};
-use crate::oracles::guide::NAME;
+use crate::oracles::guide::{NAME, Outcome};
 use crate::report::Violation;
 use crate::scenario::deployment::Spare;
 
@@ -71,8 +71,9 @@ impl Operator {
 
     /// Writes through a host. A read-only proxy must refuse that.
     pub(super) async fn write(&mut self, host: usize) -> Verdict {
-        let is_readonly =
-            self.deployment.options.proxy == 2 && host == self.deployment.host(Spare::Proxy);
+        let is_readonly = self.deployment.options.proxy == 2
+            && host == self.deployment.host(Spare::Proxy)
+            && self.guide(|guide| guide.outcomes[host] == Outcome::Proxy);
         let (expected, deadline) = (if is_readonly { 501 } else { 201 }, self.deadline());
         loop {
             match self.try_write(host, TIMEOUT).await {

@@ -121,7 +121,7 @@ impl Operator {
                 let urls = others.flat_map(|other| &deployment.machines[*other].peer_urls);
                 let pairs = urls.map(|url| format!("={url}")).chain([deployment.list([host])]);
                 let list = Vec::from_iter(pairs).join(",");
-                flags.without("initial-cluster").with("initial-cluster", list)
+                flags.with("initial-cluster", list)
             }
             _ => flags,
         }
