@@ -57,7 +57,8 @@ impl Settings {
 }
 
 fn flag_of(name: &str) -> Option<&'static Flag> {
-    flags::all().find(|flag| flag.scope != Scope::Program && variable_name(flag.name) == name)
+    let flag = flags::find(&name.strip_prefix("ETCD_")?.to_ascii_lowercase().replace('_', "-"))?;
+    (flag.scope != Scope::Program && variable_name(flag.name) == name).then_some(flag)
 }
 
 /// Strips `export `, a byte-order mark, and quotation marks around the whole assignment.

@@ -12,13 +12,17 @@ mod security;
 mod storage;
 mod v3;
 
+use alloc::boxed::Box;
+use alloc::collections::BTreeMap;
+
 pub use clustering::CLUSTERING;
 pub(crate) use clustering::DEFAULT_CLUSTER_TOKEN;
 pub use deprecated::DEPRECATED;
-pub(super) use deprecated::renamings;
+pub(super) use deprecated::{former_name, renamings};
 pub use limits::LIMITS;
 pub use logging::LOGGING;
 pub use member::MEMBER;
+use once_cell::race::OnceBox;
 pub use program::{PROGRAM, UNSAFE};
 pub use proxy::PROXY;
 pub use security::SECURITY;
@@ -49,7 +53,9 @@ pub fn all() -> impl Iterator<Item = &'static Flag> {
 
 /// Finds a flag by its name.
 pub fn find(name: &str) -> Option<&'static Flag> {
-    all().find(|flag| flag.name == name)
+    static BY_NAME: OnceBox<BTreeMap<&str, &Flag>> = OnceBox::new();
+    let table = || Box::new(all().map(|flag| (flag.name, flag)).collect());
+    BY_NAME.get_or_init(table).get(name).copied()
 }
 
 /// Finds a flag that the code names, and that therefore must exist.

@@ -220,7 +220,7 @@ impl Settings {
     /// The former name of a flag, if the value that counts was given under it. If both names are
     /// given, the command line overrides the environment, and otherwise the new name counts.
     pub(super) fn former_name_in_use(&self, flag: &str) -> Option<&'static str> {
-        let (former, _) = flags::renamings().find(|(_, successor)| *successor == flag)?;
+        let former = flags::former_name(flag)?;
         let is_argument = |given: &GivenValue| given.source == ValueSource::Flag;
         let old = self.flags.given.get(former)?;
         let counts =

@@ -7,19 +7,23 @@ const MIN_PREFIX_LEN: usize = 4;
 
 /// The word of `known` that is most similar to `word`, if one is similar enough.
 pub fn closest<'a>(word: &str, known: impl Iterator<Item = &'a str>) -> Option<&'a str> {
-    let normalize = |text: &str| text.to_ascii_lowercase().replace(['_', ' '], "-");
-    let word = normalize(word);
-    let length = word.chars().count();
-    let allowed = length / 4;
-    let rank = |other: &str| {
-        let other = normalize(other);
+    let word = Vec::from_iter(word.chars().map(normalize));
+    let allowed = word.len() / 4;
+    let letters = letter_set(&word);
+    let mut other = Vec::new();
+    let mut rank = |text: &str| {
+        other.clear();
+        other.extend(text.chars().map(normalize));
         // The distance is at least this, and equals it for a prefix. So a long word costs little.
-        let length_difference = length.abs_diff(other.chars().count());
+        let length_difference = word.len().abs_diff(other.len());
         let is_prefix = other.starts_with(&word) || word.starts_with(&other);
-        if is_prefix && length.min(other.len()) >= MIN_PREFIX_LEN {
+        if is_prefix && word.len().min(other.len()) >= MIN_PREFIX_LEN {
             return Some(length_difference);
         }
-        if length_difference > allowed {
+        // Each letter that only one of the two has needs an edit of its own.
+        let others = letter_set(&other);
+        let missing = (letters & !others).count_ones().max((others & !letters).count_ones());
+        if length_difference.max(missing as usize) > allowed {
             return None;
         }
         distance(&word, &other, allowed)
@@ -27,33 +31,42 @@ pub fn closest<'a>(word: &str, known: impl Iterator<Item = &'a str>) -> Option<&
     known.filter_map(|other| Some((rank(other)?, other))).min().map(|(_, other)| other)
 }
 
+const fn normalize(letter: char) -> char {
+    if matches!(letter, '_' | ' ') { '-' } else { letter.to_ascii_lowercase() }
+}
+
+/// One bit for each letter. Letters outside ASCII share the bits of others.
+fn letter_set(word: &[char]) -> u128 {
+    word.iter().fold(0, |set, letter| set | 1 << (u32::from(*letter) % u128::BITS))
+}
+
 /// The edit distance, counting insertions, deletions, substitutions and adjacent transpositions.
 /// `None` if it exceeds `limit`.
-fn distance(a: &str, b: &str, limit: usize) -> Option<usize> {
-    let b: Vec<char> = b.chars().collect();
-    let mut two_rows_up: Vec<usize> = Vec::new();
-    let mut previous_row: Vec<usize> = (0..=b.len()).collect();
-    let mut previous_letter = None;
-    for (row, letter) in a.chars().enumerate() {
-        let mut costs = Vec::with_capacity(b.len() + 1);
-        costs.push(row + 1);
-        for (column, other) in b.iter().enumerate() {
-            let changed = previous_row[column] + usize::from(letter != *other);
-            let mut cost = changed.min(previous_row[column + 1] + 1).min(costs[column] + 1);
-            let swapped = column > 0 && previous_letter == Some(*other) && b[column - 1] == letter;
-            if swapped {
-                cost = cost.min(two_rows_up[column - 1] + 1);
+fn distance(a: &[char], b: &[char], limit: usize) -> Option<usize> {
+    let mut above = Vec::from_iter(0..=b.len());
+    let (mut two_above, mut costs) = (above.clone(), above.clone());
+    for (row, letter) in a.iter().enumerate() {
+        // A cell that is more than `limit` from the diagonal has a higher cost than that.
+        let (start, end) = (row.saturating_sub(limit), b.len().min(row + limit + 1));
+        costs.fill(limit + 1);
+        costs[0] = row + 1;
+        let mut least = costs[0];
+        for column in start..end {
+            let changed = above[column] + usize::from(*letter != b[column]);
+            let mut cost = changed.min(above[column + 1] + 1).min(costs[column] + 1);
+            if row > 0 && column > 0 && a[row - 1] == b[column] && b[column - 1] == *letter {
+                cost = cost.min(two_above[column - 1] + 1);
             }
-            costs.push(cost);
+            costs[column + 1] = cost;
+            least = least.min(cost);
         }
         // No later row has a smaller minimum.
-        if costs.iter().all(|cost| *cost > limit) {
+        if least > limit {
             return None;
         }
-        two_rows_up = core::mem::replace(&mut previous_row, costs);
-        previous_letter = Some(letter);
+        (two_above, above, costs) = (above, costs, two_above);
     }
-    previous_row.pop().filter(|distance| *distance <= limit)
+    above.pop().filter(|distance| *distance <= limit)
 }
 
 #[cfg(test)]
@@ -63,9 +76,18 @@ mod tests {
 
     #[test]
     fn edit_distance_counts_a_swap_as_one() {
-        for (a, b, expected) in
-            [("", "", 0), ("", "ab", 2), ("ab", "ba", 1), ("abc", "ac", 1), ("name", "game", 1)]
-        {
+        let distance = |a: &str, b: &str, limit| {
+            distance(&Vec::from_iter(a.chars()), &Vec::from_iter(b.chars()), limit)
+        };
+        for (a, b, expected) in [
+            ("", "", 0),
+            ("", "ab", 2),
+            ("ab", "ba", 1),
+            ("abc", "ac", 1),
+            ("name", "game", 1),
+            ("xxname", "namey", 3),
+            ("kitten", "sitting", 3),
+        ] {
             for limit in 0..4 {
                 let expected = (expected <= limit).then_some(expected);
                 assert_eq!(

@@ -21,14 +21,15 @@ pub fn run(input: &[u8]) {
     let variables = variables.iter().filter_map(|line| line.split_once('='));
     let variables: Vec<_> = variables.map(|(n, v)| (n.to_owned(), v.to_owned())).collect();
 
-    assess(&EtcdSettings::from_command_line(&args, variables.clone()));
+    let of_etcd = EtcdSettings::from_command_line(&args, variables.clone());
     match EtcdSettings::from_manifest("etcd.yaml", input) {
         Ok(settings) => assess(&settings),
         Err(refusal) => assert_explained(&refusal),
     }
     let from_file = with_alloc_limit(input.len(), || Settings::new().from_file("etcd.yaml", input));
-    if let Err(refusal) = from_file.and_then(|(settings, _)| check_first_start(&settings)) {
-        assert_explained(&refusal);
+    match from_file {
+        Ok((settings, _)) => check_start(&settings, input.len()),
+        Err(refusal) => assert_explained(&refusal),
     }
 
     let given = match with_alloc_limit(input.len(), || arguments::read(&args, flags::all())) {
@@ -37,6 +38,7 @@ pub fn run(input: &[u8]) {
         Ok(Arguments::Flags(given)) => given,
     };
     assert_round_trip(&given);
+    assess(&of_etcd);
     let mut settings = Settings::new();
     for (name, text) in given {
         settings.set(name, GivenValue { text, source: ValueSource::Flag });
@@ -45,13 +47,19 @@ pub fn run(input: &[u8]) {
     assert!(ignored.shadowed.iter().all(|flag| settings.given(flag).is_some()));
 
     with_alloc_limit(input.len(), || settings.notices());
-    let checked = with_alloc_limit(input.len(), || check_first_start(&settings));
-    if let Err(refusal) = &checked {
-        assert_explained(refusal);
-    }
-    if let Ok(config) = Config::validate(settings.clone(), [0; 32]) {
+    check_start(&settings, input.len());
+}
+
+/// Validates the settings from an input of `len` bytes, and decides a first start and a restart.
+fn check_start(settings: &Settings, len: usize) {
+    let checked = with_alloc_limit(len, || {
+        let config = Config::validate(settings.clone(), [0; 32])?;
         let start = decide(&DiskState::Member, &config);
         assert!(config.force_new_cluster || start == Ok(BootPlan::Restart), "{settings:?}");
+        check_first_start(&config)
+    });
+    if let Err(refusal) = &checked {
+        assert_explained(refusal);
     }
 }
 
@@ -69,9 +77,8 @@ fn assert_round_trip(given: &[(&'static str, String)]) {
 }
 
 /// Runs the checks of a first start that need no other machine.
-fn check_first_start(settings: &Settings) -> Result<(), Refusal> {
-    let config = Config::validate(settings.clone(), [0; 32])?;
-    decide(&DiskState::Empty, &config)?;
+fn check_first_start(config: &Config) -> Result<(), Refusal> {
+    decide(&DiskState::Empty, config)?;
     let bootstrap = config.bootstrap()?;
     if let MemberSource::New(list) = &bootstrap.members {
         InitialCluster::parse(list)?.check(&config.name, &bootstrap.token)?;

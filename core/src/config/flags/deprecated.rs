@@ -1,5 +1,10 @@
 //! The flags of etcd 0.4, as listed in etcd's clustering guide, and former names of later flags.
 
+use alloc::boxed::Box;
+use alloc::collections::BTreeMap;
+
+use once_cell::race::OnceBox;
+
 use super::experimental::{PREFIX, RENAMED_HELP, gated, renamed};
 use crate::config::feature_gates::FeatureGate;
 use crate::config::grammar::Grammar;
@@ -95,4 +100,11 @@ pub const DEPRECATED: &[Flag] = &[
 pub(in crate::config) fn renamings() -> impl Iterator<Item = (&'static str, &'static str)> {
     let renamed = DEPRECATED.iter().filter(|flag| flag.help == RENAMED_HELP);
     renamed.filter_map(|flag| Some((flag.name, flag.name.strip_prefix(PREFIX)?)))
+}
+
+/// The name that `flag` had in earlier releases of etcd. Each read of a setting asks for it.
+pub(in crate::config) fn former_name(flag: &str) -> Option<&'static str> {
+    static BY_SUCCESSOR: OnceBox<BTreeMap<&str, &str>> = OnceBox::new();
+    let table = || Box::new(renamings().map(|(former, successor)| (successor, former)).collect());
+    BY_SUCCESSOR.get_or_init(table).get(flag).copied()
 }
