@@ -9,6 +9,10 @@ use super::system::{FileSystem, Inode};
 /// The name of the copy, and the extension of its files in `-wal-dir`.
 pub(super) const SET_ASIDE: &str = "set-aside";
 
+/// The files that must all be set aside.
+const DATA_KINDS: [FileKind; 4] =
+    [FileKind::Log, FileKind::Snapshot, FileKind::Segment, FileKind::Identity];
+
 /// The files of a directory at some time, by their real paths.
 #[derive(Clone, Debug)]
 pub(crate) struct FileList(BTreeMap<Arc<str>, Inode>);
@@ -37,12 +41,15 @@ impl FileSystem {
         !FileKind::Log.inodes(&self.names).is_empty()
     }
 
-    /// Whether some of the log files in `before` are still in place, and others are set aside.
-    pub(crate) fn has_part_of_log(&self, FileList(before): &FileList) -> bool {
-        let log = FileKind::Log.inodes(before);
-        let files = || self.names.iter().filter(|(_, inode)| log.contains(inode));
-        files().any(|(path, _)| path.contains(SET_ASIDE))
-            && files().any(|(path, _)| !path.contains(SET_ASIDE))
+    /// Whether a move has begun and not ended: a log file in `before` is set aside, and another file of
+    /// the member is still in place. The log in `-wal-dir` moves before the data directory does.
+    pub(crate) fn is_partly_set_aside(&self, FileList(before): &FileList) -> bool {
+        let has = |kind: FileKind, is_moved: bool| {
+            let inodes = kind.inodes(before);
+            (self.names.iter())
+                .any(|(path, inode)| inodes.contains(inode) && path.contains(SET_ASIDE) == is_moved)
+        };
+        has(FileKind::Log, true) && DATA_KINDS.into_iter().any(|kind| has(kind, false))
     }
 
     /// Describes a file of the member that is not in the copy, or one of an earlier copy that is.
@@ -50,8 +57,7 @@ impl FileSystem {
     pub(crate) fn misplaced_file(&self, FileList(before): &FileList) -> Option<String> {
         let copy = self.names.iter().filter(|(path, _)| path.contains(SET_ASIDE));
         let copy: BTreeSet<Inode> = copy.map(|(_, inode)| *inode).collect();
-        let kinds = [FileKind::Log, FileKind::Snapshot, FileKind::Segment, FileKind::Identity];
-        let data = kinds.map(|kind| kind.inodes(before)).concat();
+        let data = DATA_KINDS.map(|kind| kind.inodes(before)).concat();
         // An interrupted attempt may have moved the log in `-wal-dir` already.
         let had_log = !FileKind::Log.inodes(before).is_empty();
         before.iter().find_map(|(path, inode)| {

@@ -147,10 +147,10 @@ pub(super) fn on_output(world: &mut impl Hosts, host: usize, output: &Output) {
     }
 }
 
-/// Whether a crash has interrupted the move of the log, which now really has gaps.
+/// Whether a crash has interrupted the move of the files, so that the log really has gaps, or is missing.
 pub(super) fn has_partly_moved_log(world: &mut impl Hosts, host: usize) -> bool {
     let before = world.parts().host_states[host].nodes.last_move.clone();
-    before.is_some_and(|before| world.files(host).has_part_of_log(&before))
+    before.is_some_and(|before| world.files(host).is_partly_set_aside(&before))
 }
 
 /// Checks a successor that begins to move the files, and counts them as lost.
