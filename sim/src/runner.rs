@@ -42,10 +42,13 @@ impl fmt::Display for FailedRun {
         let program = planted::program();
         #[cfg(not(feature = "planted"))]
         let program = "sim --";
-        // The default profile rebuilds fastest after an edit, and one run needs no optimization.
-        write!(f, "run it again: cargo run -p {program} replay --world {world} {seed}")?;
         let settings = options.diff(&world.options(*seed));
-        settings.iter().try_for_each(|(name, value)| write!(f, " --set {name}={value}"))
+        let settings = settings.iter().map(|(name, value)| format!(" --set {name}={value}"));
+        let source = format!("--world {world} {seed}{}", String::from_iter(settings));
+        // The default profile rebuilds fastest after an edit, and one run needs no optimization.
+        writeln!(f, "run it again: cargo run -p {program} replay {source}")?;
+        let file = format!("{world}-{seed}.json");
+        write!(f, "shrink it:    cargo run --profile gate -p {program} shrink {source} -o {file}")
     }
 }
 

@@ -48,7 +48,7 @@ fn failing_run_names_its_command_and_shrinks_to_one_member() {
         ),
         "{text}"
     );
-    let shrunk = shrink(&scenario, &run, 200, &mut |_| {}).expect("it fails").scenario;
+    let shrunk = shrink(&scenario, &run, 200, &mut |_, _| {}).expect("it fails").scenario;
     assert_eq!((shrunk.options.members, shrunk.options.first_routine), (1, 0));
 }
 

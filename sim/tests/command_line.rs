@@ -31,6 +31,21 @@ fn closed_pipe_ends_the_command_silently() {
 }
 
 #[test]
+fn replay_filters_by_member_kind_and_time() {
+    let arguments =
+        "replay 1 --set safety_ms=9000 --member n0 --kind note,timer --from 1 --until 8";
+    let output = Command::new(env!("CARGO_BIN_EXE_sim")).args(arguments.split(' ')).output();
+    let text = String::from_utf8(output.expect("sim runs").stdout).expect("the log is text");
+    let events = Vec::from_iter(text.lines().take_while(|line| !line.is_empty()));
+    assert!(!events.is_empty(), "{text}");
+    for event in events {
+        let words = Vec::from_iter(event.split_whitespace());
+        let is_in_time = (1.0..=8.0).contains(&words[0].parse::<f64>().expect("a time"));
+        assert!(is_in_time && words[1] == "n0" && ["note", "timer"].contains(&words[2]), "{event}");
+    }
+}
+
+#[test]
 fn run_names_failed_seeds_last() {
     // No cluster converges within a millisecond. Runs with `-auto-join` would get more time.
     let arguments =

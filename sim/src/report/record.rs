@@ -5,11 +5,13 @@
 
 mod applied;
 mod describe;
+mod hosts;
 mod text;
 
 use std::fmt::{self, Debug, Write as _};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
+pub use hosts::HostNames;
 use quorate_core::base::note::Note;
 use quorate_core::raft::Message;
 pub use text::TraceLine;

@@ -11,7 +11,7 @@ use std::fmt;
 
 use quorate_core::base::note::Note;
 
-use crate::report::record::{Actor, TraceEntry, TraceLine, Traced};
+use crate::report::record::{Actor, HostNames, TraceEntry, TraceLine, Traced};
 use crate::report::time::{Seconds, with_readable_times};
 use crate::report::{Kind, Report, Subject, Violation};
 use crate::worlds::WorldKind;
@@ -20,6 +20,8 @@ const ORACLE_TABLES: &str = include_str!("../../../docs/internals/simulation-ora
 
 const LINE_CHARS: usize = 150;
 const MAX_MESSAGE_LINES: usize = 4;
+/// For a message without values to compare. Only a dump of a whole state is longer.
+const MAX_CAUSE_LINES: usize = 30;
 const MAX_DIFFERENCES: usize = 3;
 const MAX_EVENTS: usize = 11;
 /// This many of the events are of any kind. The earlier ones are milestones.
@@ -42,17 +44,20 @@ impl fmt::Display for Explanation<'_> {
         if let Some(rule) = rule(world, violation.oracle) {
             writeln!(f, "rule:    {rule}")?;
         }
-        let detail = with_readable_times(&violation.detail);
-        let message = difference::abbreviate(&detail, MAX_MESSAGE_LINES * LINE_CHARS);
+        let trace = &report.recording;
+        let hosts = HostNames::of(trace);
+        let detail = hosts.apply(&violation.detail);
+        let differences = difference::find(&detail);
+        // Long values are abbreviated if the fields that differ follow.
+        let lines = if differences.is_empty() { MAX_CAUSE_LINES } else { MAX_MESSAGE_LINES };
+        let message = difference::abbreviate(&with_readable_times(&detail), lines * LINE_CHARS);
         writeln!(f, "found:   {}", wrap(&message).join("\n         "))?;
-        let differences = difference::find(&violation.detail);
         for difference in differences.iter().take(MAX_DIFFERENCES) {
             writeln!(f, "differs: {}", with_readable_times(difference))?;
         }
         if differences.len() > MAX_DIFFERENCES {
             writeln!(f, "         and {} more", differences.len() - MAX_DIFFERENCES)?;
         }
-        let trace = &report.recording;
         let mut events = subject_events(trace, *time, violation);
         if let (Some(subject), false) = (&violation.subject, events.is_empty()) {
             writeln!(f, "last events of {subject}:")?;
@@ -60,9 +65,15 @@ impl fmt::Display for Explanation<'_> {
             events = last_events(trace, *time, violation);
             writeln!(f, "last events:")?;
         }
-        for event in events {
-            let line = format!("{:.3}", TraceLine(event));
-            writeln!(f, "{}", difference::truncate(&line, LINE_CHARS))?;
+        // A halt says why the member has exited, and the last note why it waits.
+        let last_note = events.iter().rposition(|entry| matches!(entry.event, Traced::Note(_)));
+        for (at, entry) in events.iter().enumerate() {
+            let line = hosts.apply(&format!("{:.3}", TraceLine(entry)));
+            if Some(at) == last_note || matches!(entry.event, Traced::Halt(_)) {
+                writeln!(f, "{line}")?;
+            } else {
+                writeln!(f, "{}", difference::truncate(&line, LINE_CHARS))?;
+            }
         }
         Ok(())
     }
@@ -192,6 +203,8 @@ const fn is_milestone(event: &Traced) -> bool {
 
 #[cfg(test)]
 mod tests {
+    use quorate_core::base::id::{ClusterId, MemberId};
+
     use super::*;
     use crate::options::Options;
     use crate::report::record::OpStatus;
@@ -232,6 +245,28 @@ mod tests {
             "  2.500 n1    apply    LeaseRevokeRequest { id: 7 }",
         ];
         assert!(shown.lines().eq(expected), "{text}");
+    }
+
+    #[test]
+    fn failed_run_names_hosts_and_has_the_whole_cause_and_both_commands() {
+        let world = WorldKind::Bootstrap;
+        let mut report = world.run(&world.scenario(1), false);
+        let (member, cause) = (MemberId(0x8ecd_851e_434d_4cda), "connection refused; ".repeat(20));
+        let started = Note::BootDecided { member, cluster: ClusterId(1), restart: false };
+        let waiting = Note::WaitingToForm { missing: vec![("infra1".into(), cause.clone())] };
+        let entry = |note| TraceEntry { time: 1, actor: Actor::Node(2), event: Traced::Note(note) };
+        report.recording = [started, waiting].map(entry).into();
+        let detail = format!("{member:?} lacks {member}: {}", cause.repeat(3));
+        report.violation = Some((1, Violation::safety("guide", 2, detail)));
+        let text = FailedRun(world, report).to_string();
+        for part in [
+            "n2/8ecd lacks n2/8ecd",
+            &cause,
+            " replay --world bootstrap 1\n",
+            " shrink --world bootstrap 1 -o bootstrap-1.json",
+        ] {
+            assert!(text.contains(part) && !text.contains('…'), "{part}: {text}");
+        }
     }
 
     #[test]

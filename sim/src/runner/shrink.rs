@@ -31,29 +31,33 @@ pub struct ShrinkResult {
 
 struct Shrinker<'a> {
     run: RunFn<'a>,
-    log: &'a mut dyn FnMut(String),
+    log: &'a mut dyn FnMut(String, &Scenario),
     best: Scenario,
     sig: Signature,
     /// The simulated time of the violation, in microseconds.
     failure_us: u64,
+    /// The events of the first run. Without its faults a cluster serves more requests, so a smaller
+    /// scenario can have a longer trace. That is no progress.
+    max_events: u64,
     runs: u64,
     max_runs: u64,
 }
 
-/// Reduces a scenario with at most `max_runs` runs, and passes a description of each successful
-/// step to `log`. Returns `None` if the scenario does not fail.
+/// Reduces a scenario with at most `max_runs` runs, and passes each successful step and its
+/// result to `log`. Returns `None` if the scenario does not fail.
 pub fn shrink(
     scenario: &Scenario,
     run: RunFn<'_>,
     max_runs: u64,
-    log: &mut dyn FnMut(String),
+    log: &mut dyn FnMut(String, &Scenario),
 ) -> Option<ShrinkResult> {
-    let (time, violation) = run(scenario).violation?;
-    log(format!("{violation}"));
+    let Report { violation, stats, .. } = run(scenario);
+    let (time, violation) = violation?;
+    log(format!("{violation}"), scenario);
     let best = scenario.clone();
     let sig = Signature::of(&violation);
-    let failure_us = time / 1000;
-    let mut shrinker = Shrinker { run, log, best, sig, failure_us, runs: 1, max_runs };
+    let (failure_us, max_events) = (time / 1000, stats.events);
+    let mut shrinker = Shrinker { run, log, best, sig, failure_us, max_events, runs: 1, max_runs };
     // A step may become possible again after others.
     while shrinker.round() && shrinker.runs < max_runs {}
     let Shrinker { best, sig, runs, .. } = shrinker;
@@ -96,11 +100,14 @@ impl Shrinker<'_> {
             self.runs += 1;
             let mut candidate = candidate.clone();
             candidate.seed = candidate.seed.wrapping_add(offset);
-            if let Some((time, violation)) = (self.run)(&candidate).violation
+            let Report { violation, stats, .. } = (self.run)(&candidate);
+            if let Some((time, violation)) = violation
                 && Signature::of(&violation) == self.sig
+                && stats.events <= self.max_events
             {
-                let faults = candidate.plan.faults.len();
-                (self.log)(format!("run {:>4}: {step}; {faults} faults are left", self.runs));
+                let left =
+                    format!("{} faults, {} events", candidate.plan.faults.len(), stats.events);
+                (self.log)(format!("run {:>4}: {step}; {left}", self.runs), &candidate);
                 self.failure_us = time / 1000;
                 self.best = candidate;
                 return true;

@@ -48,6 +48,12 @@ impl fmt::Display for Actor {
 }
 
 impl Traced {
+    /// Each [name](Self::name).
+    pub const NAMES: [&str; 20] = [
+        "start", "halt", "end", "pause", "resume", "timer", "input", "disk", "output", "note",
+        "apply", "send", "receive", "lost", "ask", "answer", "fault", "trigger", "step", "calm",
+    ];
+
     /// The word in the third column.
     pub const fn name(&self) -> &'static str {
         match self {

@@ -7,6 +7,14 @@ use crate::scenario::plan::{Fault, TriggeredFault};
 /// Faults shorter than this stay as they are.
 const MIN_LENGTH_US: u64 = 100_000;
 
+/// The options that count clients, or let other parties call the members. They cause most events.
+const CLIENTS: &str = "flood_puts v3_bulk v3_streams v3_watchers v3_historians v3_candidates v3_lockers \
+    v3_leases v3_counters v3_registers v3_wide v3_tenants watchers ttl_writers counters registers \
+    inserters backup_feed_bytes corrupt_check_ms status_interval_ms";
+
+/// The longest pause between two requests of a client that is tried.
+const MAX_THINK_MS: u64 = 1000;
+
 /// Options with their simpler values, the simplest first. Options that only affect the generation
 /// of the plan are omitted.
 const SIMPLER_VALUES: &[(&str, &[u64])] = &[
@@ -37,18 +45,12 @@ const SIMPLER_VALUES: &[(&str, &[u64])] = &[
     ("legacy_percent", &[0]),
     ("wipe_most", &[0]),
     ("outage", &[0]),
-    ("status_interval_ms", &[0]),
     ("spares", &[0, 1]),
     // The greatest values that are drawn: no snapshot, all entries kept, a single segment.
     ("snapshot_count", &[10_000]),
     ("catch_up_entries", &[1000]),
     ("segment_bytes", &[262_144]),
     ("append_bytes", &[0]),
-    ("watchers", &[0]),
-    ("ttl_writers", &[0]),
-    ("counters", &[0]),
-    ("registers", &[0, 1, 2]),
-    ("inserters", &[0, 1]),
     ("keys", &[1, 2]),
     ("batch_us", &[0]),
     ("timer_late_us", &[0]),
@@ -65,8 +67,10 @@ impl Shrinker<'_> {
     pub(super) fn round(&mut self) -> bool {
         let before = self.best.clone();
         self.truncate_after_failure();
+        self.fewer_clients();
         self.fewer_members();
         self.fewer_faults();
+        self.earlier_faults();
         self.fewer_options();
         self.shorter_faults();
         self.best != before
@@ -93,6 +97,34 @@ impl Shrinker<'_> {
             });
             if cut {
                 return;
+            }
+        }
+    }
+
+    fn fewer_clients(&mut self) {
+        for name in CLIENTS.split_whitespace() {
+            let is_count = !name.ends_with("_ms") && !name.ends_with("_bytes");
+            self.try_values(name, if is_count { &[0, 1] } else { &[0] });
+        }
+        while (1..MAX_THINK_MS).contains(&self.best.options.think_mean_ms) {
+            let ms = MAX_THINK_MS.min(self.best.options.think_mean_ms * 8);
+            if !self.try_change(&format!("think_mean_ms={ms}"), |s| s.options.think_mean_ms = ms) {
+                break;
+            }
+        }
+    }
+
+    /// Halves the quiet time before each fault, in which only heartbeats fill the trace.
+    fn earlier_faults(&mut self) {
+        for at in 0..self.best.plan.faults.len() {
+            let faults = &self.best.plan.faults;
+            let before = at.checked_sub(1).map_or(0, |before| faults[before].at_us);
+            let gain_ms = faults[at].at_us.saturating_sub(before) / 2000;
+            if gain_ms * 1000 >= MIN_LENGTH_US && gain_ms < self.best.options.safety_ms {
+                self.try_change("one fault earlier", |s| {
+                    s.plan.faults[at..].iter_mut().for_each(|it| it.at_us -= gain_ms * 1000);
+                    s.options.safety_ms -= gain_ms;
+                });
             }
         }
     }
@@ -137,21 +169,30 @@ impl Shrinker<'_> {
         }
         self.try_change("in_order=1", |s| s.options.in_order = 1);
         for (name, choices) in SIMPLER_VALUES {
-            let current = self.best.options.values().find(|(n, _)| n == name).map_or(0, |(_, v)| v);
             // A bootstrap run does not use the options that it has left at 0.
-            if current == 0 && self.best.options.bootstrap > 0 {
-                continue;
+            if self.value(name) > 0 || self.best.options.bootstrap == 0 {
+                self.try_values(name, choices);
             }
-            for value in choices.iter().take_while(|value| **value != current) {
-                let mut candidate = self.best.clone();
-                set(&mut candidate.options, name, *value);
-                // Without a client that writes, no write can be acknowledged, and the run would
-                // fail for that reason.
-                if (candidate.options.writes_v2() || candidate.options.bootstrap > 0)
-                    && self.try_candidate(&format!("{name}={value}"), &candidate)
-                {
-                    break;
-                }
+        }
+    }
+
+    fn value(&self, option: &str) -> u64 {
+        self.best.options.values().find(|(name, _)| *name == option).map_or(0, |(_, value)| value)
+    }
+
+    /// Keeps the first of the `choices` before the current value with which the run still fails.
+    fn try_values(&mut self, name: &str, choices: &[u64]) {
+        let current = self.value(name);
+        for value in choices.iter().take_while(|value| **value != current) {
+            let mut candidate = self.best.clone();
+            set(&mut candidate.options, name, *value);
+            // Without a client that writes, no write can be acknowledged, and the run would fail for
+            // that reason.
+            let options = &candidate.options;
+            if (options.writes_v2() || options.bootstrap > 0)
+                && self.try_candidate(&format!("{name}={value}"), &candidate)
+            {
+                break;
             }
         }
     }

@@ -52,7 +52,7 @@ fn failing_with(change: impl Fn(Options) -> Options) -> Scenario {
 fn shrink_keeps_only_the_relevant_faults_and_options() {
     let mut steps = Vec::new();
     let shrunk =
-        shrink(&failing(), &fake_run, 1000, &mut |step| steps.push(step)).expect("it fails");
+        shrink(&failing(), &fake_run, 1000, &mut |step, _| steps.push(step)).expect("it fails");
     assert_eq!(shrunk.oracle, "right");
     let Scenario { options, plan, .. } = &shrunk.scenario;
     assert_eq!(plan.faults.len(), 2, "{:?}", plan.faults);
@@ -81,7 +81,7 @@ fn shrink_turns_off_irrelevant_discovery_and_tls() {
     let with_discovery =
         |options| Options { spares: 0, srv: 0, discovery: 1, extra: 1, real_service: 1, ..options };
     for scenario in [failing_with(with_srv), failing_with(with_discovery)] {
-        let shrunk = shrink(&scenario, &fake_run, 1000, &mut |_| {}).expect("it fails");
+        let shrunk = shrink(&scenario, &fake_run, 1000, &mut |_, _| {}).expect("it fails");
         let Options {
             spares, tls, addresses, srv, discovery, extra, real_service, wipe_most, ..
         } = shrunk.scenario.options;
@@ -94,9 +94,25 @@ fn shrink_turns_off_irrelevant_discovery_and_tls() {
 }
 
 #[test]
+fn shrink_reports_each_result_and_never_lengthens_the_trace() {
+    let scenario = failing_with(|options| Options { v3_wide: 2, skew_ms: 100, ..options });
+    let run = |scenario: &Scenario| {
+        let mut report = fake_run(scenario);
+        report.stats.events = u64::from(scenario.options.skew_ms == 0);
+        report
+    };
+    let mut saved = None;
+    let shrunk = shrink(&scenario, &run, 1000, &mut |_, best| saved = Some(best.clone()));
+    let shrunk = shrunk.expect("it fails").scenario;
+    assert_eq!((shrunk.options.v3_wide, shrunk.options.skew_ms), (0, 100));
+    assert!(shrunk.plan.faults[1].at_us < 1_000_000, "{:?}", shrunk.plan.faults);
+    assert_eq!(saved, Some(shrunk));
+}
+
+#[test]
 fn shrink_is_deterministic_and_respects_its_budget() {
     let scenario = failing();
-    let once = || shrink(&scenario, &fake_run, 40, &mut |_| {}).expect("it fails");
+    let once = || shrink(&scenario, &fake_run, 40, &mut |_, _| {}).expect("it fails");
     assert_eq!(once(), once());
     assert_eq!(once().runs, 40);
 }
@@ -117,5 +133,5 @@ fn liveness_violations_match_by_message_without_numbers() {
 #[test]
 fn passing_scenario_is_not_shrunk() {
     let passing = |scenario: &Scenario| Report { violation: None, ..fake_run(scenario) };
-    assert_eq!(shrink(&failing(), &passing, 40, &mut |_| {}), None);
+    assert_eq!(shrink(&failing(), &passing, 40, &mut |_, _| {}), None);
 }

@@ -478,7 +478,7 @@ impl World {
             }
             Output::Disk(op) => Traced::Disk(brief(op)),
             Output::Note(note) => Traced::Note(note.clone()),
-            Output::Halt(exit) => Traced::Halt(brief(exit)),
+            Output::Halt(exit) => Traced::Halt(format!("{exit:?}")),
             other => Traced::Output(brief(other)),
         });
     }
