@@ -4,6 +4,7 @@ use alloc::string::String;
 use alloc::vec::Vec;
 
 use crate::base::note::Note;
+use crate::base::url::Url;
 
 /// An event for the log and the metrics. New events go here.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -54,6 +55,20 @@ pub enum Notice {
         /// About the bytes of their data.
         bytes: u64,
     },
+    /// A proxy avoids a member, because another cluster responds at its address.
+    ProxyMemberUsurped {
+        /// The member's peer URL.
+        url: Url,
+        /// Names both clusters.
+        cause: String,
+    },
+    /// A proxy has moved to another cluster.
+    ProxyClusterChanged {
+        /// The ID of its cluster until now.
+        former: String,
+        /// The ID of the other one.
+        next: String,
+    },
     /// A proxy cannot update its list of the members, and continues with the one in memory.
     ProxyListUnsaved {
         /// The file.
@@ -94,6 +109,8 @@ impl Notice {
             | Self::FoundersAbsent { .. }
             | Self::BootstrapResumed { .. }
             | Self::ReplayingLog { .. }
+            | Self::ProxyMemberUsurped { .. }
+            | Self::ProxyClusterChanged { .. }
             | Self::ProxyListUnsaved { .. }
             | Self::AuthLeftOff
             | Self::MemoryFull { .. }

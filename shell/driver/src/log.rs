@@ -147,8 +147,9 @@ pub(crate) fn note_with_names(note: &Note, names: MemberNames<'_>) {
         Note::ProxyAgain { data_dir } => warn!(
             event = "proxy_restarting",
             "a proxy has used the data directory {data_dir} before: starting as a proxy. To make \
-             it a member, run quorate member add. Then start it without -proxy, and with the \
-             -name, -initial-cluster and -initial-cluster-state existing that the command prints"
+             it a member, run quorate member add. Then start it without -proxy, with the \
+             -name, -initial-cluster and -initial-cluster-state existing that the command prints, \
+             and with -listen-peer-urls, -initial-advertise-peer-urls and -advertise-client-urls"
         ),
         Note::ProxyPeers { peers } => {
             info!(event = "proxy_peers", "proxy: using peer urls {}", join_urls(peers, " "));

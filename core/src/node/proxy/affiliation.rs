@@ -74,9 +74,7 @@ impl Affiliation {
         source: &PeerSource,
     ) -> Standing {
         let is_member = members.contains(url);
-        if self.is_own(cluster)
-            || is_member && cluster.id == self.cluster.id && cluster.nonce.is_none()
-        {
+        if self.is_own(cluster) || is_member && self.may_be_own(cluster) {
             return Standing::Own;
         }
         plant!(FollowRetiredAddress, return Standing::Own);
@@ -90,6 +88,17 @@ impl Affiliation {
         } else {
             Standing::Stranger(cause)
         }
+    }
+
+    /// The names of the proxy's cluster and of `cluster`, if these differ.
+    pub(super) fn change_to(&self, cluster: &ClusterName) -> Option<(String, String)> {
+        (!self.is_own(cluster) && !self.may_be_own(cluster))
+            .then(|| (self.cluster.describe(cluster), cluster.describe(&self.cluster)))
+    }
+
+    /// A member that catches up has not applied the nonce yet.
+    fn may_be_own(&self, cluster: &ClusterName) -> bool {
+        cluster.id == self.cluster.id && cluster.nonce.is_none()
     }
 
     /// A cluster gets its nonce after its first election, or when its last etcd member has left.
@@ -107,10 +116,7 @@ impl Affiliation {
     ) -> Self {
         let (mut next, former) = match before {
             Some(before) if before.is_own(&cluster) => (Self { cluster, ..before }, former),
-            // A member that catches up has not applied the nonce yet.
-            Some(before) if before.cluster.id == cluster.id && cluster.nonce.is_none() => {
-                (before, former)
-            }
+            Some(before) if before.may_be_own(&cluster) => (before, former),
             _ => (Self { cluster, source: source.digest(), retired: Vec::new() }, &[][..]),
         };
         // Other flags may be meant for a cluster that is to replace this one later.

@@ -55,6 +55,8 @@ pub(crate) struct Proxy {
     poller: Option<MemberPoller>,
     /// The result of the last successful poll.
     members: Vec<Member>,
+    /// The peer URLs of members at which another cluster has last responded. Those members get no requests.
+    usurped: BTreeSet<Url>,
     endpoints: ProxyEndpoints,
     /// The routes that were published last.
     routes: Routes,
@@ -102,6 +104,7 @@ impl Proxy {
             found: Vec::new(),
             poller: None,
             members: Vec::new(),
+            usurped: BTreeSet::new(),
             endpoints: ProxyEndpoints::default(),
             why: routes.why.clone(),
             routes,
@@ -250,6 +253,11 @@ impl Proxy {
         if let Some(peer) = self.poller.as_ref().and_then(|poller| poller.target(call)).cloned() {
             let cluster = result.as_ref().ok().and_then(ClusterName::of);
             let refusal = cluster.as_ref().and_then(|cluster| self.refusal(&peer, cluster));
+            if let Some(cause) = &refusal {
+                self.avoid_member_at(&peer, cause, fx);
+            } else if cluster.is_some() {
+                self.usurped.remove(&peer);
+            }
             let Some(poller) = &mut self.poller else { return };
             let polled = poller.handle_response(now, call, refusal.map_or(result, Err));
             if matches!(polled, PollResult::Members(_)) {
@@ -290,6 +298,16 @@ impl Proxy {
         }
     }
 
+    /// Stops forwarding to a member that is still listed, because another cluster has its address.
+    fn avoid_member_at(&mut self, peer: &Url, cause: &str, fx: &mut Effects<'_>) {
+        if self.record.peers.contains(peer) && self.usurped.insert(peer.clone()) {
+            let (url, cause) = (peer.clone(), cause.into());
+            fx.out.push(Output::Notice(Notice::ProxyMemberUsurped { url, cause }));
+            self.endpoints.set(self.client_urls(&self.members), &mut self.rng);
+            self.publish(fx);
+        }
+    }
+
     /// Saves the cluster whose list, with the peer URLs `members`, the proxy has accepted.
     fn record_cluster(
         &mut self,
@@ -298,7 +316,13 @@ impl Proxy {
         fx: &mut Effects<'_>,
     ) {
         let ProxyRecord { peers, affiliation } = &mut self.record;
+        self.usurped.retain(|url| members.contains(url));
         if let Some(cluster) = cluster {
+            if let Some((former, next)) = affiliation.as_ref().and_then(|it| it.change_to(&cluster))
+            {
+                fx.out.push(Output::Notice(Notice::ProxyClusterChanged { former, next }));
+                self.usurped.clear();
+            }
             let urls = [members, peers, &core::mem::take(&mut self.found)];
             *affiliation =
                 Some(Affiliation::after(affiliation.take(), cluster, urls, &self.source));
@@ -399,6 +423,7 @@ impl Proxy {
         // A learner refuses most calls of the v3 API.
         let voters = members.iter().filter(|member| !member.learner);
         voters
+            .filter(|member| !member.peer_urls.iter().any(|url| self.usurped.contains(url)))
             .flat_map(client_urls_of)
             .filter(|url| !is_own_address(url, &self.config.listen_client_urls))
             .collect()
@@ -408,6 +433,10 @@ impl Proxy {
     pub(crate) fn handle_failure(&mut self, now: Instant, url: &Url, fx: &mut Effects<'_>) {
         if self.endpoints.mark_down(url, now, self.config.proxying.failure_wait) {
             self.publish(fx);
+            // The next endpoint may have passed to another cluster since the proxy has last used it.
+            if let Some(poller) = &mut self.poller {
+                poller.poll_soon(now);
+            }
         }
         if self.endpoints.all_down() {
             self.handle_no_endpoint(now, fx);

@@ -83,7 +83,7 @@ impl MemberPoller {
         }
     }
 
-    /// Brings the next poll forward, because there is no endpoint to forward to.
+    /// Brings the next poll forward, because an endpoint has failed.
     pub(super) fn poll_soon(&mut self, now: Instant) {
         self.poll_by(now + FAST_INTERVAL);
     }

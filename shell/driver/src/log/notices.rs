@@ -1,5 +1,6 @@
 //! The log lines of [notices](Notice).
 
+use quorate_core::base::secret::redact;
 use quorate_core::base::units::format_bytes;
 use quorate_core::internal::Notice;
 use tracing::{error, info, warn};
@@ -50,6 +51,21 @@ pub(crate) fn log_notice(notice: &Notice) {
                 0 => String::new(),
                 index => format!(", after the snapshot at entry {index}"),
             }
+        ),
+        Notice::ProxyMemberUsurped { url, cause } => warn!(
+            event = "proxy_member_usurped",
+            cause,
+            "proxy: not forwarding to the member at {}: {cause}. If that member is gone for good, \
+             run quorate member remove",
+            redact(url.as_str())
+        ),
+        Notice::ProxyClusterChanged { former, next } => warn!(
+            event = "proxy_cluster_changed",
+            former,
+            next,
+            "proxy: cluster {former} does not respond, so this proxy now serves cluster {next}. If \
+             that is not its successor, stop the proxy, delete member/quorate.proxy in its data directory, \
+             and correct its flags"
         ),
         Notice::ProxyListUnsaved { path, cause } => warn!(
             event = "proxy_list_unsaved",

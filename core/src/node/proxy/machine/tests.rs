@@ -168,12 +168,30 @@ fn proxy_prefers_its_cluster_to_an_address_that_was_retired_while_it_was_stopped
 }
 
 #[test]
+fn proxy_avoids_a_listed_member_whose_address_another_cluster_has() {
+    let mut site = Site::with_retired_founder("abc");
+    site.run_cluster(2, 2, "b");
+    for stopped in ['c', 'd'] {
+        let member = site.hosts.remove(&stopped).unwrap();
+        site.serve();
+        site.hosts.insert(stopped, member);
+    }
+    assert_eq!(site.serve(), "cd");
+    assert_eq!(site.log.iter().filter(|line| line.contains("ProxyMemberUsurped")).count(), 1);
+    // The member returns, and is the only one that responds.
+    site.run_cluster(1, 1, "bcd");
+    site.hosts.retain(|host, _| *host == 'b');
+    assert_eq!(site.serve(), "b");
+}
+
+#[test]
 fn proxy_follows_a_restore_at_the_last_addresses() {
     for restored in ["bcd", "c", "dxy"] {
         let mut site = Site::with_retired_founder("abc");
         site.hosts.clear();
         site.run_cluster(2, 2, restored);
         assert_eq!(site.serve(), restored);
+        assert!(site.log.iter().any(|line| line.contains(r#"former: "1", next: "2""#)));
         site.run_cluster(2, 2, "cdz");
         assert_eq!(site.serve(), "cdz");
     }
