@@ -1,8 +1,8 @@
 //! Chooses among the URLs of a peer, for all streams and calls of a running member.
 //!
-//! The current URL of a peer is the first one that has not failed, or else the one whose last failure
-//! is the oldest. So only a failure at the current URL moves it on. Several calls may wait at a silent
-//! URL, and their late failures must not lead back to it.
+//! The current URL of a peer is one at which its stream works, or else the first one that has not
+//! failed, or else the one whose last failure is the oldest. So only a failure at the current URL moves
+//! it on. Several calls may wait at a silent URL, and their late failures must not lead back to it.
 
 use alloc::format;
 use alloc::string::String;
@@ -12,13 +12,22 @@ use alloc::vec::Vec;
 use serde::{Deserialize, Serialize};
 
 /// Far more than the URLs of a cluster. Those of former members are forgotten first.
-const MAX_FAILED_URLS: usize = 256;
+const MAX_URLS: usize = 256;
 
-/// The peer URLs that have failed. Cloning it is cheap.
+/// The last result at each peer URL. Cloning it is cheap.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct UrlChoice {
-    /// Their origins, ordered by their last failure.
-    failed: Arc<Vec<String>>,
+    /// The origin of each URL, and whether it works. The oldest result comes first.
+    results: Arc<Vec<(String, bool)>>,
+}
+
+/// The lowest rank is chosen.
+#[derive(PartialEq, Eq, PartialOrd, Ord)]
+enum Rank {
+    Working,
+    Untried,
+    /// The position of the failure among the results.
+    Failed(usize),
 }
 
 impl UrlChoice {
@@ -28,30 +37,48 @@ impl UrlChoice {
             return urls.first();
         }
         plant!(UseFirstUrl, return urls.first());
-        urls.iter().min_by_key(|url| self.position(&format!("{url}")))
+        urls.iter().min_by_key(|url| self.rank(&format!("{url}")))
     }
 
     /// Records that a connection or a request to `url`, which may have a path, got no response.
     pub(crate) fn record_failure(&mut self, url: &str) {
-        self.record_success(url);
-        let failed = Arc::make_mut(&mut self.failed);
-        if failed.len() >= MAX_FAILED_URLS {
-            failed.remove(0);
-        }
-        failed.push(origin(url));
+        self.record(url, false);
     }
 
-    /// Records that the stream at `url` works. A slow response there counts as a failure, and the next
-    /// URL may be dead, so this leads back before a call has to find that out.
-    pub(crate) fn record_success(&mut self, url: &str) {
-        if let Some(at) = self.position(url) {
-            Arc::make_mut(&mut self.failed).remove(at);
+    /// Records that a call to `url` got an error response. Only a stream shows that the peer itself is
+    /// there. Without one, the error may come from a balancer, or from another server.
+    pub(crate) fn record_error_response(&mut self, url: &str) {
+        if self.rank(url) != Rank::Working {
+            self.record(url, false);
         }
     }
 
-    fn position(&self, url: &str) -> Option<usize> {
+    /// Records that the stream at `url` works, and returns whether that is news. A slow response there
+    /// counts as a failure, and the next URL may be dead, so this leads back before a call finds that out.
+    pub(crate) fn record_success(&mut self, url: &str) -> bool {
+        let is_news = self.rank(url) != Rank::Working;
+        if is_news {
+            self.record(url, true);
+        }
+        is_news
+    }
+
+    fn record(&mut self, url: &str, works: bool) {
+        let (origin, results) = (origin(url), Arc::make_mut(&mut self.results));
+        results.retain(|(other, _)| *other != origin);
+        if results.len() >= MAX_URLS {
+            results.remove(0);
+        }
+        results.push((origin, works));
+    }
+
+    fn rank(&self, url: &str) -> Rank {
         let origin = origin(url);
-        self.failed.iter().position(|failed| *failed == origin)
+        match self.results.iter().enumerate().find(|(_, (other, _))| *other == origin) {
+            Some((_, (_, true))) => Rank::Working,
+            None => Rank::Untried,
+            Some((at, (_, false))) => Rank::Failed(at),
+        }
     }
 }
 
@@ -92,10 +119,22 @@ mod tests {
     }
 
     #[test]
+    fn added_url_does_not_replace_one_that_works() {
+        let mut choice = UrlChoice::default();
+        assert_eq!([URLS[1]; 2].map(|url| choice.record_success(url)), [true, false]);
+        choice.record_error_response(URLS[1]);
+        assert_eq!(choice.current(&URLS), Some(&URLS[1]));
+        // After a slow response, the calls meet a balancer without backends.
+        choice.record_failure(URLS[1]);
+        choice.record_error_response(URLS[0]);
+        assert_eq!(choice.current(&URLS[..2]), Some(&URLS[1]));
+    }
+
+    #[test]
     fn oldest_failures_are_forgotten() {
         let mut choice = UrlChoice::default();
         (0..1000).for_each(|port| choice.record_failure(&format!("http://a:{port}")));
-        assert_eq!(choice.failed.len(), MAX_FAILED_URLS);
+        assert_eq!(choice.results.len(), MAX_URLS);
         assert_eq!(choice.current(&["http://a:999", "http://a:998"]), Some(&"http://a:998"));
     }
 }

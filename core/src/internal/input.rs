@@ -152,7 +152,7 @@ pub enum Input {
         /// Whether it has opened.
         is_open: bool,
     },
-    /// The driver has tried a URL of a peer that has several. The next view has the
+    /// The driver has tried a URL of a peer. The next view has the
     /// [current URL](crate::interface::View::current_url).
     UrlTried {
         /// The peer URL.

@@ -34,7 +34,7 @@ impl Replica {
             _ => None,
         };
         if let Input::Http { call, result } = &input {
-            self.cx.links.record_call_end(*call, result.is_ok());
+            self.cx.links.record_call_end(*call, result.as_ref().ok().map(|it| it.status));
         }
         let first_output = fx.out.len();
         if self.is_detached() {

@@ -114,10 +114,11 @@ impl<P: Platform> LinkHandle<P> {
         url.ok_or_else(|| "the peer has no known URL".to_owned())
     }
 
-    /// Tells the node whether a URL works, if there are others to choose from.
+    /// Tells the node whether a URL works. A failure matters only if there is another URL, but a success
+    /// also protects against one that is added later.
     pub(super) fn report_url(&self, url: &Url, works: bool) {
         let urls = self.urls.get();
-        if urls.len() < 2 {
+        if urls.len() < 2 && !works {
             return;
         }
         if !works && let Some(at) = urls.iter().position(|it| it == url) {
@@ -130,6 +131,19 @@ impl<P: Platform> LinkHandle<P> {
         let PeerContext { http, shared, .. } = &self.context;
         let to = Endpoint::of(url, TlsRole::Peer);
         Ok(http.connect(&to, shared.peer_links.connect_timeout).await?)
+    }
+
+    /// Connects to `url`, or else to another URL of the peer, which then replaces it.
+    pub(super) async fn connect_any(&self, url: &mut Url) -> Result<ClientConnection, HttpError> {
+        let others = Vec::from_iter(self.urls.get().iter().filter(|it| *it != url).cloned());
+        for other in others {
+            if let Ok(connection) = self.connect(url).await {
+                return Ok(connection);
+            }
+            self.report_url(url, false);
+            *url = other;
+        }
+        self.connect(url).await
     }
 
     /// Spawns a task that is dropped when the link is closed.

@@ -50,12 +50,12 @@ pub(super) async fn run_worker<P: Platform>(
     let timeout = config.write_timeout.max(config.connect_timeout);
     loop {
         let Some(message) = messages.lock().await.recv().await else { return };
-        let Ok(url) = link.url().await else {
+        let Ok(mut url) = link.url().await else {
             link.report(LinkEvent::Unreachable);
             continue;
         };
         connection.take_if(|(connected, _)| *connected != url);
-        let posting = post(&link, &url, &mut connection, &message);
+        let posting = post(&link, &mut url, &mut connection, &message);
         let posted = with_timeout(&link.context.platform, timeout, posting).await;
         match posted.unwrap_or_else(|| Err("no response".to_owned())) {
             Ok((StatusCode::NO_CONTENT, _)) => continue,
@@ -89,7 +89,7 @@ const fn is_idempotent(body: &raft::Body) -> bool {
 
 async fn post<P: Platform>(
     link: &LinkHandle<P>,
-    url: &Url,
+    url: &mut Url,
     connection: &mut Option<(Url, ClientConnection)>,
     message: &Message,
 ) -> Result<(StatusCode, Option<LinkEvent>), HttpError> {
@@ -102,7 +102,8 @@ async fn post<P: Platform>(
         let reused = idle.is_some();
         let mut active = match idle {
             Some(idle) => idle,
-            None => link.connect(url).await?,
+            // A lost proposal is not sent again within its term, and this one has not left yet.
+            None => link.connect_any(url).await?,
         };
         let body = ClientBody::Full(body.clone());
         let headers = local.pipeline_headers(link.peer);

@@ -93,7 +93,7 @@ impl World {
     fn report_dials(&mut self, process: Process, peer: MemberId) {
         let member =
             self.hosts[process.host].view().and_then(|view| view.cluster.members.get(&peer));
-        let urls = member.map(|it| it.peer_urls.clone()).filter(|urls| urls.len() > 1);
+        let urls = member.map(|it| it.peer_urls.clone());
         for url in urls.into_iter().flatten() {
             let works = !self.is_dead(&url);
             self.deliver_input(process, Input::UrlTried { url, works });

@@ -89,9 +89,13 @@ impl Links {
         }
     }
 
-    pub(crate) fn record_call_end(&mut self, call: CallId, has_response: bool) {
-        if let Some(url) = self.calls.remove(&call).filter(|_| !has_response) {
-            self.url_choice.record_failure(&url);
+    /// Records the HTTP status of a call, or `None` if it got no response.
+    pub(crate) fn record_call_end(&mut self, call: CallId, status: Option<u16>) {
+        let Some(url) = self.calls.remove(&call) else { return };
+        match status {
+            Some(200..300) => {}
+            Some(_) => self.url_choice.record_error_response(&url),
+            None => self.url_choice.record_failure(&url),
         }
     }
 
@@ -140,11 +144,11 @@ impl Context {
     pub(crate) fn record_url_attempt(&mut self, url: &Url, works: bool) {
         let choice = &mut self.links.url_choice;
         if works {
-            choice.record_success(&url.to_string());
+            self.view_dirty |= choice.record_success(&url.to_string());
         } else {
             choice.record_failure(&url.to_string());
+            self.view_dirty = true;
         }
-        self.view_dirty = true;
     }
 
     /// Records that this member closes all its connections, in order to open them again.

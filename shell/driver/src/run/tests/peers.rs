@@ -81,11 +81,10 @@ async fn pipeline_carries_messages_without_a_stream() {
     let two = start(&network, pair(2));
     two.inputs.wait("listening Ok", 1).await;
     let one = start(&network, Script { initial_messages: 20, ..pair(1) });
-    // The peer's first URL has no listener. After one failure there, all workers use the next.
-    one.inputs.wait("link 2 Unreachable", 1).await;
-    tokio::time::sleep(Duration::from_secs(1)).await;
-    assert_eq!(one.inputs.count("link 2 Unreachable"), 1);
-    assert_eq!(two.inputs.count("message") + two.inputs.count("append"), 39);
+    // The peer's first URL has no listener, so the workers continue at the next.
+    tokio::time::sleep(Duration::from_secs(5)).await;
+    assert_eq!(one.inputs.count("link 2 Unreachable"), 0);
+    assert_eq!(two.inputs.count("message") + two.inputs.count("append"), 40);
 }
 
 #[tokio::test(start_paused = true)]
@@ -94,8 +93,7 @@ async fn unknown_peer_gets_responses_through_the_pipeline() {
     let newcomer = start(&network, Script { member_id: 3, echo: true, ..Script::default() });
     newcomer.inputs.wait("listening Ok", 1).await;
     let one = start(&network, Script { peers: vec![3], initial_messages: 20, ..pair(1) });
-    // One message is lost at the first URL.
-    let delivered = 39;
+    let delivered = 40;
     one.inputs.wait("listening Ok", 1).await;
     tokio::time::sleep(Duration::from_secs(5)).await;
     assert_eq!(newcomer.inputs.count("message") + newcomer.inputs.count("append"), delivered);
