@@ -1,8 +1,12 @@
 //! Reads flag values from `ETCD_…` environment variables.
 
+use alloc::boxed::Box;
+use alloc::collections::BTreeMap;
 use alloc::format;
 use alloc::string::String;
 use alloc::vec::Vec;
+
+use once_cell::race::OnceBox;
 
 use super::{
     Flag, GivenValue, Scope, Settings, ValueSource, closest, flags, sanitize, variable_name,
@@ -57,8 +61,12 @@ impl Settings {
 }
 
 fn flag_of(name: &str) -> Option<&'static Flag> {
-    let flag = flags::find(&name.strip_prefix("ETCD_")?.to_ascii_lowercase().replace('_', "-"))?;
-    (flag.scope != Scope::Program && variable_name(flag.name) == name).then_some(flag)
+    static BY_VARIABLE: OnceBox<BTreeMap<String, &Flag>> = OnceBox::new();
+    let table = || {
+        let settings = flags::all().filter(|flag| flag.scope != Scope::Program);
+        Box::new(settings.map(|flag| (variable_name(flag.name), flag)).collect())
+    };
+    BY_VARIABLE.get_or_init(table).get(name).copied()
 }
 
 /// Strips `export `, a byte-order mark, and quotation marks around the whole assignment.
