@@ -41,6 +41,11 @@ impl ProxyEndpoints {
         self.all.sort_by_key(|endpoint| !urls.contains(&endpoint.url));
     }
 
+    /// Moves the endpoints of an unhealthy member to the end. The others may be no better, so they stay up.
+    pub(super) fn avoid(&mut self, urls: &[Url]) {
+        self.all.sort_by_key(|endpoint| urls.contains(&endpoint.url));
+    }
+
     /// The endpoint that gets new requests, unless all are down.
     pub(super) fn in_use(&self) -> Option<&Url> {
         self.all.iter().find(|endpoint| endpoint.down_until.is_none()).map(|it| &it.url)

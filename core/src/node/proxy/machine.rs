@@ -15,23 +15,27 @@ use super::{reasons, record};
 use crate::base::disk::{AtomicWrite, DiskError, OpOutput, OpResult, Ticket};
 use crate::base::dns;
 use crate::base::failure::Failure;
-use crate::base::http::CallResponse;
+use crate::base::http::{Call, CallResponse};
 use crate::base::id::CallId;
 use crate::base::member::Member;
 use crate::base::note::Note;
 use crate::base::retry::Retry;
 use crate::base::rng::{Rng, RngStream};
 use crate::base::time::{Duration, Instant};
+use crate::base::tls::TlsRole;
 use crate::base::url::Url;
 use crate::config::{Config, ProxyMode};
 use crate::interface::Routes;
 use crate::internal::{Effects, Exit, Notice, Output};
 use crate::node::boot::{optional_file, read_file, refusals};
+use crate::peer::candidacy::Candidacy;
 use crate::state::cluster::list::InitialCluster;
 use crate::storage::disk_state::PROXY;
 
 /// The minimum delay between two searches of the [`PeerSource`], while no known member responds.
 const SEARCH_INTERVAL: Duration = Duration::from_secs(10);
+/// The timeout of the call that asks a member whether it is healthy.
+const HEALTH_TIMEOUT: Duration = Duration::from_secs(2);
 /// The maximum number of log events between two successful polls. The events quote errors of other
 /// servers, which may differ each time.
 const MAX_NOTES: usize = 32;
@@ -57,6 +61,8 @@ pub(crate) struct Proxy {
     members: Vec<Member>,
     /// The peer URLs of members at which another cluster has last responded. Those members get no requests.
     usurped: BTreeSet<Url>,
+    /// The call that asks the last polled member whether it is healthy, and that member's client URLs.
+    health_check: Option<(CallId, Vec<Url>)>,
     endpoints: ProxyEndpoints,
     /// The routes that were published last.
     routes: Routes,
@@ -105,6 +111,7 @@ impl Proxy {
             poller: None,
             members: Vec::new(),
             usurped: BTreeSet::new(),
+            health_check: None,
             endpoints: ProxyEndpoints::default(),
             why: routes.why.clone(),
             routes,
@@ -250,6 +257,13 @@ impl Proxy {
         result: Result<CallResponse, String>,
         fx: &mut Effects<'_>,
     ) {
+        if let Some((_, urls)) = self.health_check.take_if(|(id, _)| *id == call) {
+            if result.is_ok_and(|response| !Candidacy::read(&response).is_fit) {
+                self.endpoints.avoid(&urls);
+                self.publish(fx);
+            }
+            return;
+        }
         if let Some(peer) = self.poller.as_ref().and_then(|poller| poller.target(call)).cloned() {
             let cluster = result.as_ref().ok().and_then(ClusterName::of);
             let refusal = cluster.as_ref().and_then(|cluster| self.refusal(&peer, cluster));
@@ -367,7 +381,14 @@ impl Proxy {
             PollResult::Members(members) => {
                 // New endpoints follow in random order, which spreads the proxies over the members.
                 if let Some(responder) = members.iter().find(|it| it.peer_urls.contains(peer)) {
-                    self.endpoints.prefer(&client_urls_of(responder));
+                    let urls = client_urls_of(responder);
+                    self.endpoints.prefer(&urls);
+                    // A member without a leader or with a hung disk still serves its list.
+                    if members.len() > 1 {
+                        let check =
+                            Call::get(format!("{peer}/version"), TlsRole::Peer, HEALTH_TIMEOUT);
+                        self.health_check = Some((fx.http(check), urls));
+                    }
                 }
                 let found = self.client_urls(&members);
                 if self.endpoints.set(found.clone(), &mut self.rng) {

@@ -14,6 +14,7 @@ struct Site {
     is_full: bool,
     /// The ID, the nonce and the hosts of the cluster at each running host.
     hosts: BTreeMap<char, (u8, u8, &'static str)>,
+    unhealthy: Option<char>,
     srv_records: &'static str,
     proxy: Option<Proxy>,
     ops: DiskOps,
@@ -83,7 +84,13 @@ impl Site {
             match fx.out.remove(0) {
                 Output::Http { call, request } => {
                     let host = request.url.chars().nth("http://".len()).unwrap();
-                    let response = self.hosts.get(&host).map(|it| member_list(*it));
+                    let mut response = self.hosts.get(&host).map(|it| member_list(*it));
+                    if let Some(response) = &mut response
+                        && request.url.ends_with("/version")
+                    {
+                        let is_fit = self.unhealthy != Some(host);
+                        response.headers = vec![("x-quorate-fit".into(), format!("{is_fit}"))];
+                    }
                     proxy.handle_http(now, call, response.ok_or_else(|| "refused".into()), fx);
                 }
                 Output::Dns { call, query } => {
@@ -230,4 +237,19 @@ fn proxy_warns_once_on_a_full_disk_and_saves_its_list_later() {
     site.hosts.remove(&'d');
     site.start("abc");
     assert_eq!(site.serve(), "ef");
+}
+
+#[test]
+fn proxy_leaves_a_member_that_responds_but_is_unhealthy() {
+    let in_use = |site: &Site| site.proxy.as_ref()?.routes.available[0].host().chars().next();
+    let mut site = Site::default();
+    site.run_cluster(1, 1, "abc");
+    site.start("abc");
+    site.serve();
+    let first = in_use(&site);
+    site.serve();
+    assert_eq!(in_use(&site), first, "it stays with a healthy member");
+    site.unhealthy = first;
+    assert_eq!(site.serve(), "abc");
+    assert_ne!(in_use(&site), first);
 }
