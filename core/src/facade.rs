@@ -42,6 +42,7 @@ pub use crate::config::root_password::{
 };
 pub use crate::config::storage::wal_segment_bytes;
 pub use crate::interface::routes::{PROXY_HEALTH_PATH, PROXY_METRICS_PATH};
+pub use crate::node::inspect::recount;
 pub use crate::node::panic_restart::{PanicRemedy, confirms_load};
 pub use crate::node::succession::{AfterExit, Succession};
 pub use crate::peer::checksum::{

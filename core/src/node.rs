@@ -16,7 +16,7 @@ mod boot_progress;
 mod copy;
 mod early_requests;
 mod failed_tasks;
-mod inspect;
+pub(crate) mod inspect;
 pub(crate) mod join_versions;
 pub(crate) mod panic_restart;
 mod peer_activity;

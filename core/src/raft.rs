@@ -592,5 +592,30 @@ impl Raft {
         if self.leads() {
             assert_eq!(self.leader, Some(self.settings.id), "a leader records itself as leader");
         }
+        debug_assert!(self.last_written.0 <= self.term, "the term never goes back");
+        debug_assert!(self.conf_scan_index <= self.commit, "only committed entries are searched");
+        match &self.role {
+            RaftRole::Leader(leader) => {
+                debug_assert_eq!(self.vote, Some(self.settings.id), "a leader has its own vote");
+                debug_assert!(!self.installing, "a leader installs no snapshot");
+                leader.check_invariants(self.settings.id, &self.conf, self.log.last().index);
+            }
+            RaftRole::Candidate(_) => {
+                debug_assert_eq!(self.leader, None, "a candidate follows nobody");
+            }
+            RaftRole::Follower => {}
+        }
+    }
+
+    /// See [`recount`](crate::internal::recount).
+    pub(crate) fn recount(&self) {
+        self.log.recount();
+        self.reordered.recount();
+        let RaftRole::Leader(leader) = &self.role else { return };
+        let uncommitted = (self.commit + 1..=self.log.last().index).filter_map(|i| self.log.get(i));
+        // The entries of earlier terms are not counted.
+        let bytes: usize = uncommitted.map(|entry| entry.data.len()).sum();
+        assert!(leader.uncommitted <= bytes, "committed bytes are released");
+        leader.progress.values().for_each(progress::FollowerProgress::recount);
     }
 }

@@ -66,3 +66,14 @@ impl Node {
         }
     }
 }
+
+/// Compares each total and index of a running member with what it really holds. That takes time in
+/// proportion to its state, so only the simulator does it.
+///
+/// # Panics
+/// If one is wrong.
+pub fn recount(node: &Node) {
+    if let NodePhase::Running(replica) = &node.phase {
+        replica.recount();
+    }
+}

@@ -606,6 +606,16 @@ impl Replica {
         self.snapshots.check_invariants(&self.cx);
     }
 
+    /// See [`recount`](crate::internal::recount).
+    pub(crate) fn recount(&self) {
+        self.cx.raft.recount();
+        self.clients.proposals.recount();
+        self.clients.forwarded.recount();
+        self.leases.recount();
+        self.cx.state.store.as_image().recount();
+        self.cx.state.keys.as_image().recount();
+    }
+
     /// Whether the next wake would apply entries.
     pub(crate) fn has_to_apply(&self) -> bool {
         !self.is_detached() && self.cx.background_apply.is_none() && self.cx.raft.has_to_apply()

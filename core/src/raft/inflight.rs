@@ -49,6 +49,15 @@ impl Inflight {
         self.bytes += bytes;
     }
 
+    /// See [`recount`](crate::internal::recount).
+    pub(super) fn recount(&self, matched: u64, next: u64) {
+        let bytes: usize = self.appends.iter().map(|(_, bytes)| bytes).sum();
+        assert_eq!(self.bytes, bytes, "the bytes in flight are counted");
+        let lasts = || self.appends.iter().map(|(last, _)| *last);
+        assert!(lasts().is_sorted() && lasts().all(|last| last > matched), "appends are freed");
+        assert_eq!(lasts().next_back().unwrap_or(matched) + 1, next, "all appends are listed");
+    }
+
     /// The first and the last index to resend now.
     pub(super) fn resend(&self) -> Option<(u64, u64)> {
         self.gap.as_ref().map(|gap| gap.resend).filter(|(next, last)| next <= last)

@@ -8,7 +8,7 @@ use serde::{Deserialize, Serialize};
 
 use super::progress::{FollowerProgress, ProgressState};
 use super::read_index::ReadIndexQueue;
-use super::{Body, Entry, EntryKind, Gate, Raft, RaftRole, quorum};
+use super::{Body, Conf, Entry, EntryKind, Gate, Raft, RaftRole, quorum};
 use crate::base::id::{LogId, MemberId};
 use crate::base::note::Note;
 use crate::base::time::Instant;
@@ -61,6 +61,25 @@ pub enum ProposeResult {
 }
 
 impl Leader {
+    /// Asserts in debug builds how the progress relates to the members, and to the `last` index.
+    pub(super) fn check_invariants(&self, own_id: MemberId, conf: &Conf, last: u64) {
+        let has_progress = |id: &MemberId| *id == own_id || self.progress.contains_key(id);
+        debug_assert!(
+            conf.voters.iter().chain(&conf.learners).all(has_progress),
+            "all are tracked"
+        );
+        debug_assert!(!self.progress.contains_key(&own_id), "a leader is not its own follower");
+        debug_assert!(
+            self.progress.values().all(|it| it.matched < it.next && it.next <= last + 1),
+            "the next entry for a follower comes after its match, and at most after the log"
+        );
+        debug_assert!(
+            self.transfer.is_none_or(|transfer| conf.contains(transfer.to)),
+            "the target of a transfer is a member"
+        );
+        debug_assert!(self.needs_snapshot.iter().all(has_progress), "only followers get snapshots");
+    }
+
     pub(super) fn deadline(&self) -> Option<(Instant, Timer)> {
         let timers =
             [(self.heartbeat_at, Timer::Heartbeat), (self.check_quorum_at, Timer::CheckQuorum)];
@@ -209,6 +228,7 @@ impl Raft {
         }
         let committed = (self.commit + 1..=index).filter_map(|i| self.log.get(i));
         let bytes: usize = committed.map(|entry| entry.data.len()).sum();
+        // The count lacks the entries of earlier terms, which this term's first commit includes.
         leader.uncommitted = leader.uncommitted.saturating_sub(bytes);
         leader.commit_moved = true;
         self.commit = index;

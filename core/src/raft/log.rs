@@ -277,6 +277,15 @@ impl Log {
         }
     }
 
+    /// See [`recount`](crate::internal::recount).
+    pub(super) fn recount(&self) {
+        assert!(self.durable <= self.submitted, "only submitted entries are durable");
+        assert!(self.submitted <= self.last().index, "only entries that exist are submitted");
+        assert_eq!(self.bytes, data_len(self.entries.iter()), "the log's bytes are counted");
+        let unwritten = self.entries.iter().rev().take_while(|entry| entry.index > self.submitted);
+        assert_eq!(self.unwritten, data_len(unwritten), "the unwritten bytes are counted");
+    }
+
     /// Replaces the whole log by a snapshot that covers everything up to `base`.
     pub fn reset(&mut self, base: LogId) {
         *self = Self { epoch: self.epoch + 1, ..Self::new(base, []) };

@@ -211,6 +211,13 @@ impl FollowerProgress {
         }
     }
 
+    /// See [`recount`](crate::internal::recount).
+    pub(super) fn recount(&self) {
+        if let ProgressState::Replicate(inflight) = &self.state {
+            inflight.recount(self.matched, self.next);
+        }
+    }
+
     pub(super) fn become_probe(&mut self, next: u64) {
         self.next = next.max(self.matched + 1);
         self.state = ProgressState::Probe { waiting: false };

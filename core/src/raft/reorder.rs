@@ -52,6 +52,12 @@ impl ReorderBuffer {
         self.entries.values_mut()
     }
 
+    /// See [`recount`](crate::internal::recount).
+    pub(super) fn recount(&self) {
+        let bytes: usize = self.entries.values().map(|entry| entry.data.len()).sum();
+        assert_eq!(self.bytes, bytes, "the buffered bytes are counted");
+    }
+
     /// The number of entries, and the bytes of their data.
     pub(super) fn size(&self) -> (usize, usize) {
         (self.entries.len(), self.bytes)

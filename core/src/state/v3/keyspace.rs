@@ -260,6 +260,16 @@ impl KeyspaceState {
 }
 
 impl KeyspaceImage {
+    /// See [`recount`](crate::internal::recount).
+    pub(crate) fn recount(&self) {
+        let KeyspaceState { keys, size, .. } = &*self.state;
+        let live = keys.iter().filter(|record| record.is_live());
+        let (count, bytes) =
+            live.fold((0, 0), |(count, bytes), it| (count + 1, bytes + it.bytes()));
+        assert_eq!((keys.live_count(), size.live), (count, bytes), "the live keys are counted");
+        assert!(size.live.max(size.on_disk) <= size.total, "no part exceeds the total");
+    }
+
     fn new(mut state: KeyspaceState) -> Self {
         assert!(state.compacted <= state.revision, "the compacted revision is in the future");
         state.residue = Residue::of(&state);

@@ -117,6 +117,17 @@ impl Leases {
         assert!(!is_checkpointing || timers.in_flight.is_some(), "checkpoints are in an entry");
     }
 
+    /// See [`recount`](crate::internal::recount).
+    pub(crate) fn recount(&self) {
+        let Some(LeaseTimers { by_id, by_expiry, by_checkpoint, .. }) = &self.timers else {
+            return;
+        };
+        let expiries = by_id.iter().map(|(id, timer)| (timer.expires, *id));
+        assert_eq!(*by_expiry, BTreeSet::from_iter(expiries), "every expiry is scheduled");
+        let checkpoints = by_id.iter().filter_map(|(id, timer)| Some((timer.checkpoint_at?, *id)));
+        assert_eq!(*by_checkpoint, BTreeSet::from_iter(checkpoints), "checkpoints are scheduled");
+    }
+
     /// Restarts the timer of a lease with its full TTL. A client that keeps its pace renews it
     /// again before the checkpoint.
     fn renew(&mut self, now: Instant, id: i64, ttl: Duration) {

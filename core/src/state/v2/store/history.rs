@@ -162,6 +162,14 @@ impl StoreHistory {
         }
     }
 
+    /// See [`recount`](crate::internal::recount).
+    pub(super) fn recount(&self) {
+        let events =
+            (self.start..=self.last).map(|index| self.event(index).expect("it is retained"));
+        let bytes: u64 = events.map(|event| event_bytes(event)).sum();
+        assert_eq!(self.bytes, bytes, "the bytes of the history are counted");
+    }
+
     /// Drops the oldest events until the rest fits, but never the latest. They are freed at once, because
     /// one chunk of large events can exceed the limit many times.
     fn drop_excess(&mut self) {

@@ -65,6 +65,12 @@ pub struct LeaderClock {
 }
 
 impl StoreImage {
+    /// See [`recount`](crate::internal::recount).
+    pub(crate) fn recount(&self) {
+        self.0.tree.recount();
+        self.0.history.recount();
+    }
+
     /// Creates the store of a new cluster: empty directories `/0` and `/1`, at index 0.
     pub(super) fn initial() -> Self {
         let mut tree = NodeTree::new();

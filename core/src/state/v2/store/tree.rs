@@ -7,6 +7,7 @@ mod node;
 mod walk;
 
 use alloc::collections::BTreeMap;
+use alloc::collections::BTreeSet;
 use alloc::string::String;
 use alloc::sync::Arc;
 use alloc::vec::Vec;
@@ -353,34 +354,32 @@ pub(crate) fn node_bytes(node: &TreeNode) -> u64 {
     NODE_OVERHEAD + node.key().len() as u64 + node.value().map_or(0, <[u8]>::len) as u64
 }
 
+impl NodeTree {
+    /// Checks all invariants; see [`recount`](crate::internal::recount).
+    pub(crate) fn recount(&self) {
+        assert!(self.root.directory().is_some() && self.root.expires.is_none());
+        let mut directories = BTreeSet::new();
+        let mut expiring = BTreeSet::<(i64, Arc<str>)>::new();
+        let mut bytes = 0;
+        self.for_each_node(|path, node| {
+            if path != "/" {
+                bytes += node_bytes(node);
+                bytes += node.expires.map_or(0, |_| EXPIRY_OVERHEAD + path.len() as u64);
+            }
+            if let Some(id) = node.directory() {
+                assert!(directories.insert(id), "{path} shares its directory ID");
+            }
+            expiring.extend(node.expires.map(|time| (time, path.into())));
+        });
+        assert_eq!(bytes, self.bytes, "all bytes are counted");
+        assert!(directories.iter().eq(self.directories.keys()), "no directory is leaked");
+        assert!(expiring.iter().eq(self.expiring.iter()), "every TTL is scheduled");
+    }
+}
+
 #[cfg(test)]
 mod tests {
-    use alloc::collections::BTreeSet;
-
     use super::*;
-
-    impl NodeTree {
-        /// Checks all invariants.
-        pub(crate) fn check_invariants(&self) {
-            assert!(self.root.directory().is_some() && self.root.expires.is_none());
-            let mut directories = BTreeSet::new();
-            let mut expiring = BTreeSet::<(i64, Arc<str>)>::new();
-            let mut bytes = 0;
-            self.for_each_node(|path, node| {
-                if path != "/" {
-                    bytes += node_bytes(node);
-                    bytes += node.expires.map_or(0, |_| EXPIRY_OVERHEAD + path.len() as u64);
-                }
-                if let Some(id) = node.directory() {
-                    assert!(directories.insert(id), "{path} shares its directory ID");
-                }
-                expiring.extend(node.expires.map(|time| (time, path.into())));
-            });
-            assert_eq!(bytes, self.bytes, "all bytes are counted");
-            assert!(directories.iter().eq(self.directories.keys()), "no directory is leaked");
-            assert!(expiring.iter().eq(self.expiring.iter()), "every TTL is scheduled");
-        }
-    }
 
     #[test]
     fn removed_subtree_contains_exactly_its_paths() {
@@ -407,6 +406,6 @@ mod tests {
             assert!(!removed.contains(path), "{path}");
         }
         assert!(tree.remove("/dx/k").is_none());
-        tree.check_invariants();
+        tree.recount();
     }
 }

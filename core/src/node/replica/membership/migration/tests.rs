@@ -12,6 +12,7 @@ use crate::base::id::{ClusterId, LogId, LogOwner, MemberId};
 use crate::base::member::Member;
 use crate::base::rng::{Rng, RngStream};
 use crate::base::time::{Duration, Now, WallTime};
+use crate::base::url::Url;
 use crate::config::{Config, Settings};
 use crate::interface::request::ClientToken;
 use crate::internal::{Effects, Output};
@@ -313,6 +314,23 @@ fn joiner_follows_the_cluster_version_before_it_has_a_log() {
     assert_eq!(reported(&cx), "3.6.14");
     assert!(!cx.permits(EntryKind::Normal, &Command::new(Verb::Get, "/0").into_entry(1)));
     assert_eq!(reported(&joiner(Settings::new(), None)), "3.4.45");
+}
+
+#[test]
+fn young_cluster_gets_a_version_although_a_peer_is_silent() {
+    let mut cx = joiner(Settings::new(), None);
+    let silent = Member::listed("y", &[Url::parse("http://silent:2380").unwrap()], "");
+    let members = &mut Arc::make_mut(&mut cx.state.cluster).members;
+    members.extend([(LOCAL, member(LOCAL)), (silent.id, silent)]);
+    cx.raft.campaign(cx.now);
+    commit(&mut cx);
+    let (mut versions, mut ops, mut calls) = (Versions::default(), DiskOps::default(), 0);
+    for _ in 0..10 {
+        versions.monitor(&mut cx, false, &mut Effects::new(&mut ops, &mut calls, &mut Vec::new()));
+        commit(&mut cx);
+        cx.now = versions.next_poll();
+    }
+    assert!(calls > 0 && cx.cluster_version().is_some());
 }
 
 #[test]

@@ -82,6 +82,12 @@ impl HeldProposals {
         released
     }
 
+    /// See [`recount`](crate::internal::recount).
+    pub(crate) fn recount(&self) {
+        let bytes: usize = self.held.iter().map(|held| held.bytes).sum();
+        assert_eq!(self.bytes, bytes, "the held bytes are counted");
+    }
+
     pub(crate) fn redact(&mut self, redactor: &Redactor) {
         for HeldProposal { message, .. } in &mut self.held {
             message.for_each_data(&mut |data| redactor.redact(data));

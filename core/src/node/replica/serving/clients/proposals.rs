@@ -306,5 +306,25 @@ impl PendingRequests {
         assert!(self.deadlines.len() >= self.by_id.len(), "every request has a deadline");
         assert!(self.unproposed_bytes == 0 || !self.unproposed.is_empty(), "bytes are released");
         assert!(self.reused_bytes == 0 || !self.by_id.is_empty(), "bytes are released");
+        debug_assert_eq!(self.by_client.len(), self.by_id.len(), "a request has one client");
+        debug_assert!(
+            self.unproposed.len() <= self.by_id.len(),
+            "only pending requests are queued"
+        );
+        debug_assert!(
+            self.deadlines.front().is_none_or(|(_, id)| self.by_id.contains_key(id)),
+            "the first deadline is that of a pending request"
+        );
+    }
+
+    /// See [`recount`](crate::internal::recount).
+    pub(crate) fn recount(&self) {
+        let unproposed: usize = self.unproposed.iter().map(|(_, draft)| draft.data.len()).sum();
+        assert_eq!(self.unproposed_bytes, unproposed, "the queued bytes are counted");
+        let reused: u64 = self.by_id.values().map(|request| request.reused_bytes).sum();
+        assert_eq!(self.reused_bytes, reused, "the reused bytes are counted");
+        assert!(self.deadlines.iter().map(|(at, _)| at).is_sorted(), "deadlines are sorted");
+        let is_waiting = |id| self.by_id.get(id).is_some_and(|it| it.proposed.is_none());
+        assert!(self.unproposed.iter().all(|(id, _)| is_waiting(id)), "an attempt is not queued");
     }
 }

@@ -208,7 +208,7 @@ fn last_duplicate_child_wins() {
         "1":{"Children":{"c":{}}}}},"CurrentIndex":1}"#;
     let image = StoreImage::decode(dump).expect("a dump");
     assert!(!image.has_ttl());
-    image.state().tree.check_invariants();
+    image.state().tree.recount();
     let listed = image.read("/1", false).expect("a directory").node.nodes;
     assert_eq!(listed.iter().map(|node| &*node.path).collect::<Vec<_>>(), ["/1/c"]);
 }
@@ -369,7 +369,7 @@ proptest! {
             dump[at] = byte;
         }
         if let Ok(image) = StoreImage::decode(&dump) {
-            image.state().tree.check_invariants();
+            image.state().tree.recount();
             let again = StoreImage::decode(&image.encode()).expect("a decoded dump round-trips");
             prop_assert_eq!(image.digest(), again.digest());
         }

@@ -33,7 +33,7 @@ proptest! {
             let events = applied.changes.iter().map(|change| change.event().clone());
             prop_assert_eq!(events.collect::<Vec<_>>(), changes, "{:?}", command);
             prop_assert_eq!(store.as_image().index(), model.index);
-            store.as_image().state().tree.check_invariants();
+            store.as_image().state().tree.recount();
             prop_assert_eq!(&flatten(&store), &model.entries, "{:?}", command);
             let expires = model.entries.values().any(|entry| entry.expires.is_some());
             prop_assert_eq!(store.as_image().has_ttl(), expires);
