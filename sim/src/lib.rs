@@ -108,7 +108,7 @@
 //!   linearizable read that the status asks for.
 //! - In `world`: several threads; TLS for clients; WebSockets, gzip and `Snapshot`
 //!   streams; members of older releases.
-//! - In bootstrap runs: damaged files; faults during the routines; configuration files; TLS for v3
+//! - In bootstrap runs: damaged files; network faults during a recovery; configuration files; TLS for v3
 //!   discovery or through `-discovery-proxy`; search domains; the daemon's code that binds addresses.
 //! - Certificates at the client port, v2 writes to a full store; wide clients together with tenants. The
 //!   permissions of v2 users, JWTs and `Observe`: unit and process tests cover those. A forced
@@ -133,6 +133,7 @@
 //!   and the segments of the state that a repair adopts from a peer.
 //! - With `-auto-join`: members without the flag, manual learners, changed peer URLs, a pod's new
 //!   address behind its name, and the loss of all listed volumes.
+//! - Files that `-max-wals` and `-max-snapshots` retain beyond those that a start reads.
 //! - A file system that makes a name durable together with its file.
 
 #[cfg(all(feature = "world", not(madsim)))]

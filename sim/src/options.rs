@@ -16,6 +16,7 @@ mod migration;
 mod neighbours;
 mod outages;
 mod routines;
+mod service;
 mod sites;
 mod themes;
 mod thresholds;
@@ -394,6 +395,10 @@ options! {
     compaction_revisions,
     /// Whether each process lowers its own random choice of internal limits.
     mixed_limits,
+    /// Whether each process gets its own random choice of low limit flags.
+    low_flags,
+    /// Whether checkpoints are frequent and slow, and every member lets writes wait for them.
+    backpressure,
     /// Which thresholds each process lowers: 1 for a random half, 2 for all; 0 for none.
     low_thresholds,
     /// The size above which watch responses are fragmented; 0 for the default.
@@ -426,6 +431,9 @@ options! {
     /// Whether disk faults last. The minority of the liveness phase then stays connected with hung
     /// disks. In `lockstep`, runs without another last phase end with sick disks.
     lasting_faults,
+    /// What hits one more member for good, once the others have converged: 1 a partition, 2 one that lets
+    /// it send, 3 a kill, 4 a pause, 5 a hung disk; 0 for no service phase. Other last phases take precedence.
+    service_fault,
     /// Whether the operator repeats membership changes, and retires the old URL of a moved member.
     careless_changes,
     /// Whether members run with `-strict-reconfig-check=false`. Random runs then remove no member.
@@ -484,6 +492,8 @@ options! {
     /// member, 3 add one and remove another, 4 add and restart, 5 remove and restart, 6 remove and move
     /// the leader; 0 for nothing.
     overlap,
+    /// Whether each recovery draws its own lost disks, flags and interruptions.
+    untidy_recoveries,
     /// Whether it also tries the error cases.
     error_cases,
 }
@@ -504,6 +514,7 @@ impl Options {
         self.normalize_auto_join();
         self.normalize_features();
         self.normalize_hosts();
+        self.normalize_service();
         // An SRV record has one URL. The other runs build their member lists themselves.
         if self.srv + self.neighbours + self.imported > 0 || self.auto_joins() {
             self.dead_url = 0;

@@ -46,6 +46,7 @@ mod restarts;
 mod restores;
 mod rules;
 pub(crate) mod salvage;
+pub(crate) mod service;
 mod snapshots;
 pub(crate) mod status;
 mod store_model;
@@ -80,6 +81,9 @@ use crate::report::excuses::Excuse;
 use crate::report::stats::Stats;
 pub use crate::report::{Kind, Violation};
 
+/// The loop iterations between two recounts. A wrong total stays wrong, so a few of them find it.
+const RECOUNT_INTERVAL: u64 = 1000;
+
 /// The oracles of one run. A world reports each observation to the matching `on_*` method.
 #[derive(Debug)]
 pub struct Oracles {
@@ -110,6 +114,7 @@ pub struct Oracles {
     transfers: transfers::Transfers,
     full_disk: full_disk::FullDisk,
     health: Vec<health::ProcessHealth>,
+    pub(crate) service: service::Service,
     /// In nanoseconds.
     election_timeout: u64,
     fallback: fallback::Fallback,
@@ -124,6 +129,8 @@ pub struct Oracles {
     v3: v3::V3Oracles,
     history: forced_start::History,
     undetected_loss: Option<undetected_loss::UndetectedLoss>,
+    /// The loop iterations of all members.
+    iterations: u64,
     /// The true time, in nanoseconds since the start of the run.
     time: u64,
 }
@@ -158,6 +165,7 @@ impl Oracles {
             transfers: transfers::Transfers::default(),
             full_disk: full_disk::FullDisk::new(members),
             health: vec![health::ProcessHealth::default(); members],
+            service: service::Service::default(),
             election_timeout: 0,
             fallback: fallback::Fallback::default(),
             restarts: restarts::Restarts::default(),
@@ -169,6 +177,7 @@ impl Oracles {
             v3: v3::V3Oracles::new(members),
             history: forced_start::History::default(),
             undetected_loss: None,
+            iterations: 0,
             time: 0,
         }
     }
@@ -202,8 +211,10 @@ impl Oracles {
         }
     }
 
-    /// Counts the results of `salvage` that were compared with a member's state.
-    pub(crate) const fn count_salvages(&self, stats: &mut Stats) {
+    /// Counts the results of `salvage` that were compared with a member's state, and the requests that
+    /// had to be served.
+    pub(crate) const fn count_checks(&self, stats: &mut Stats) {
+        stats.service_requests = self.service.checked;
         stats.salvages_compared = self.salvages.compared;
         stats.salvages_with_losses = self.salvages.compared_incomplete;
     }
@@ -563,6 +574,10 @@ impl Oracles {
         if self.lost_directories.has_noticed(node) {
             return Ok(());
         }
+        self.iterations += 1;
+        if self.iterations.is_multiple_of(RECOUNT_INTERVAL) {
+            recount(machine);
+        }
         self.committed_log.on_loop_iteration(node, machine)?;
         let configs = self.committed_log.configurations();
         if !self.releases.has_old_member() {
@@ -604,6 +619,7 @@ impl Oracles {
             self.raised_ttl = Some(seconds.cast_signed());
         }
         self.quorum_check.on_publish(node, view, self.time);
+        self.service.on_term(view.term, self.time);
         self.restarts.on_publish(node, view);
         self.lost_directories.on_publish(node, view)?;
         self.restores.on_publish(view);
@@ -644,6 +660,7 @@ impl Oracles {
     /// # Errors
     /// The violation that an oracle detected.
     pub fn on_converged<M: Machine>(&mut self, node: usize, machine: &M) -> Result<(), Violation> {
+        recount(machine);
         self.matching.check_log(node, machine)?;
         self.repetition.on_converged(node)?;
         let index = self.committed_log.applied_index(node);
@@ -668,6 +685,13 @@ impl Oracles {
     /// The entries known to be committed.
     pub const fn committed_log(&self) -> &committed_log::CommittedLog {
         &self.committed_log
+    }
+}
+
+/// Compares the totals of a member with what it holds. A difference fails `no_panic`.
+fn recount(machine: &impl Machine) {
+    if let Some(node) = machine.as_node() {
+        quorate_core::internal::recount(node);
     }
 }
 

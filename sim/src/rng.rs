@@ -109,6 +109,10 @@ pub enum RngStream {
     Routines = 178,
     /// The options for dead URLs and reused addresses.
     UrlOptions = 190,
+    /// The options of the service phase.
+    ServiceOptions = 191,
+    /// The options for low limit flags, backpressure, and the shape of recoveries.
+    LimitOptions = 192,
 }
 
 /// The random streams that a world draws from during a run.

@@ -4,9 +4,9 @@
 //! same faults and deployments after a change has given each seed another meaning.
 
 use std::collections::BTreeSet;
+use std::env;
 use std::path::Path;
 use std::process::Command;
-use std::{env, thread};
 
 use crate::options::Options;
 use crate::report::Report;
@@ -16,20 +16,6 @@ use crate::scenario::Scenario;
 use crate::scenario::plan::TimedFault;
 use crate::worlds::WorldKind::{self, Bootstrap, Lockstep, Migration, Shell};
 use crate::worlds::script::{Script, script_files};
-
-/// Seeds that have failed once. They must always pass, but lose their meaning if the draws change.
-const REGRESSION_SEEDS: &[(WorldKind, u64)] = &[
-    // A silent address of an added member kept a young cluster from deciding its version.
-    (Bootstrap, 3_005_748),
-    // A promotion timed out late.
-    (Lockstep, 1_285_505_721_369_589_623),
-    // A continuous backup stayed without a base after many gaps.
-    (Lockstep, 1_285_505_721_369_589_766),
-    // A restore keeps a lease's TTL of 2 seconds, which the migrating members have raised to 3.
-    (Lockstep, 15_031_308_256_202_012_749),
-    // A founder loses its first log, and starts late while another founder runs on an empty directory.
-    (Lockstep, 10_111_456_630_814_259_506),
-];
 
 /// The longest safety phase of a selected run.
 const SAFETY_MS: u64 = 15_000;
@@ -131,6 +117,18 @@ fn cluster_forms_beside_proxies_and_misconfigured_members() {
     bootstrap(|it| it.proxy > 0 && it.extra > 0 && it.error_cases > 0);
 }
 
+#[test]
+fn majority_serves_beside_a_lasting_fault() {
+    for world in WorldKind::ALL.iter().copied() {
+        let is_wanted =
+            |it: &Options| it.service_fault > 0 && !it.has_last_phase() && it.queue == 0;
+        let cheap = scenarios(world).filter(|it| is_wanted(&it.options)).take(20);
+        let scenario = cheap.max_by_key(|it| it.options.think_mean_ms).expect("some seed has it");
+        let stats = run(world, &scenario).stats;
+        assert!(stats.service_requests > 0, "{world} checks no request: {stats}");
+    }
+}
+
 /// Another process has other addresses, hash seeds and clocks. This test starts itself as that process.
 #[test]
 fn seed_gives_the_same_run_in_another_process() {
@@ -151,15 +149,6 @@ fn seed_gives_the_same_run_in_another_process() {
             .expect("the test binary runs");
         assert!(String::from_utf8_lossy(&output.stdout).contains(&digests), "{output:#?}");
     }
-}
-
-#[test]
-fn regression_seeds_pass() {
-    thread::scope(|scope| {
-        for &(world, seed) in REGRESSION_SEEDS {
-            scope.spawn(move || run(world, &world.scenario(seed)));
-        }
-    });
 }
 
 #[test]

@@ -23,6 +23,7 @@ pub(crate) fn with_thresholds(mut config: Config, options: &Options) -> Config {
             return values[rng.index(values.len())];
         }
         match threshold {
+            Threshold::UnsavedBytes if options.backpressure > 0 => 0,
             Threshold::FragmentBytes => options.max_fragment_bytes(),
             _ => threshold.default_value(),
         }

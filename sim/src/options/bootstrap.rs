@@ -41,6 +41,9 @@ impl Options {
         options.dead_url = rng.pick(&[0, 0, 0, 2]);
         options.reused_address = u64::from(rng.below(4) == 0 && has_proxy);
 
+        options.untidy_recoveries =
+            u64::from(SimRng::new(seed, RngStream::LimitOptions).below(4) > 0);
+        options.draw_service(seed, 8);
         options.normalized()
     }
 

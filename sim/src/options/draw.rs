@@ -71,6 +71,8 @@ impl Options {
             options.client_timeout_ms = options.client_timeout_ms.min(1000);
         }
         options.draw_sites(seed);
+        options.draw_service(seed, 2);
+        options.draw_limits(seed);
         // Such a cluster is unavailable most of the time, so its clients hurry when it is not.
         if options.slow_ppm >= 5000 || options.down_ms >= 5000 || options.auto_joins() {
             options.think_mean_ms = options.think_mean_ms.min(50) / 2;

@@ -48,6 +48,7 @@ impl Options {
         options.draw_host_faults(rng);
         options.draw_hosts(seed);
         options.draw_thresholds(seed);
+        options.draw_service(seed, 2);
         let variants = &mut SimRng::new(seed, RngStream::MigrationVariants);
         Self {
             etcd_minor: if variants.below(3) == 0 { 7 } else { options.etcd_minor },

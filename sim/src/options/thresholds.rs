@@ -32,6 +32,18 @@ impl Options {
         }
     }
 
+    /// Draws low limit flags and long backpressure, whatever else the run has.
+    pub(super) fn draw_limits(&mut self, seed: u64) {
+        let rng = &mut SimRng::new(seed, RngStream::LimitOptions);
+        self.low_flags = u64::from(rng.below(5) == 0);
+        // Unreadable values need checkpoints that end soon.
+        self.backpressure = u64::from(rng.below(12) == 0 && self.unreadable_values == 0);
+        if self.backpressure > 0 {
+            (self.log_bytes, self.small_snapshot) = (rng.pick(&[2000, 4000]), 1);
+            self.compute_ms = rng.pick(&[100, 300, 1000]);
+        }
+    }
+
     /// The size above which all members of the run fragment a watch response.
     pub(crate) const fn max_fragment_bytes(&self) -> usize {
         match self.fragment_bytes {

@@ -19,7 +19,7 @@ impl Options {
             let window = [256, 1024, 4096][rng.index(3)].max(min_window);
             self.v3_window_bytes = if rng.below(4) == 0 { 0 } else { window };
             self.v3_progress_ms = [0, 0, 300, 2000][rng.index(4)];
-            if rng.below(4) == 0 && self.v3_tenants == 0 {
+            if (rng.below(4) == 0 || self.backpressure > 0) && self.v3_tenants == 0 {
                 // Short queues give a small window, which few puts exceed.
                 self.flood_puts = 100;
                 self.queue = if self.queue == 0 { 8 } else { self.queue };

@@ -381,6 +381,16 @@ mod tests {
         keys.image()
     }
 
+    /// A restore keeps a requested TTL, which the members of a migrating cluster have raised.
+    #[test]
+    fn ttls_may_differ_only_below_the_minimum() {
+        let store = Store::new().image();
+        let compare =
+            |min_ttl| compare_with_min_ttl([&store; 2], [&keys("x", 2), &keys("x", 3)], min_ttl);
+        assert_eq!(compare(Some(3)), Ok(()));
+        assert!(compare(Some(2)).is_err() && compare(None).is_err());
+    }
+
     #[test]
     fn violation_names_first_differing_key_and_both_values() {
         let compare = |values: [&'static str; 2]| {

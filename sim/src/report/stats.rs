@@ -374,6 +374,10 @@ counters! {
     sent_away,
     /// Runs in which a majority had to serve beside a lasting disk fault.
     lasting_faults,
+    /// Members that failed for good after the others had converged.
+    service_faults,
+    /// Requests that had to succeed promptly, beside the faults that last.
+    service_requests,
     /// Completed v3 requests that went through the log.
     written_v3,
     /// Completed linearizable v3 reads.

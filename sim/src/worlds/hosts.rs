@@ -19,6 +19,7 @@ pub(crate) mod orchestrator;
 mod quorum;
 pub(crate) mod repairs;
 mod rollback;
+pub(crate) mod service;
 pub(crate) mod splits;
 pub(crate) mod status;
 pub(crate) mod successors;

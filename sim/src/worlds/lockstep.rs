@@ -95,7 +95,7 @@ pub(crate) struct World {
     workloads: Vec<Box<dyn Workload>>,
     v3: v3::V3Clients,
     backups: backup::Backups,
-    oracles: Oracles,
+    pub(super) oracles: Oracles,
     /// Only in the `migration` world.
     pub(super) mixed: Option<MixedCluster>,
     /// Creates the wrapper of each node, in tests that observe nodes.
@@ -279,7 +279,7 @@ impl World {
         if self.oracles_ended && self.mixed.is_none() {
             self.stats.excuse(Excuse::OraclesEnded);
         }
-        self.oracles.count_salvages(&mut self.stats);
+        self.oracles.count_checks(&mut self.stats);
         if let Some(mixed) = &self.mixed {
             mixed.oracles.count(&mut self.stats);
         }

@@ -15,7 +15,8 @@
 //! The leader moves after each replacement. The clients aim at the cases in which Quorate's rules
 //! differ from etcd's. Faults last for 30 seconds, and hit the network, all processes, all
 //! disks, and each step of a takeover. A file is damaged only while the cluster can spare its
-//! member, which the operator then replaces. Watchers move between the implementations.
+//! member, which the operator then replaces. Watchers move between the implementations. At the end, one
+//! member may fail for good.
 
 mod clients;
 mod liveness;
@@ -65,6 +66,10 @@ enum Phase {
     },
     /// The clients are idle.
     Converging {
+        since: u64,
+    },
+    /// The clients use the members that remain after a last fault.
+    Serving {
         since: u64,
     },
     Done,

@@ -10,6 +10,14 @@ use crate::environment::thresholds::with_thresholds;
 use crate::options::Options;
 use crate::rng::SimRng;
 
+/// Limits that the clients of a run come close to. A leaked place would soon starve them.
+const LOW_FLAGS: [(&str, &[u64]); 4] = [
+    ("max-snapshots", &[2]),
+    ("max-watchers", &[24, 48]),
+    ("max-concurrent-streams", &[16, 32]),
+    ("max-client-connections", &[64, 128]),
+];
+
 /// Sets the flags for the limits of one process. It may get a smaller `host` instead of a quota.
 pub(super) fn with_limit_flags(
     mut settings: Settings,
@@ -31,6 +39,12 @@ pub(super) fn with_limit_flags(
         numbers.push(("bcrypt-cost", COST_MIN.into()));
         numbers.push(("max-request-bytes", [600, 1 << 20, 1 << 20][rng.index(3)]));
         numbers.push(("max-txn-ops", [2, 3, 128, 128][rng.index(4)]));
+    }
+    if options.low_flags > 0 {
+        for (flag, values) in LOW_FLAGS {
+            let value = rng.pick(values);
+            numbers.extend(rng.coin().then_some((flag, value)));
+        }
     }
     if options.v3_session_s > 0 {
         numbers.push(("auth-token-ttl", options.v3_session_s));

@@ -17,7 +17,7 @@ use crate::workloads::{Workload, request};
 use crate::worlds::convergence::{MemberStatus, unconverged, unpromoted};
 
 /// Longer than any run.
-const FOREVER_US: u64 = 86_400_000_000;
+pub(crate) const FOREVER_US: u64 = 86_400_000_000;
 
 /// What the liveness phase needs from a world.
 pub(crate) trait Liveness: Injector {
@@ -164,10 +164,12 @@ pub(crate) fn unmet_condition(world: &mut impl Liveness, healthy: &[usize]) -> O
     ignore_checks_in_flight(world, &mut quorum);
     let WorldParts { host_states, oracles, .. } = world.parts();
     let last = oracles.committed_log().last_index();
+    let needs_requests = oracles.service.needs_requests(oracles.time());
     let learners = host_states.learners(healthy, oracles.committed_log().configurations());
     let learners: Vec<_> =
         learners.into_iter().map(|host| (host, promotion_blocker(world, healthy, host))).collect();
     unconverged(&quorum, progress, pending, last)
+        .or_else(|| needs_requests.then(|| "the elections do not end".to_owned()))
         .or_else(|| unpromoted(&learners))
         .or_else(|| world.missing_event())
         .or_else(|| world.parts().oracles.backups.unmet.clone())

@@ -74,10 +74,8 @@ impl HostStates {
             }
             let named = self.all.iter().position(|state| state.assigned == Some(id));
             let name = named.filter(|other| *other != host);
-            list.push(match name {
-                Some(other) => format!("m{other}={url}"),
-                None => format!("x{number}={url}"),
-            });
+            let name = name.map_or_else(|| format!("x{number}"), |other| format!("m{other}"));
+            list.extend(urls.iter().map(|url| format!("{name}={url}")));
         }
         list.push(format!("m{host}={own_url}"));
         FirstStart::Join { list: list.join(","), auto: join.detects_cluster }

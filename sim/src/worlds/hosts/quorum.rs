@@ -128,7 +128,7 @@ impl HostStates {
     }
 
     /// Whether these hosts are a quorum, and remain one for every outcome of the pending changes.
-    fn is_quorum(&self, chosen: &[usize], oracles: &Oracles) -> bool {
+    pub(super) fn is_quorum(&self, chosen: &[usize], oracles: &Oracles) -> bool {
         let configs = oracles.committed_log().configurations();
         let ids: Vec<MemberId> = chosen.iter().filter_map(|host| self[*host].assigned).collect();
         let count =

@@ -9,7 +9,8 @@ use quorate_core::state::v2::store;
 use super::bursts::BURST_DELAY;
 use super::{Event, MS, World};
 use crate::environment::machine::Machine;
-use crate::report::record::{Actor, Traced};
+use crate::oracles::service::Reply;
+use crate::report::record::{Actor, Traced, brief};
 use crate::workloads::{Outcome, V2Op, Workload};
 
 #[derive(Debug)]
@@ -60,7 +61,7 @@ impl Client {
 impl World {
     /// Sends a client's next request.
     pub(super) fn send_request(&mut self, number: usize) {
-        let done = self.write_acknowledged && self.healthy.is_some();
+        let done = self.has_enough_requests();
         let client = &self.clients[number];
         if self.clients_paused || done || client.pending.is_some() || client.is_bursty {
             return;
@@ -250,6 +251,9 @@ impl World {
         let Some(pending) = client.pending.take() else { return };
         self.recorder.record(self.time, Actor::Client(number), || Traced::response(outcome));
         self.count_outcome(pending, outcome);
+        let (times, reply) = ((pending.called, self.time), Reply::of_v2(pending.watch, outcome));
+        let verdict = self.oracles.service.on_reply(pending.host, times, reply, || brief(outcome));
+        self.check(verdict);
         let client = &self.clients[number];
         let mut verdict = Ok(());
         if let Outcome::Answered { result, stamp } = outcome {

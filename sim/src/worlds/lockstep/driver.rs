@@ -243,6 +243,7 @@ impl World {
             }
             Output::Peers(peers) => self.set_peers(process, &peers),
             Output::Publish(view) if self.mixed.is_some() => {
+                self.oracles.service.on_term(view.term, self.time);
                 if let Some(running) = self.hosts[process.host].process(process) {
                     running.view = Some(view);
                 }

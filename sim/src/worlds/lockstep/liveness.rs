@@ -11,6 +11,7 @@ use crate::report::record::{Actor, Traced};
 use crate::workloads::Workload;
 use crate::worlds::hosts::liveness::{self, Liveness};
 use crate::worlds::hosts::operator::{self, NextStep};
+use crate::worlds::hosts::service;
 
 /// The interval between convergence checks.
 const POLL_INTERVAL: u64 = 50 * MS;
@@ -98,8 +99,10 @@ impl World {
         let Some(healthy) = self.healthy.clone() else { return };
         // A leader with a hung disk resigns sooner if it has to write.
         let may_hang = self.stats.lasting_faults > 0;
-        let may_write =
-            may_hang || self.oracles.has_forked() || self.leader_has_committed(&healthy);
+        let may_write = may_hang
+            || self.oracles.service.was_demanded()
+            || self.oracles.has_forked()
+            || self.leader_has_committed(&healthy);
         if self.clients_paused && may_write {
             self.clients_paused = false;
             for client in 0..self.clients.len() {
@@ -110,6 +113,9 @@ impl World {
         self.wake_idle_v3();
         let limit_ms = self.options.liveness_ms + self.host_states.repair_time_ms();
         match self.unmet_condition(&healthy) {
+            None if !self.options.has_last_phase() && service::begin(self, &healthy) => {
+                self.queue.push(self.time + POLL_INTERVAL, Event::CheckLiveness);
+            }
             None => {
                 liveness::finish(self, &healthy);
                 self.finish_v3(&healthy);
@@ -127,6 +133,13 @@ impl World {
             }
             Some(_) => self.queue.push(self.time + POLL_INTERVAL, Event::CheckLiveness),
         }
+    }
+
+    /// Whether the liveness phase has its v2 write, and needs no further requests.
+    pub(super) fn has_enough_requests(&self) -> bool {
+        self.healthy.is_some()
+            && self.write_acknowledged
+            && !self.oracles.service.needs_requests(self.time)
     }
 
     /// Whether one of these hosts is the leader and has committed an entry of its own term.

@@ -16,6 +16,7 @@ use super::bursts::BURST_DELAY;
 use super::clients::has_no_effect;
 use super::{Event, MS, World};
 use crate::options::Options;
+use crate::oracles::service::Reply;
 use crate::oracles::v3::V3Oracles;
 use crate::report::record::{Actor, OpStatus, Traced, brief};
 use crate::rng::{RngStream, SimRng};
@@ -144,7 +145,7 @@ impl World {
     }
 
     fn send_v3(&mut self, number: usize) {
-        let done = self.write_acknowledged && self.healthy.is_some() && !self.needs_v3_write();
+        let done = self.has_enough_requests() && !self.needs_v3_write();
         self.v3.idle |= done;
         let client = &self.v3.clients[number];
         if self.clients_paused || done || client.pending.is_some() || client.is_bursty {
@@ -170,6 +171,7 @@ impl World {
         client.seq += 1;
         let seq = client.seq;
         self.oracles.v3().on_request(&op);
+        self.oracles.service.on_request(&op, self.time);
         self.recorder.record(self.time, self.actor_v3(number), || Traced::Request {
             host,
             request: brief(&op),
@@ -300,7 +302,7 @@ impl World {
             return;
         }
         let Client { workload, number: index, .. } = *client;
-        let Some(InFlight { called, op, .. }) = client.pending.take() else { return };
+        let Some(InFlight { called, host, op, .. }) = client.pending.take() else { return };
         self.recorder.record(self.time, self.actor_v3(number), || {
             let status = match outcome {
                 Outcome::Refused(_) | Outcome::Failed(_) => OpStatus::Refused,
@@ -314,6 +316,9 @@ impl World {
         self.v3.write_acknowledged |=
             is_write && self.healthy.is_some() && called >= self.liveness_since;
         let now = self.time;
+        let reply = Reply::of_v3(&op, outcome);
+        let verdict = self.oracles.service.on_reply(host, (called, now), reply, || brief(&op));
+        self.check(verdict);
         let verdict = self.oracles.v3().on_response(&op, called, now, outcome);
         let client_workload = &mut self.v3.workloads[workload];
         let verdict =

@@ -10,6 +10,7 @@ use super::{Event, Migration, Phase};
 use crate::environment::etcd::Implementation;
 use crate::options::Options;
 use crate::oracles::migration::acknowledged::Acknowledged;
+use crate::oracles::service::Reply;
 use crate::report::record::{Actor, OpStatus, Traced, brief};
 use crate::worlds::lockstep::MS;
 
@@ -27,6 +28,7 @@ pub(super) struct Client {
 
 struct InFlight {
     id: ClientId,
+    host: usize,
     server: Implementation,
     called: u64,
     request: RpcRequest,
@@ -71,7 +73,12 @@ impl Migration<'_> {
             alarm: self.oracles().latest().alarms.first().copied(),
             has_quorate: self.world.stats.quorate_joined + self.world.stats.takeovers > 0,
             has_faults: self.has_faults(),
-            is_idle: matches!(self.phase, Phase::Converging { .. }),
+            is_idle: match self.phase {
+                Phase::Serving { .. } => {
+                    !self.world.oracles.service.needs_requests(self.world.time)
+                }
+                phase => matches!(phase, Phase::Converging { .. }),
+            },
         };
         let workload = self.clients[client].workload.as_mut().expect("only the operator has none");
         match workload.next(&situation, &mut self.world.rngs.clients) {
@@ -102,7 +109,7 @@ impl Migration<'_> {
         let acknowledged = self.mixed().oracles.on_request(&request);
         let called = self.world.time;
         self.clients[client].pending =
-            Some(InFlight { id, server, called, request: request.clone(), acknowledged });
+            Some(InFlight { id, host, server, called, request: request.clone(), acknowledged });
         let timeout = Status::new(GrpcCode::DeadlineExceeded, "timed out");
         let timeout_ms = self.world.options.client_timeout_ms;
         self.schedule(timeout_ms * MS, Event::Response(id, Box::new(Err(timeout))));
@@ -142,6 +149,16 @@ impl Migration<'_> {
             };
             Traced::Response { status, response: brief(result) }
         });
+        let is_unavailable = result.as_ref().is_err_and(|status| {
+            matches!(status.code, GrpcCode::Unavailable | GrpcCode::DeadlineExceeded)
+        });
+        let reply = Some(if is_unavailable { Reply::Failed } else { Reply::Served });
+        let (times, describe) = ((call.called, self.world.time), || brief(&call.request));
+        if let Err(violation) =
+            self.world.oracles.service.on_reply(call.host, times, reply, describe)
+        {
+            self.world.fail(violation);
+        }
         match result {
             Ok(response) => self.handle_success(number, &call, response),
             Err(status) => {

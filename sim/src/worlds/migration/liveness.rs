@@ -2,9 +2,11 @@
 //! route, a write must succeed, all leases must expire, and all members must converge.
 
 use super::{Migration, Phase};
+use crate::environment::etcd::Implementation;
 use crate::oracles::health::stale_problem;
 use crate::oracles::migration::Observed;
 use crate::report::Violation;
+use crate::worlds::hosts::service;
 use crate::worlds::lockstep::MS;
 
 impl Migration<'_> {
@@ -29,9 +31,16 @@ impl Migration<'_> {
             }
             Phase::Writing { since } => (since, "no write was acknowledged".to_owned()),
             Phase::Converging { since } => match self.converge() {
-                Ok(()) => return self.phase = Phase::Done,
+                Ok(()) => return self.begin_service(),
                 Err(unmet) => (since, unmet),
             },
+            Phase::Serving { since } => {
+                let is_waiting = self.clients.iter().any(|it| it.is_waiting());
+                if !is_waiting && !self.world.oracles.service.needs_requests(self.world.time) {
+                    return self.phase = Phase::Done;
+                }
+                (since, "the elections do not end".to_owned())
+            }
         };
         if self.world.time > since + self.world.options.liveness_ms * MS {
             let down = self.world.hosts.iter().filter(|host| host.raft().is_none());
@@ -39,6 +48,19 @@ impl Migration<'_> {
             let detail = format!("{unmet}; exits: {exits:?}");
             self.world.fail(Violation::liveness("liveness", detail));
         }
+    }
+
+    /// Lets one member fail for good, if the options ask for it. Only Quorate's service is checked.
+    fn begin_service(&mut self) {
+        let mut hosts = self.world.hosts_with(Implementation::Quorate);
+        let all = [self.world.hosts_with(Implementation::Etcd), hosts.clone()].concat();
+        if self.world.options.service_fault == 0 || hosts.is_empty() || all.len() < 3 {
+            return self.phase = Phase::Done;
+        }
+        let victim = service::choose_victim(self.world, &all);
+        hosts.retain(|host| Some(*host) != victim);
+        service::demand(self.world, hosts, victim);
+        self.phase = Phase::Serving { since: self.world.time };
     }
 
     /// Makes the last checks, if all members have applied the whole log.

@@ -1,10 +1,12 @@
 //! Bootstrap runs: an operator follows the Clustering Guide, and the run ends after a few seconds.
 //!
 //! The operator starts a [`Deployment`] among faults. After them, it does one or two routines, and may
-//! try the error cases. The [`Guide`] is the only oracle.
+//! try the error cases. The oracles are the [`Guide`] and `service`.
 
 mod client;
+mod outage;
 mod overlap;
+mod recoveries;
 mod reused_address;
 mod routines;
 mod service;
@@ -105,7 +107,8 @@ impl Operator {
         if options.error_cases > 0 {
             self.try_error_cases().await?;
         }
-        traffic.await
+        traffic.await?;
+        self.serve_beside_a_fault().await
     }
 
     /// Starts the founders, the surplus member and the proxy.

@@ -9,6 +9,7 @@ use super::routines::Unserved;
 use super::sleep::Sleep;
 use super::{MS, WorldState};
 use crate::environment::machine::{Machine as _, ReadResponse};
+use crate::oracles::service::Reply;
 use crate::report::Violation;
 use crate::report::record::{Actor, OpStatus, Traced, brief};
 use crate::workloads::{Outcome, V2Op};
@@ -174,6 +175,9 @@ impl WorldState {
             let unserved = if is_refused { Unserved::Refused } else { Unserved::Failed };
             self.check_unserved(pending.host, pending.called, unserved, || brief(&pending.op));
         }
+        let (times, reply) =
+            ((pending.called, self.now()), Reply::of_v2(pending.is_watch(), outcome));
+        self.oracles.service.on_reply(pending.host, times, reply, || brief(&pending.op))?;
         match pending.op {
             V2Op::Watch(_) => self.stats.cleared += u64::from(answered),
             V2Op::Read(_) => self.stats.plain_reads += u64::from(answered),

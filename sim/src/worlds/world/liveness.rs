@@ -10,6 +10,7 @@ use crate::report::record::{Actor, Traced};
 use crate::workloads::Workload;
 use crate::worlds::hosts::liveness::{self, Liveness};
 use crate::worlds::hosts::operator::{self, NextStep};
+use crate::worlds::hosts::service;
 
 /// The interval between convergence checks.
 const POLL_INTERVAL: u64 = 50 * MS;
@@ -100,6 +101,10 @@ impl WorldState {
         let Some(healthy) = self.healthy.clone() else { return };
         let limit_ms = self.options().liveness_ms + self.host_states.repair_time_ms();
         match liveness::unmet_condition(self, &healthy).or_else(|| self.unmet_v3(&healthy)) {
+            // A short queue drops messages, and a forwarded write is not sent twice in a term.
+            None if self.options().queue == 0 && service::begin(self, &healthy) => {
+                self.schedule(POLL_INTERVAL, Event::CheckLiveness);
+            }
             None => {
                 self.done = true;
                 liveness::finish(self, &healthy);

@@ -220,7 +220,7 @@ impl WorldState {
         }
         self.stats.count_commits(self.oracles.committed_log(), self.scenario.options.members);
         self.oracles.count_excuses(&mut self.stats);
-        self.oracles.count_salvages(&mut self.stats);
+        self.oracles.count_checks(&mut self.stats);
         self.stats.misreads = self.hosts.iter().map(|host| host.files.misreads()).sum();
         self.stats.no_space = self.hosts.iter().map(|host| host.files.no_space_count()).sum();
         self.stats.unopened = self.hosts.iter().map(|host| host.files.failed_open_count()).sum();

@@ -150,7 +150,10 @@ impl WorldState {
 
     /// Whether the clients of both APIs continue. They stop once the liveness phase has its writes.
     pub(super) fn needs_requests(&self) -> bool {
-        self.healthy.is_none() || !self.write_acknowledged || self.needs_v3_write()
+        self.healthy.is_none()
+            || !self.write_acknowledged
+            || self.needs_v3_write()
+            || self.oracles.service.needs_requests(self.now())
     }
 
     /// Whether the v2 clients continue. Across sites, they would keep a low limit of waiting requests

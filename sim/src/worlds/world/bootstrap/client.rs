@@ -20,7 +20,7 @@ use crate::oracles::guide::{NAME, Outcome};
 use crate::report::Violation;
 use crate::scenario::deployment::Spare;
 
-const TIMEOUT: Duration = Duration::from_secs(10);
+pub(super) const TIMEOUT: Duration = Duration::from_secs(10);
 /// Among faults, a write must not hold up the run.
 pub(super) const BRIEF_TIMEOUT: Duration = Duration::from_millis(300);
 const REQUEST_INTERVAL: u64 = 100 * MS;
@@ -46,7 +46,7 @@ impl Operator {
         writes.check(&listing).map_err(at(host))?;
         let deadline = self.deadline();
         loop {
-            match with_timeout(&self.platform, TIMEOUT, self.v3_cluster_id(host)).await.flatten() {
+            match self.read_v3(host).await {
                 Some(id) => {
                     return self.guide(|guide| guide.check_cluster_id(id)).map_err(at(host));
                 }
@@ -71,10 +71,8 @@ impl Operator {
 
     /// Writes through a host. A read-only proxy must refuse that.
     pub(super) async fn write(&mut self, host: usize) -> Verdict {
-        let is_readonly = self.deployment.options.proxy == 2
-            && host == self.deployment.host(Spare::Proxy)
-            && self.guide(|guide| guide.outcomes[host] == Outcome::Proxy);
-        let (expected, deadline) = (if is_readonly { 501 } else { 201 }, self.deadline());
+        let (expected, deadline) =
+            (if self.is_readonly(host) { 501 } else { 201 }, self.deadline());
         loop {
             match self.try_write(host, TIMEOUT).await {
                 Some((status, _)) if status == expected => return Ok(()),
@@ -83,6 +81,12 @@ impl Operator {
                 }
             }
         }
+    }
+
+    pub(super) fn is_readonly(&self, host: usize) -> bool {
+        self.deployment.options.proxy == 2
+            && host == self.deployment.host(Spare::Proxy)
+            && self.guide(|guide| guide.outcomes[host] == Outcome::Proxy)
     }
 
     pub(super) async fn try_write(&mut self, host: usize, timeout: Duration) -> Response {
@@ -157,7 +161,11 @@ impl Operator {
         response
     }
 
-    /// The cluster ID in the response to a read over gRPC.
+    /// Reads over gRPC. Returns the cluster ID in the response, if there is one in time.
+    pub(super) async fn read_v3(&self, host: usize) -> Option<u64> {
+        with_timeout(&self.platform, TIMEOUT, self.v3_cluster_id(host)).await.flatten()
+    }
+
     async fn v3_cluster_id(&self, host: usize) -> Option<u64> {
         let (to, options) = (self.endpoint(host), ChannelOptions::new(TIMEOUT));
         let channel = GrpcChannel::connect(&self.platform, &to, &options).await.ok()?;

@@ -14,13 +14,10 @@ use crate::oracles::guide::Outcome;
 use crate::scenario::deployment::{Flags, Spare};
 use crate::scenario::plan::{Crash, Fault};
 use crate::worlds::hosts::Hosts as _;
-use crate::worlds::hosts::liveness::Liveness as _;
+use crate::worlds::hosts::liveness::{FOREVER_US, Liveness as _};
 
 /// How long an operator waits for a change that may be unsafe. It covers most elections.
 const PATIENCE: Duration = Duration::from_millis(1500);
-
-/// Longer than any run.
-const FOREVER_US: u64 = 86_400_000_000;
 
 /// The members by their parts.
 #[derive(Clone, Copy)]

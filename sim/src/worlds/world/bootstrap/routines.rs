@@ -44,7 +44,7 @@ impl Operator {
     }
 
     /// A process with data ignores the bootstrap flags, so they may stay, go, or be wrong.
-    fn later_flags(&mut self, flags: Flags) -> Flags {
+    pub(super) fn later_flags(&mut self, flags: Flags) -> Flags {
         if flags.has("auto-join") || self.rng.below(3) == 0 {
             return flags;
         }
@@ -72,7 +72,7 @@ impl Operator {
         self.add_with_directory(proxy).await
     }
 
-    async fn add(&mut self, host: usize) -> Verdict {
+    pub(super) async fn add(&mut self, host: usize) -> Verdict {
         self.wipe(host);
         self.add_with_directory(host).await
     }
@@ -152,39 +152,12 @@ impl Operator {
         Ok(())
     }
 
-    async fn delete_member(&mut self, id: u64) -> Verdict {
+    pub(super) async fn delete_member(&mut self, id: u64) -> Verdict {
         self.has_founders = false;
         let (members, line) = (self.members(), format!("DELETE /v2/members/{id:x}"));
         let via = self.rng.pick(&members);
         self.request(via, &line, "", &[204, 410]).await?;
         self.request(via, &line, "", &[410]).await.map(drop)
-    }
-
-    /// Replaces a member that has lost its data.
-    async fn replace(&mut self, host: usize) -> Verdict {
-        self.record(|| format!("wipe and replace n{host}"));
-        let id = self.id(host);
-        let flags = self.stop(host).await?;
-        self.wipe(host);
-        if flags.has("auto-join") {
-            self.start(host, flags, Outcome::Added);
-            return Ok(());
-        }
-        if self.has_founders {
-            self.start(
-                host,
-                self.deployment.founder_flags(host),
-                self.guide(|guide| guide.wiped_outcome(id)),
-            );
-            // Proxies still list the old member, so only this host has its final outcome.
-            self.wait(|state| {
-                state.supervised().contains(&host).then(|| (host, "is not refused".to_owned()))
-            })
-            .await?;
-        }
-        self.guide(|guide| guide.outcomes[host] = Outcome::Waiting);
-        self.delete_member(id).await?;
-        self.add(host).await
     }
 
     async fn move_leader(&self, target: usize) -> Verdict {
@@ -196,22 +169,6 @@ impl Operator {
         self.request(via, "POST /v3/maintenance/transfer-leadership", &body, &[200, 412])
             .await
             .map(drop)
-    }
-
-    /// Stops all members, and starts one with `-force-new-cluster`. It keeps its IDs and its keys.
-    async fn force(&mut self, survivor: usize) -> Verdict {
-        self.record(|| format!("continue with n{survivor} alone"));
-        self.has_founders = false;
-        // A forced member keeps only the writes that it has.
-        self.write(survivor).await?;
-        let flags = self.stop(survivor).await?;
-        for host in self.members().into_iter().filter(|host| *host != survivor) {
-            self.stop(host).await?;
-            self.guide(|guide| guide.outcomes[host] = Outcome::Waiting);
-        }
-        self.deployment.list_members(&mut self.world.lock().dns, [survivor]);
-        self.world.lock().supervise(survivor, flags.with("force-new-cluster", "true"));
-        Ok(())
     }
 
     pub(super) fn id(&self, host: usize) -> u64 {

@@ -236,7 +236,10 @@ impl WorldState {
         self.host_states[host].boot.on_outputs(node, outputs, &mut self.stats.branches);
         for output in outputs {
             match (output, self.running(process)) {
-                (Output::Publish(view), Some(running)) => running.view = Some(Arc::clone(view)),
+                (Output::Publish(view), Some(running)) => {
+                    running.view = Some(Arc::clone(view));
+                    self.oracles.service.on_term(view.term, now);
+                }
                 (Output::Note(note), Some(running)) => {
                     running.exit_reasons.on_note(note);
                     self.stats.count_note(note);

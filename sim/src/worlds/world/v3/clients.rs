@@ -13,6 +13,7 @@ use super::headers::CallStart;
 use super::rpc::{Protocol, RpcClient};
 use super::status::RpcFailure;
 use super::{RpcOptions, V3Clients, gateway, outcome, status};
+use crate::oracles::service::Reply;
 use crate::report::Violation;
 use crate::report::record::{OpStatus, Traced, brief};
 use crate::rng::{RngStream, SimRng};
@@ -83,6 +84,8 @@ pub(super) async fn run_bursts(world: World, mut client: RpcClient, number: usiz
 async fn call(world: &World, client: &mut RpcClient, number: usize, host: Option<usize>) -> u64 {
     let liveness = Arc::clone(&world.lock().liveness_began);
     let Some(call) = world.lock().next_call(number, host) else { return IDLE_INTERVAL };
+    let since = world.lock().liveness_since;
+    client.enter_phase(since);
     let result = tokio::select! {
         biased;
         () = liveness.notified() => None,
@@ -143,6 +146,7 @@ impl WorldState {
         let timeout = if cancels_early { v3.rng.exp_delay(3 * MS) } else { timeout_ms * MS };
         let RpcOptions { host, protocol, .. } = options;
         self.oracles.v3().on_request(&op);
+        self.oracles.service.on_request(&op, called);
         self.record(self.actor_v3(number), || Traced::Request {
             host,
             request: format!("{protocol:?} {}", brief(&op)),
@@ -246,7 +250,8 @@ impl WorldState {
         now: u64,
         outcome: &Outcome,
     ) -> Result<(), Violation> {
-        let host = pending.start.host;
+        let (host, reply) = (pending.start.host, Reply::of_v3(&pending.op, outcome));
+        self.oracles.service.on_reply(host, (pending.called, now), reply, || brief(&pending.op))?;
         let oracles = self.oracles.v3();
         match (&pending.op, outcome) {
             (_, Outcome::Written { outcome, revision }) => {

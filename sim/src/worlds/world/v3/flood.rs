@@ -96,25 +96,38 @@ impl WorldState {
     }
 
     pub(in super::super) fn track_flood_input(&mut self, process: Process, input: &Input) {
+        let led_term = self.led_term(process.host);
         let Some((_, oracle)) = self.v3.flood.as_mut().filter(|it| it.0 == process) else { return };
         if let Input::Gone { id } = input {
-            oracle.on_end(*id, false);
+            oracle.on_failure(*id);
         } else if let Input::Client { id, request: Request::V3(request) } = input
             && let NodeRequest::Write(WriteRequest { proposal: Proposal::Put(put), .. }) =
                 &**request
             && (put.key == FLOOD_KEY || put.key == PROBE_KEY)
         {
             self.stats.floods += u64::from(put.key == PROBE_KEY);
-            let verdict = if put.key == PROBE_KEY { oracle.on_probe() } else { oracle.on_put(*id) };
+            let verdict =
+                if put.key == PROBE_KEY { oracle.on_probe() } else { oracle.on_put(*id, led_term) };
             self.check(verdict);
         }
     }
 
     pub(in super::super) fn track_flood_output(&mut self, process: Process, output: &Output) {
-        if let Some((_, oracle)) = self.v3.flood.as_mut().filter(|it| it.0 == process)
-            && let Output::Reply { id, response, .. } = output
-        {
-            oracle.on_end(*id, matches!(**response, Response::V3(NodeResponse::Written { .. })));
+        let Output::Reply { id, response, .. } = output else { return };
+        let led_term = self.led_term(process.host);
+        let Some((_, oracle)) = self.v3.flood.as_mut().filter(|it| it.0 == process) else { return };
+        match **response {
+            Response::V3(NodeResponse::Written { revision, .. }) => {
+                let verdict = oracle.on_applied(*id, revision, led_term);
+                self.check(verdict);
+            }
+            _ => oracle.on_failure(*id),
         }
+    }
+
+    /// The term in which the member of a host leads, by its last view.
+    fn led_term(&self, host: usize) -> Option<u64> {
+        let view = self.hosts[host].view()?;
+        (view.leader.is_some() && view.leader == view.member).then_some(view.term)
     }
 }

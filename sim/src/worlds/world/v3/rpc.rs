@@ -30,6 +30,8 @@ pub(super) struct RpcClient {
     http: HttpClient,
     /// The idle `LeaseKeepAlive` streams, by host.
     keep_alives: BTreeMap<usize, GrpcStream>,
+    /// When the phase of the run began in which they were opened.
+    phase: u64,
 }
 
 impl RpcStream {
@@ -45,7 +47,15 @@ impl RpcStream {
 
 impl RpcClient {
     pub(super) const fn new(platform: SimPlatform, channels: Channels) -> Self {
-        Self { channels, http: HttpClient::new(platform), keep_alives: BTreeMap::new() }
+        Self { channels, http: HttpClient::new(platform), keep_alives: BTreeMap::new(), phase: 0 }
+    }
+
+    /// Closes the idle streams of earlier phases. A real client reads them all the time, and so has long
+    /// noticed if a fault has ended one.
+    pub(super) fn enter_phase(&mut self, since: u64) {
+        if std::mem::replace(&mut self.phase, since) != since {
+            self.keep_alives.clear();
+        }
     }
 
     /// Starts a call with streamed responses, and sends its first requests.

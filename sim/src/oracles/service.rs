@@ -1,0 +1,202 @@
+//! The `service` oracle: a healthy majority serves while the faults of a minority last.
+//!
+//! A few election timeouts after the last fault has begun, each new request at a voter of the majority,
+//! or at a proxy, must succeed promptly. That includes renewals. No lease expires before its TTL, so a
+//! lease that is renewed there stays.
+
+use quorate_core::api::v3::RpcRequest;
+use quorate_core::interface::v3::NodeError;
+
+use super::Violation;
+use crate::environment::requests::Outcome;
+use crate::environment::requests::v3::{self, V3Op};
+use crate::options::Options;
+
+const NAME: &str = "service";
+
+const MS: u64 = 1_000_000;
+
+/// The election timeouts until service is due. A leader may take two to notice that it cannot lead,
+/// and its followers two more to campaign. The fifth allows for the election, and for late timers.
+const FAILOVER_TIMEOUTS: u64 = 5;
+
+/// The election timeouts that each new term may take: its vote may be split.
+const TERM_TIMEOUTS: u64 = 3;
+
+/// For how many election timeouts the requests are checked.
+const WINDOW_TIMEOUTS: u64 = 4;
+
+/// How a request has ended, as far as this oracle cares.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Reply {
+    /// With a result, or with an error that belongs to the request.
+    Served,
+    /// With a refusal that a low limit may explain.
+    Refused,
+    /// With a timeout, or with an error about the cluster.
+    Failed,
+}
+
+impl Reply {
+    /// Classifies the outcome of a v2 request. `None` for a watch, which may wait.
+    pub(crate) const fn of_v2(is_watch: bool, outcome: &Outcome) -> Option<Self> {
+        match outcome {
+            _ if is_watch => None,
+            Outcome::Answered { .. } => Some(Self::Served),
+            Outcome::Refused => Some(Self::Refused),
+            Outcome::Unknown => Some(Self::Failed),
+        }
+    }
+
+    /// Classifies the outcome of a v3 request. `None` for one that may wait for another client.
+    pub(crate) const fn of_v3(op: &V3Op, outcome: &v3::Outcome) -> Option<Self> {
+        use RpcRequest::{Campaign, Lock};
+        match (op, outcome) {
+            (V3Op::Call(Lock(_) | Campaign(_)) | V3Op::CallAs(_, Lock(_) | Campaign(_)), _) => None,
+            (_, v3::Outcome::Refused(None)) => Some(Self::Refused),
+            (_, v3::Outcome::Refused(Some(NodeError::NoLeader)) | v3::Outcome::Unknown) => {
+                Some(Self::Failed)
+            }
+            _ => Some(Self::Served),
+        }
+    }
+}
+
+/// The demands of one run. All times are true times, in nanoseconds.
+#[derive(Debug, Default)]
+pub(crate) struct Service {
+    /// The hosts that must serve.
+    hosts: Vec<usize>,
+    /// When the fault began, and when service is due; `None` before the fault.
+    window: Option<(u64, u64)>,
+    election_timeout: u64,
+    max_latency: u64,
+    has_low_limits: bool,
+    /// Until when a transfer of leadership that a client has requested may hold up writes.
+    transfer_until: u64,
+    /// The highest term of any member.
+    term: u64,
+    /// The requests that were checked.
+    pub(crate) checked: u64,
+}
+
+impl Service {
+    /// Demands service from `hosts`, while the faults of all others last.
+    pub(crate) fn demand(&mut self, hosts: Vec<usize>, options: &Options, now: u64) {
+        // Bootstrap runs use the default.
+        let election_ms = if options.election_ms == 0 { 1000 } else { options.election_ms };
+        self.hosts = hosts;
+        self.election_timeout = election_ms * MS;
+        // A request that waits for an election timer is slow. One that takes several steps, each with
+        // a new connection, a slow sync and a slow task, is not.
+        let step_us = 2 * (options.disk_sync_us + options.delay_mean_us + options.batch_us)
+            + 1000 * (options.round_trip_ms + options.slow_apply_ms);
+        // Nor is a large response that passes through a small flow-control window.
+        let transfer_ms = if options.v3_wide > 0 && options.v3_window_bytes > 0 { 1000 } else { 0 };
+        self.max_latency = (election_ms / 2 + transfer_ms) * MS + 8 * step_us * 1000;
+        self.has_low_limits = options.has_low_limits();
+        self.window = Some((now, now + FAILOVER_TIMEOUTS * self.election_timeout));
+    }
+
+    /// Whether service has been demanded in this run.
+    pub(crate) const fn was_demanded(&self) -> bool {
+        self.window.is_some()
+    }
+
+    /// Whether clients must keep sending.
+    pub(crate) fn needs_requests(&self, now: u64) -> bool {
+        self.window.is_some_and(|(_, due)| now < due + WINDOW_TIMEOUTS * self.election_timeout)
+    }
+
+    /// Records the term of a member. Elections that never end fail the `liveness` oracle.
+    pub(crate) fn on_term(&mut self, term: u64, now: u64) {
+        if term <= self.term {
+            return;
+        }
+        self.term = term;
+        if let Some((_, due)) = self.window.as_mut().filter(|(_, due)| now < *due) {
+            *due = (*due).max(now + TERM_TIMEOUTS * self.election_timeout);
+        }
+    }
+
+    /// Records a v3 request. A client may move the leader to a faulty member, which takes a timeout.
+    pub(crate) const fn on_request(&mut self, op: &V3Op, now: u64) {
+        if let V3Op::Call(RpcRequest::MoveLeader(_)) | V3Op::CallAs(_, RpcRequest::MoveLeader(_)) =
+            op
+        {
+            self.transfer_until = now + 2 * self.election_timeout;
+        }
+    }
+
+    /// Checks a request that was sent to `host` at the time `called`.
+    ///
+    /// # Errors
+    /// If it had to succeed promptly, and did not.
+    pub(crate) fn on_reply(
+        &mut self,
+        host: usize,
+        (called, now): (u64, u64),
+        reply: Option<Reply>,
+        describe: impl FnOnce() -> String,
+    ) -> Result<(), Violation> {
+        let (Some(reply), Some((began, due))) = (reply, self.window) else { return Ok(()) };
+        if called < due.max(self.transfer_until)
+            || !self.needs_requests(called)
+            || !self.hosts.contains(&host)
+        {
+            return Ok(());
+        }
+        self.checked += 1;
+        let is_served = reply == Reply::Served || reply == Reply::Refused && self.has_low_limits;
+        if is_served && now - called <= self.max_latency {
+            return Ok(());
+        }
+        let detail = format!(
+            "{} ms after the last fault has begun, a request ends as {reply:?} after {} ms; it must \
+             succeed within {} ms: {}",
+            (called - began) / MS,
+            (now - called) / MS,
+            self.max_latency / MS,
+            describe(),
+        );
+        Err(Violation { node: Some(host), ..Violation::liveness(NAME, detail) })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const SECOND: u64 = 1000 * MS;
+
+    fn service() -> Service {
+        let mut service = Service::default();
+        service.on_term(2, 0);
+        service.demand(vec![0, 1], &Options::default(), SECOND);
+        service
+    }
+
+    fn passes(service: &mut Service, host: usize, called: u64, took: u64, reply: Reply) -> bool {
+        service.on_reply(host, (called, called + took), Some(reply), String::new).is_ok()
+    }
+
+    #[test]
+    fn majority_must_serve_promptly_once_service_is_due() {
+        let service = &mut service();
+        assert!(passes(service, 0, 6 * SECOND - 1, SECOND, Reply::Failed));
+        assert!(passes(service, 2, 6 * SECOND, SECOND, Reply::Failed));
+        assert!(passes(service, 0, 6 * SECOND, SECOND / 2, Reply::Served));
+        assert!(!passes(service, 0, 6 * SECOND, SECOND, Reply::Served));
+        assert!(!passes(service, 1, 6 * SECOND, MS, Reply::Refused));
+        assert!(!passes(service, 1, 6 * SECOND, MS, Reply::Failed));
+    }
+
+    #[test]
+    fn new_term_excuses_requests_only_before_service_is_due() {
+        let service = &mut service();
+        service.on_term(3, 5 * SECOND);
+        assert!(passes(service, 0, 7 * SECOND, SECOND, Reply::Failed));
+        service.on_term(4, 8 * SECOND);
+        assert!(!passes(service, 0, 9 * SECOND, SECOND, Reply::Failed));
+    }
+}
