@@ -82,8 +82,24 @@ fn gate_has_a_test_for_each_peer_and_topic() {
         }
         topics.remove(folder_of(test));
     }
+    for test in ignored.keys().filter(|test| test.starts_with("releases::stored_data::")) {
+        assert!(list.lines().any(|line| line == test), ".ci/gate-tests lacks {test}");
+    }
     assert!(peers.is_empty(), "no test in .ci/gate-tests needs {peers:?}");
     assert!(topics.is_empty(), ".ci/gate-tests has no test of {topics:?}");
+}
+
+#[test]
+fn workflow_runs_every_topic_of_the_release_tier() {
+    let (main, script) = (read("tests/main.rs"), read(".ci/release"));
+    let folders = main.lines().filter_map(|line| line.strip_prefix("mod ")?.strip_suffix(" {"));
+    let known = script.lines().find_map(|line| line.strip_prefix("known=(")).expect("the topics");
+    let others = known.split(' ').filter(|word| !word.contains('$'));
+    let workflow = read(".github/workflows/ci.yml");
+    let (_, matrix) = workflow.split_once("topics:\n").expect("a matrix");
+    let rows = matrix.lines().map_while(|line| line.trim_start().strip_prefix("- "));
+    let listed: BTreeSet<&str> = rows.flat_map(str::split_whitespace).collect();
+    assert_eq!(listed, folders.chain(others).collect());
 }
 
 /// The requirements of each ignored test, by its name.

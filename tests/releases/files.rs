@@ -26,6 +26,12 @@ const VERSION: &str = env!("CARGO_PKG_VERSION");
 /// The names of each architecture: Rust's and Debian's.
 const ARCHITECTURES: [(&str, &str); 2] = [("x86_64", "amd64"), ("aarch64", "arm64")];
 
+/// Those that were built: all, unless `QUORATE_ARCHITECTURES` lists Debian's names of some.
+fn architectures() -> impl Iterator<Item = (&'static str, &'static str)> {
+    let built = std::env::var("QUORATE_ARCHITECTURES").ok();
+    ARCHITECTURES.into_iter().filter(move |(_, arch)| built.as_ref().is_none_or(|it| it.contains(arch)))
+}
+
 fn release_file(name: &str) -> PathBuf {
     require::path_in("QUORATE_RELEASE_FILES", "the release files").join(name)
 }
@@ -70,7 +76,7 @@ fn checksums_and_bills_of_materials_describe_the_files() {
     let mut check = Command::new("sha256sum");
     let checked = stdout_of(check.args(["--check", "SHA256SUMS"]).current_dir(release_file("")));
     assert_eq!(checked.lines().count() + 1, fs::read_dir(release_file("")).unwrap().count());
-    for (cpu, _) in ARCHITECTURES {
+    for (cpu, _) in architectures() {
         let binary = unpack(cpu, dir.path());
         let bill = fs::read(release_file(&format!("{}.cdx.json", archive_name(cpu)))).unwrap();
         let bill: Value = serde_json::from_slice(&bill).unwrap();
@@ -217,7 +223,7 @@ fn debian_packages_install_and_run_the_readme_example() {
         return;
     }
     let dir = tempfile::tempdir().unwrap();
-    for (cpu, arch) in ARCHITECTURES {
+    for (cpu, arch) in architectures() {
         let field = stdout_of(Command::new("dpkg-deb").arg("-f").arg(package(arch)));
         assert!(field.contains(&format!("Architecture: {arch}\n")), "{field}");
         assert!(!field.contains("libc6"), "the binary is static: {field}");
@@ -239,7 +245,7 @@ fn debian_packages_install_and_run_the_readme_example() {
 fn images_load_and_the_native_one_serves() {
     let Some(podman) = Podman::enter_empty() else { return };
     let dir = tempfile::tempdir().unwrap();
-    for (cpu, arch) in ARCHITECTURES {
+    for (cpu, arch) in architectures() {
         let archive = release_file(&format!("quorate-{VERSION}-{arch}.image.tar"));
         stdout_of(podman.command("podman").args(["load", "--input"]).arg(archive));
         let inspected: Value =

@@ -89,8 +89,8 @@ excuses! {
     /// A leader seems to break a rule, in a step whose intermediate states the oracles cannot see.
     OpaqueStep: 2,
     /// A follower has ignored an append after a gap. Its backlog has exceeded the limit, but the oracles
-    /// cannot see whether it still does.
-    IgnoredAppend: 5,
+    /// cannot see whether it still does. One run in twelve is aimed at that limit.
+    IgnoredAppend: 12,
     /// A start has misread an intact file and waits for a repair, so it counts in no healthy quorum.
     MisledStart: 1,
     /// The last change of a v2 key is too old or unknown, so a read or a watch event has no verdict.

@@ -42,7 +42,9 @@ pub(super) fn with_limit_flags(
     }
     if options.low_flags > 0 {
         for (flag, values) in LOW_FLAGS {
-            let value = rng.pick(values);
+            // Each client of a burst may have its own connection.
+            let extra = if flag == "max-client-connections" { options.burst_size } else { 0 };
+            let value = rng.pick(values) + extra;
             numbers.extend(rng.coin().then_some((flag, value)));
         }
     }
