@@ -29,7 +29,9 @@ const ARCHITECTURES: [(&str, &str); 2] = [("x86_64", "amd64"), ("aarch64", "arm6
 /// Those that were built: all, unless `QUORATE_ARCHITECTURES` lists Debian's names of some.
 fn architectures() -> impl Iterator<Item = (&'static str, &'static str)> {
     let built = std::env::var("QUORATE_ARCHITECTURES").ok();
-    ARCHITECTURES.into_iter().filter(move |(_, arch)| built.as_ref().is_none_or(|it| it.contains(arch)))
+    ARCHITECTURES
+        .into_iter()
+        .filter(move |(_, arch)| built.as_ref().is_none_or(|it| it.contains(arch)))
 }
 
 fn release_file(name: &str) -> PathBuf {

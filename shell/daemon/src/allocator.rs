@@ -6,6 +6,7 @@
 //!
 //! But glibc returns free pages in the middle of its heaps only on request. A request blocks the other
 //! threads for a time that grows with the number of free blocks. So it is made only when it frees much.
+//! A busy member soon needs its freed memory again, so with memory to spare it waits before that request.
 #![allow(unsafe_code)]
 
 use std::alloc::{GlobalAlloc, Layout, System};
@@ -32,6 +33,10 @@ const CHECK_INTERVAL: Duration = Duration::from_millis(250);
 /// A trim is due once the unused memory has grown by this, and by a part of the heap.
 const MIN_TRIM_BYTES: isize = 4 << 20;
 const TRIM_DIVISOR: isize = 8;
+
+/// A trim that is due waits for this many checks, unless it frees more than a part of the usable memory.
+const TRIM_DELAY_CHECKS: u32 = 40;
+const SPARE_DIVISOR: u64 = 32;
 
 /// A thread adds its allocations to the shared count in steps of this size, to avoid contention.
 const COUNT_STEP_BYTES: isize = 64 << 10;
@@ -93,19 +98,19 @@ unsafe impl GlobalAlloc for CountingAllocator {
 /// Call it before any other thread allocates. Without that thread, free memory is only reused.
 pub(crate) fn manage_heap() {
     let cores = thread::available_parallelism().map_or(1, usize::from) as u64;
-    let affordable = memory::limit().unwrap_or(u64::MAX) / MEMORY_BYTES_PER_ARENA;
-    glibc::configure(affordable.clamp(1, cores * ARENAS_PER_CORE));
+    let usable = memory::limit().unwrap_or(u64::MAX);
+    glibc::configure((usable / MEMORY_BYTES_PER_ARENA).clamp(1, cores * ARENAS_PER_CORE));
+    let policy = TrimPolicy::new(isize::try_from(usable / SPARE_DIVISOR).unwrap_or(isize::MAX));
     let thread = thread::Builder::new().name("trim".to_owned()).stack_size(64 << 10);
-    syscall::check("clone", thread.spawn(trim_when_due));
+    syscall::check("clone", thread.spawn(|| trim_when_due(policy)));
 }
 
-fn trim_when_due() {
-    let mut policy = TrimPolicy::default();
+fn trim_when_due(mut policy: TrimPolicy) {
     loop {
         thread::sleep(CHECK_INTERVAL);
         if Heap::measure().is_some_and(|heap| policy.is_due(heap)) {
             glibc::trim();
-            policy = Heap::measure().map(TrimPolicy::after_trim).unwrap_or_default();
+            policy.record_trim(Heap::measure().map_or(0, Heap::unused));
         }
     }
 }
@@ -130,20 +135,31 @@ impl Heap {
 
 /// Decides when a trim would free much. Some unused memory stays after each: the stacks, and the free
 /// parts of pages that also have live data.
-#[derive(Debug, Default)]
+#[derive(Debug)]
 struct TrimPolicy {
+    /// How much unused memory may wait to be used again.
+    spare_bytes: isize,
     /// The least unused memory since the last trim.
     baseline: isize,
+    /// At how many checks in a row a trim would have freed much.
+    checks: u32,
 }
 
 impl TrimPolicy {
-    const fn after_trim(heap: Heap) -> Self {
-        Self { baseline: heap.unused() }
+    const fn new(spare_bytes: isize) -> Self {
+        Self { spare_bytes, baseline: 0, checks: 0 }
+    }
+
+    const fn record_trim(&mut self, unused: isize) {
+        (self.baseline, self.checks) = (unused, 0);
     }
 
     fn is_due(&mut self, heap: Heap) -> bool {
         self.baseline = self.baseline.min(heap.unused());
-        heap.unused() - self.baseline > MIN_TRIM_BYTES.max(heap.resident / TRIM_DIVISOR)
+        let gain = heap.unused() - self.baseline;
+        let frees_much = gain > MIN_TRIM_BYTES.max(heap.resident / TRIM_DIVISOR);
+        self.checks = if frees_much { self.checks + 1 } else { 0 };
+        frees_much && (gain > self.spare_bytes || self.checks > TRIM_DELAY_CHECKS)
     }
 }
 
@@ -178,17 +194,27 @@ mod glibc {
 mod tests {
     use super::*;
 
+    const fn heap(resident_mib: isize, allocated_mib: isize) -> Heap {
+        Heap { resident: resident_mib << 20, allocated: allocated_mib << 20 }
+    }
+
+    #[test]
+    fn spare_memory_is_trimmed_only_if_it_stays_unused() {
+        let mut policy = TrimPolicy::new(500 << 20);
+        for _ in 0..2 {
+            assert!(!policy.is_due(heap(400, 400)));
+            assert!((0..TRIM_DELAY_CHECKS).all(|_| !policy.is_due(heap(400, 100))));
+        }
+        assert!(policy.is_due(heap(400, 100)));
+    }
+
     #[test]
     fn heap_is_trimmed_once_after_much_was_freed() {
-        let heap = |resident: isize, allocated: isize| Heap {
-            resident: resident << 20,
-            allocated: allocated << 20,
-        };
-        let mut policy = TrimPolicy::default();
+        let mut policy = TrimPolicy::new(32 << 20);
         assert!(!policy.is_due(heap(800, 750)), "a large heap may have a little free space");
         assert!(policy.is_due(heap(800, 100)));
         // Scattered survivors keep their pages resident, so another trim would free nothing.
-        policy = TrimPolicy::after_trim(heap(400, 100));
+        policy.record_trim(heap(400, 100).unused());
         assert!(!policy.is_due(heap(400, 100)));
         assert!(!policy.is_due(heap(400, 390)), "new data has filled those pages");
         assert!(policy.is_due(heap(400, 100)));

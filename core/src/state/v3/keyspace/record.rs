@@ -329,7 +329,8 @@ impl KeyRecord {
             black_box((ThinArc::strong_count(&record.0), record.0.slice.first().copied()));
         }
         for record in records {
-            black_box(record.lease());
+            // These two may be in different cache lines.
+            black_box((record.lease(), record.long_value_len()));
         }
     }
 
