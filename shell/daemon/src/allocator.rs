@@ -34,8 +34,10 @@ const CHECK_INTERVAL: Duration = Duration::from_millis(250);
 const MIN_TRIM_BYTES: isize = 4 << 20;
 const TRIM_DIVISOR: isize = 8;
 
-/// A trim that is due waits for this many checks, unless it frees more than a part of the usable memory.
-const TRIM_DELAY_CHECKS: u32 = 40;
+/// A trim waits for a minute, or until the heap has hardly changed for 5 s. It does not wait if it frees
+/// more than a part of the usable memory.
+const BUSY_CHECKS: u32 = 240;
+const IDLE_CHECKS: u32 = 20;
 const SPARE_DIVISOR: u64 = 32;
 
 /// A thread adds its allocations to the shared count in steps of this size, to avoid contention.
@@ -143,11 +145,13 @@ struct TrimPolicy {
     baseline: isize,
     /// At how many checks in a row a trim would have freed much.
     checks: u32,
+    /// The allocated bytes when they last changed by much, and the checks since then.
+    last_change: (isize, u32),
 }
 
 impl TrimPolicy {
     const fn new(spare_bytes: isize) -> Self {
-        Self { spare_bytes, baseline: 0, checks: 0 }
+        Self { spare_bytes, baseline: 0, checks: 0, last_change: (0, 0) }
     }
 
     const fn record_trim(&mut self, unused: isize) {
@@ -159,7 +163,13 @@ impl TrimPolicy {
         let gain = heap.unused() - self.baseline;
         let frees_much = gain > MIN_TRIM_BYTES.max(heap.resident / TRIM_DIVISOR);
         self.checks = if frees_much { self.checks + 1 } else { 0 };
-        frees_much && (gain > self.spare_bytes || self.checks > TRIM_DELAY_CHECKS)
+        let (allocated, idle_checks) = &mut self.last_change;
+        *idle_checks = idle_checks.saturating_add(1);
+        if (heap.allocated - *allocated).abs() > MIN_TRIM_BYTES {
+            (*allocated, *idle_checks) = (heap.allocated, 0);
+        }
+        let has_waited = self.checks > BUSY_CHECKS || *idle_checks >= IDLE_CHECKS;
+        frees_much && (gain > self.spare_bytes || has_waited)
     }
 }
 
@@ -201,11 +211,15 @@ mod tests {
     #[test]
     fn spare_memory_is_trimmed_only_if_it_stays_unused() {
         let mut policy = TrimPolicy::new(500 << 20);
+        let busy = |check: u32| heap(400, if check.is_multiple_of(2) { 100 } else { 110 });
         for _ in 0..2 {
             assert!(!policy.is_due(heap(400, 400)));
-            assert!((0..TRIM_DELAY_CHECKS).all(|_| !policy.is_due(heap(400, 100))));
+            assert!((0..BUSY_CHECKS).all(|check| !policy.is_due(busy(check))));
         }
         assert!(policy.is_due(heap(400, 100)));
+        assert!(!policy.is_due(heap(400, 400)));
+        assert!((0..IDLE_CHECKS).all(|_| !policy.is_due(heap(400, 100))));
+        assert!(policy.is_due(heap(400, 100)), "an idle member waits less");
     }
 
     #[test]

@@ -13,6 +13,7 @@ pub(super) struct KeyspaceBuilder {
     state: KeyspaceState,
 }
 
+#[derive(Clone)]
 pub(super) struct RecordDraft<'a> {
     /// The builder sets its `position` and `earlier_records`.
     pub(super) meta: RecordMeta,
@@ -62,21 +63,37 @@ impl KeyspaceBuilder {
         record
     }
 
+    /// Like [`add_base`](Self::add_base), for the only record of a live key. `None` if it is not.
+    pub(super) fn add_only_base(&mut self, draft: RecordDraft<'_>) -> Option<KeyRecord> {
+        let keys = self.state.keys.live_count();
+        let record = self.add_base(draft);
+        (self.state.keys.live_count() > keys).then_some(record)
+    }
+
     pub(super) fn add_change(&mut self, draft: RecordDraft<'_>) -> KeyRecord {
-        let before = self.latest(draft.key).cloned();
-        let meta = RecordMeta {
-            position: self.state.history.next_position(),
-            earlier_records: before
-                .as_ref()
-                .map_or(0, |before| before.earlier_records.saturating_add(1)),
-            ..draft.meta
-        };
-        let key = before.as_ref().map_or_else(|| Payload::key(draft.key), KeyRecord::key_payload);
-        let record = KeyRecord::new(meta, key, draft.value, draft.lease);
+        // A new key seldom has a tombstone, so only its insertion searches the tree.
+        let is_new = draft.meta.version == 1;
+        let expected = if is_new { None } else { self.latest(draft.key) };
+        let mut record = self.record_after(draft.clone(), expected);
+        let before = self.state.keys.insert(record.clone());
+        if is_new && before.is_some() {
+            record = self.record_after(draft, before.as_ref());
+            self.state.keys.insert(record.clone());
+        }
         self.state.size.add(&record, before.as_ref());
-        self.state.keys.insert(record.clone());
         self.state.history.push(record.clone(), before, &self.state.thresholds);
         record
+    }
+
+    /// The record of the next change, which follows `before`.
+    fn record_after(&self, draft: RecordDraft<'_>, before: Option<&KeyRecord>) -> KeyRecord {
+        let meta = RecordMeta {
+            position: self.state.history.next_position(),
+            earlier_records: before.map_or(0, |before| before.earlier_records.saturating_add(1)),
+            ..draft.meta
+        };
+        let key = before.map_or_else(|| Payload::key(draft.key), KeyRecord::key_payload);
+        KeyRecord::new(meta, key, draft.value, draft.lease)
     }
 
     /// Returns the sorted keys that are attached to each lease.

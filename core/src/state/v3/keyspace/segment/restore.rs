@@ -203,10 +203,9 @@ impl SegmentLoader {
             let draft = draft(&item, value);
             let record = if item.id >= history {
                 self.builder.add_change(draft)
-            } else if item.version > 0 && self.builder.latest(item.key).is_none() {
-                self.builder.add_base(draft)
             } else {
-                return Err("a compacted record is not listed as dropped");
+                let record = self.builder.add_only_base(draft);
+                record.ok_or("a compacted record is not listed as dropped")?
             };
             if let Some(location) = location {
                 record.relocate(location);
