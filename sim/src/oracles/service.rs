@@ -71,6 +71,8 @@ pub(crate) struct Service {
     window: Option<(u64, u64)>,
     election_timeout: u64,
     max_latency: u64,
+    /// When the most impatient client gives up. That may be before `max_latency`.
+    patience: Option<u64>,
     has_low_limits: bool,
     /// Until when a transfer of leadership that a client has requested may hold up writes.
     transfer_until: u64,
@@ -94,6 +96,8 @@ impl Service {
         // Nor is a large response that passes through a small flow-control window.
         let transfer_ms = if options.v3_wide > 0 && options.v3_window_bytes > 0 { 1000 } else { 0 };
         self.max_latency = (election_ms / 2 + transfer_ms) * MS + 8 * step_us * 1000;
+        // Some calls have a deadline of three quarters of the timeout.
+        self.patience = Some(options.client_timeout_ms * 3 / 4 * MS).filter(|it| *it > 0);
         self.has_low_limits = options.has_low_limits();
         self.window = Some((now, now + FAILOVER_TIMEOUTS * self.election_timeout));
     }
@@ -148,7 +152,8 @@ impl Service {
         }
         self.checked += 1;
         let is_served = reply == Reply::Served || reply == Reply::Refused && self.has_low_limits;
-        if is_served && now - called <= self.max_latency {
+        let has_given_up = self.patience.is_some_and(|patience| now - called >= patience);
+        if (is_served || has_given_up) && now - called <= self.max_latency {
             return Ok(());
         }
         let detail = format!(
