@@ -366,7 +366,8 @@ impl PageRunner {
         let text = &example.command;
         if let Some((name, value)) = text.strip_prefix("export ").and_then(|it| it.split_once('='))
         {
-            self.variables.push((name.to_owned(), value.to_owned()));
+            let value = value.replace("$PWD", &self.dir.path().to_string_lossy());
+            self.variables.push((name.to_owned(), value));
         } else if is_server(text) {
             let mut shell = self.command("sh");
             shell.args(["-c", &format!("exec {}", self.with_bootstrap_settings(text))]);

@@ -120,6 +120,10 @@ impl HttpClient {
 
     fn may_reuse(&self, idle_since: u64) -> bool {
         let state = self.platform.world.lock();
+        // A connection to a machine that has lost power since would break only now.
+        if state.oracles.service.was_demanded() && idle_since < state.liveness_since {
+            return false;
+        }
         !state.has_only_routines() || state.now() < idle_since + MAX_BUSY_PAUSE
     }
 }

@@ -103,6 +103,7 @@ impl WorldState {
         match liveness::unmet_condition(self, &healthy).or_else(|| self.unmet_v3(&healthy)) {
             // A short queue drops messages, and a forwarded write is not sent twice in a term.
             None if self.options().queue == 0 && service::begin(self, &healthy) => {
+                self.tcp.cancel_resets();
                 self.schedule(POLL_INTERVAL, Event::CheckLiveness);
             }
             None => {

@@ -28,6 +28,7 @@ impl Operator {
             let victim = service::choose_victim(state, &members).unwrap_or(members[0]);
             hosts.retain(|host| *host != victim);
             state.sync_time();
+            state.tcp.cancel_resets();
             service::demand(state, hosts.clone(), Some(victim));
         }
         loop {

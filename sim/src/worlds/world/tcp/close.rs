@@ -61,6 +61,11 @@ impl Tcp {
         }
     }
 
+    /// Spares the connections that a fault has marked for a later reset.
+    pub(in super::super) fn cancel_resets(&mut self) {
+        self.conns.values_mut().for_each(|conn| conn.reset_after = None);
+    }
+
     fn remove_if_closed(&mut self, socket: Socket) {
         if self.conns.get(&socket.conn).is_some_and(super::Conn::is_closed) {
             self.conns.remove(&socket.conn);
