@@ -74,8 +74,9 @@ fn cluster_lives_with_the_first_url_of_every_member_silent() {
     // The leader after this stop must send a snapshot.
     let stopped = cluster.leader();
     cluster.terminate(stopped);
-    let others = [1, 2].map(|step| (stopped + step) % 4);
     wait_until("another member leads", || cluster.leader() != stopped);
+    let leader = cluster.leader();
+    let others = [leader, (0..4).find(|it| ![stopped, leader].contains(it)).expect("a follower")];
     fill_log(&cluster, others, |client, url, number, round| {
         client.put(&format!("{url}/v2/keys/{number}"), &format!("value={round}"))
     });

@@ -16,7 +16,7 @@ use super::super::host::LiveProcess;
 use super::super::platform::SimPlatform;
 use super::super::{Event, MS, Process, World, WorldState};
 use crate::environment::members;
-use crate::oracles::guide::{Guide, NAME};
+use crate::oracles::guide::{Guide, NAME, Outcome};
 use crate::report::Violation;
 use crate::report::excuses::Excuse;
 use crate::report::record::{Actor, Traced};
@@ -130,8 +130,11 @@ impl WorldState {
     }
 
     pub(super) fn has_reached_outcome(&mut self, host: usize) -> bool {
-        let stays =
-            |it: &LiveProcess| it.downtime_after_stop_us.is_none() && !it.exit_reasons.must_halt();
+        // A proxy that cannot update its file only warns.
+        let is_proxy = self.supervisor().guide.outcomes[host] == Outcome::Proxy;
+        let stays = |it: &LiveProcess| {
+            it.downtime_after_stop_us.is_none() && (is_proxy || !it.exit_reasons.must_halt())
+        };
         self.hosts[host].running.as_ref().is_some_and(stays)
             && self.supervisor().guide.is_reached(host)
     }
