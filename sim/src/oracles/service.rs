@@ -48,11 +48,15 @@ impl Reply {
         }
     }
 
-    /// Classifies the outcome of a v3 request. `None` for one that may wait for another client.
+    /// Classifies the outcome of a v3 request. `None` for one that may wait for another client, or for a sweep.
     pub(crate) const fn of_v3(op: &V3Op, outcome: &v3::Outcome) -> Option<Self> {
-        use RpcRequest::{Campaign, Lock};
+        use RpcRequest::{Campaign, Defragment, Lock};
         match (op, outcome) {
-            (V3Op::Call(Lock(_) | Campaign(_)) | V3Op::CallAs(_, Lock(_) | Campaign(_)), _) => None,
+            (V3Op::Call(request) | V3Op::CallAs(_, request), _)
+                if matches!(request, Lock(_) | Campaign(_) | Defragment(_)) =>
+            {
+                None
+            }
             (_, v3::Outcome::Refused(None)) => Some(Self::Refused),
             (_, v3::Outcome::Refused(Some(NodeError::NoLeader)) | v3::Outcome::Unknown) => {
                 Some(Self::Failed)

@@ -29,6 +29,7 @@ use crate::interface::Routes;
 use crate::internal::{Effects, Exit, Notice, Output};
 use crate::node::boot::{optional_file, read_file, refusals};
 use crate::peer::candidacy::Candidacy;
+use crate::raft::quorum::majority;
 use crate::state::cluster::list::InitialCluster;
 use crate::storage::disk_state::PROXY;
 
@@ -258,7 +259,7 @@ impl Proxy {
         fx: &mut Effects<'_>,
     ) {
         if let Some((_, urls)) = self.health_check.take_if(|(id, _)| *id == call) {
-            if result.is_ok_and(|response| !Candidacy::read(&response).is_fit) {
+            if result.is_ok_and(|response| !self.can_serve(&Candidacy::read(&response))) {
                 self.endpoints.avoid(&urls);
                 self.publish(fx);
             }
@@ -293,6 +294,13 @@ impl Proxy {
         }
         self.publish(fx);
         self.handle_peer_search(now, search, fx);
+    }
+
+    /// Whether a member that reports this is healthy, and reaches a quorum.
+    fn can_serve(&self, report: &Candidacy) -> bool {
+        let voters = || self.members.iter().filter(|member| !member.learner);
+        let reached = voters().filter(|voter| !report.unreached.contains(&voter.id)).count();
+        report.is_fit && reached >= majority(voters().count())
     }
 
     /// Why the proxy ignores the member list of `cluster` at `peer`, if it does.

@@ -48,6 +48,8 @@ pub(super) struct LeadershipTransfer {
     failed_tasks: BTreeSet<CallId>,
     /// The members whose removal was requested from this member.
     removals: Vec<MemberId>,
+    /// Whether the member has logged that it finds no quorum.
+    has_missed_quorum: bool,
     /// The term in which the member has led since the previous wake.
     led_term: Option<u64>,
     /// The target of the transfer, and the earliest time at which that may have begun.
@@ -100,6 +102,8 @@ impl LeadershipTransfer {
         if has_applied && member.cluster.removed.contains(&raft.id()) {
             self.removed_at = self.removed_at.or(Some(now));
         }
+        self.has_missed_quorum |=
+            outputs.iter().any(|it| matches!(it, Output::Note(Note::NoQuorum { .. })));
         let stops = match outputs.last() {
             Some(Output::Halt(Exit::Stopped(_))) => true,
             _ if process.is_wake() && node.unsent_messages().is_some() => false,
@@ -133,7 +137,9 @@ impl LeadershipTransfer {
                 // A survivor may have accepted a backup before it went out of service.
                 let may_send_backup = (process.view.as_ref())
                     .is_some_and(|it| it.serves_local_backup() || it.is_out_of_service());
-                hands_over || self.is_port_open && may_send_backup
+                // A member can become a survivor before a view says so.
+                let may_be_survivor = self.has_missed_quorum && raft.leader().is_none();
+                hands_over || self.is_port_open && (may_send_backup || may_be_survivor)
             }
         };
         let action = if stops { "exits" } else { "keeps running" };

@@ -14,7 +14,8 @@ struct Site {
     is_full: bool,
     /// The ID, the nonce and the hosts of the cluster at each running host.
     hosts: BTreeMap<char, (u8, u8, &'static str)>,
-    unhealthy: Option<char>,
+    /// A host, and the header with which it reports a problem.
+    unhealthy: Option<(char, (String, String))>,
     srv_records: &'static str,
     proxy: Option<Proxy>,
     ops: DiskOps,
@@ -88,8 +89,8 @@ impl Site {
                     if let Some(response) = &mut response
                         && request.url.ends_with("/version")
                     {
-                        let is_fit = self.unhealthy != Some(host);
-                        response.headers = vec![("x-quorate-fit".into(), format!("{is_fit}"))];
+                        let problem = self.unhealthy.clone().filter(|it| it.0 == host);
+                        response.headers = Vec::from_iter(problem.map(|it| it.1));
                     }
                     proxy.handle_http(now, call, response.ok_or_else(|| "refused".into()), fx);
                 }
@@ -249,7 +250,16 @@ fn proxy_leaves_a_member_that_responds_but_is_unhealthy() {
     let first = in_use(&site);
     site.serve();
     assert_eq!(in_use(&site), first, "it stays with a healthy member");
-    site.unhealthy = first;
-    assert_eq!(site.serve(), "abc");
-    assert_ne!(in_use(&site), first);
+    // The ID of a member is the letter of its host.
+    let peers = |host: char, count: usize| {
+        let ids = "abc".bytes().filter(|id| *id != host as u8).map(|id| format!("{id:x}"));
+        ("x-quorate-unreached".into(), Vec::from_iter(ids.take(count)).join(","))
+    };
+    for (unreached, leaves) in [(Some(1), false), (Some(2), true), (None, true)] {
+        let host = in_use(&site).unwrap();
+        let unfit = || ("x-quorate-fit".into(), "false".into());
+        site.unhealthy = Some((host, unreached.map_or_else(unfit, |count| peers(host, count))));
+        assert_eq!(site.serve(), "abc");
+        assert_eq!(in_use(&site) != Some(host), leaves, "{unreached:?}");
+    }
 }
