@@ -23,6 +23,7 @@ pub use crate::api::peer::refusal::{refusal_event, refusal_inputs};
 pub use crate::api::readiness::{
     CallNeeds, Handshake, LastReport, Patience, handshake_delay, has_started, is_go_away,
 };
+pub use crate::api::v2::write_time::time_after_write;
 pub use crate::api::v3::defragment::is_defragmented;
 pub use crate::api::v3::pull::{
     MessageFormat, PulledResponse, SlicedRead, has_keys, lost_response,
@@ -41,6 +42,7 @@ pub use crate::config::root_password::{
     load_root_password, set_root_hash, trim_login, trim_password,
 };
 pub use crate::config::storage::wal_segment_bytes;
+pub use crate::interface::peer_url::current_url;
 pub use crate::interface::routes::{PROXY_HEALTH_PATH, PROXY_METRICS_PATH};
 pub use crate::node::inspect::recount;
 pub use crate::node::panic_restart::{PanicRemedy, confirms_load};

@@ -4,6 +4,7 @@ pub mod condition;
 pub mod input;
 pub mod migration;
 pub mod output;
+pub(crate) mod peer_url;
 pub mod progress;
 pub mod request;
 pub mod response;

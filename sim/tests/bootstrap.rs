@@ -42,12 +42,9 @@ fn failing_run_names_its_command_and_shrinks_to_one_member() {
     let scenario = Scenario::with(2, Options { safety_ms: 0, liveness_ms: 1, ..WORLD.options(2) });
     let run = |scenario: &Scenario| WORLD.run(scenario, false);
     let text = FailedRun(WORLD, run(&scenario)).to_string();
-    assert!(
-        text.ends_with(
-            "-p sim -- replay --world bootstrap 2 --set safety_ms=0 --set liveness_ms=1"
-        ),
-        "{text}"
-    );
+    let run_of = "--world bootstrap 2 --set safety_ms=0 --set liveness_ms=1";
+    assert!(text.contains(&format!("-p sim -- replay {run_of}\n")), "{text}");
+    assert!(text.ends_with(&format!("-p sim -- shrink {run_of} -o bootstrap-2.json")), "{text}");
     let shrunk = shrink(&scenario, &run, 200, &mut |_, _| {}).expect("it fails").scenario;
     assert_eq!((shrunk.options.members, shrunk.options.first_routine), (1, 0));
 }

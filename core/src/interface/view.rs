@@ -23,7 +23,6 @@ use crate::base::repair::StoredRecords;
 use crate::base::status::MemberStatus;
 use crate::base::time::ExpiryClock;
 use crate::base::transfer::{EtcdSnapshotOrder, Transfers};
-use crate::base::url::Url;
 use crate::peer::etcd_transfer::OutgoingSnapshot;
 use crate::peer::headers::LocalMember;
 use crate::state::cluster::Cluster;
@@ -161,13 +160,6 @@ impl View {
     /// The links to the peers, once this member runs.
     pub(crate) fn links(&self) -> Option<&LinkStatus> {
         self.status()?.links.as_deref()
-    }
-
-    /// The current one of a peer's `urls`, which its streams, messages and snapshots use. `None` if
-    /// there is none, or if the view comes from a state machine that has only the released interface.
-    #[doc(hidden)]
-    pub fn current_url<'a>(&self, urls: &'a [Url]) -> Option<&'a Url> {
-        self.status()?.url_choice.current(urls)
     }
 
     /// The outline of the log, once that is loaded.

@@ -153,7 +153,7 @@ pub enum Input {
         is_open: bool,
     },
     /// The driver has tried a URL of a peer. The next view has the
-    /// [current URL](crate::interface::View::current_url).
+    /// [current URL](super::current_url).
     UrlTried {
         /// The peer URL.
         url: Url,

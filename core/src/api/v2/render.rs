@@ -15,9 +15,9 @@ use crate::base::time::rfc3339::Rfc3339;
 pub use crate::compat::api::v2::render::*;
 use crate::interface::response::failure_message;
 use crate::interface::{IndexStamp, Response};
-use crate::state::v2::store::{Action, Expiry, NodeView, StoreEvent};
+use crate::state::v2::store::{Action, NodeView, StoreEvent};
 
-const NANOS_PER_SECOND: i128 = 1_000_000_000;
+pub(super) const NANOS_PER_SECOND: i128 = 1_000_000_000;
 
 /// The inputs to rendering besides the response.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -136,21 +136,6 @@ pub fn success(
     Some(render_event(event, *stamp, RenderContext { cluster, now, no_value_on_success }, buffer()))
 }
 
-/// The time from which the reply to a write with this `expiry` computes remaining TTLs.
-///
-/// A follower sets its clock when the leader's entries arrive, so after a stall `now` lags. The write
-/// itself shows a later time of the leader, and with that no TTL exceeds the requested one.
-#[doc(hidden)]
-pub fn time_after_write(response: &Response, expiry: Expiry, now: WallTime) -> WallTime {
-    let written_at = || {
-        let Response::Keys { result: Ok(event), .. } = response else { return None };
-        is_write(event).then_some(())?;
-        let ttl = i64::try_from(i128::from(expiry.seconds()?) * NANOS_PER_SECOND).ok()?;
-        event.node.expiration?.checked_sub(ttl).filter(|at| *at >= 0)
-    };
-    written_at().map_or(now, |at| now.max(WallTime::from_unix_nanos(at)))
-}
-
 fn render_event(
     event: &StoreEvent,
     stamp: IndexStamp,
@@ -167,7 +152,7 @@ fn render_event(
     KeysReply { status, marks, body: event_json(event, context, buffer) }
 }
 
-const fn is_write(event: &StoreEvent) -> bool {
+pub(super) const fn is_write(event: &StoreEvent) -> bool {
     matches!(event.action, Action::Set | Action::Create | Action::Update | Action::CompareAndSwap)
 }
 

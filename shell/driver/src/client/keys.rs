@@ -15,7 +15,7 @@ use quorate_core::base::http::{Reply, RequestHead};
 use quorate_core::base::id::ClusterId;
 use quorate_core::base::time::Instant;
 use quorate_core::interface::{Request, Response, View};
-use quorate_core::internal::CallNeeds;
+use quorate_core::internal::{CallNeeds, time_after_write};
 use quorate_core::state::v2::auth::Access;
 use quorate_core::state::v2::store::{Expiry, Verb};
 
@@ -179,7 +179,7 @@ impl<P: Platform> ClientPort<P> {
         no_value_on_success: bool,
         expiry: Expiry,
     ) -> ServerResponse {
-        let now = || render::time_after_write(response, expiry, self.cluster_time());
+        let now = || time_after_write(response, expiry, self.cluster_time());
         match render::success(response, cluster, no_value_on_success, now, buffers::acquire) {
             Some(success) => success.into(),
             None => {

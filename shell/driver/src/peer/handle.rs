@@ -9,7 +9,7 @@ use quorate_core::base::id::MemberId;
 use quorate_core::base::tls::TlsRole;
 use quorate_core::base::url::{Scheme, Url};
 use quorate_core::interface::LinkEvent;
-use quorate_core::internal::{Input, StreamDirection};
+use quorate_core::internal::{Input, StreamDirection, current_url};
 use quorate_core::peer::headers::StreamKind;
 use tokio::sync::mpsc;
 
@@ -110,7 +110,7 @@ impl<P: Platform> LinkHandle<P> {
         let view = self.context.shared.published.wait_for_member_id().await;
         let urls = self.urls.get();
         let next = || urls.get(self.next_url.load(Ordering::Relaxed)).or_else(|| urls.first());
-        let url = view.current_url(&urls).or_else(next).cloned();
+        let url = current_url(&view, &urls).or_else(next).cloned();
         url.ok_or_else(|| "the peer has no known URL".to_owned())
     }
 

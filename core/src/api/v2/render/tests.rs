@@ -4,8 +4,9 @@ use alloc::vec::Vec;
 
 use bytes::Bytes;
 
-use super::{seconds_left, time_after_write};
+use super::seconds_left;
 use crate::api::v2::fixture::{CLUSTER, header, text};
+use crate::api::v2::write_time::time_after_write;
 use crate::api::{RenderContext, Rendered, render};
 use crate::base::http::Reply;
 use crate::base::time::WallTime;
