@@ -38,7 +38,8 @@ impl Options {
         self.low_flags = u64::from(rng.below(5) == 0);
         // Unreadable values need checkpoints that end soon.
         self.backpressure = u64::from(rng.below(12) == 0 && self.unreadable_values == 0);
-        if self.backpressure > 0 {
+        // Some themes have small checkpoints already.
+        if self.backpressure > 0 && self.log_bytes == 0 {
             (self.log_bytes, self.small_snapshot) = (rng.pick(&[2000, 4000]), 1);
             self.compute_ms = rng.pick(&[100, 300, 1000]);
         }
