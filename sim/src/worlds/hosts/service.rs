@@ -1,5 +1,5 @@
 //! The service phase, after the members have converged. One more of them fails for good, if the others
-//! are a quorum. The clients go on, and the `service` oracle checks their requests.
+//! are a quorum. The clients continue, and the `service` oracle checks their requests.
 
 use super::interface::WorldParts;
 use super::liveness::{FOREVER_US, Liveness};
