@@ -74,8 +74,12 @@ pub fn salt(entropy: &[u8; 32]) -> u64 {
 }
 
 /// About the bytes that an entry takes, both in a file and in memory.
-pub(crate) const fn weight_of(entry: &Entry) -> u64 {
-    entry.data.len() as u64 + ENTRY_OVERHEAD
+///
+/// The overhead fills an entry up to 512 bytes at most. In a larger one it is a small part, and counting it
+/// would only make the checkpoints of ordinary loads more frequent.
+pub(crate) fn weight_of(entry: &Entry) -> u64 {
+    let len = entry.data.len() as u64;
+    len.max((len + ENTRY_OVERHEAD).min(4 * ENTRY_OVERHEAD))
 }
 
 /// A log record that a snapshot file is durable. The snapshot takes effect with it.
