@@ -432,7 +432,7 @@ options! {
     /// disks. In `lockstep`, runs without another last phase end with sick disks.
     lasting_faults,
     /// What hits one more member for good, once the others have converged: 1 a partition, 2 one that lets
-    /// it send, 3 a kill, 4 a pause, 5 a hung disk; 0 for no service phase. Other last phases take precedence.
+    /// it send, 3 a kill, 4 a pause, 5 a hung disk; 0 for no service phase.
     service_fault,
     /// Whether the operator repeats membership changes, and retires the old URL of a moved member.
     careless_changes,

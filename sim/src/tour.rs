@@ -123,10 +123,6 @@ fn majority_serves_beside_a_lasting_fault() {
         let is_wanted = |it: &Options| it.service_fault > 0 && it.queue == 0;
         let cheap = scenarios(world).filter(|it| is_wanted(&it.options)).take(20);
         let mut scenario = cheap.max_by_key(|it| it.options.think_mean_ms).expect("a seed has it");
-        // Each drawn run of `lockstep` has another last phase.
-        let Options { operations, lasting_faults, divergence, neighbours, .. } =
-            &mut scenario.options;
-        (*operations, *lasting_faults, *divergence, *neighbours) = (0, 0, 0, 0);
         // A routine of a bootstrap run may leave too few members.
         let Options { first_routine, second_routine, overlap, reused_address, .. } =
             &mut scenario.options;

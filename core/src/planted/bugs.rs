@@ -472,6 +472,8 @@ bugs! {
     UseFirstUrl,
     /// A proxy follows any cluster that responds at an address from its flags.
     FollowRetiredAddress,
+    /// A proxy stays with a member that serves its list, but no request.
+    StayWithUnhealthyMember,
     @regressions
     /// After each quorum check, a leader regards all followers as silent until they respond again.
     ForgetFollowersAtCheck,

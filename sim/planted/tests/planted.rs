@@ -59,6 +59,7 @@ const PREEMPTED: &[(&str, Bug)] = &[
     ("quorum_check", Bug::LeadWithoutQuorum),
     ("renewals", Bug::RefuseRenewalInElection),
     ("revisions", Bug::DeleteWithoutRevision),
+    ("service", Bug::StayWithUnhealthyMember),
     ("snapshots", Bug::SnapshotOfOwnTerm),
     ("store_model", Bug::ListHiddenKeys),
     ("transfers", Bug::OfferDamagedFileAgain),
@@ -66,10 +67,8 @@ const PREEMPTED: &[(&str, Bug)] = &[
 
 /// Unit tests prove that these fire. `repetition` needs more seeds than fit here, and `fairness` and
 /// `isolation` guard code of the driver, which has no planted bugs. No planted bug removes the guard
-/// files that `takeover_guard` checks. `service` judges only clusters that have converged, which
-/// the planted bugs of its kind prevent.
-const PROVEN_ELSEWHERE: [&str; 5] =
-    ["fairness", "isolation", "repetition", "service", "takeover_guard"];
+/// files that `takeover_guard` checks.
+const PROVEN_ELSEWHERE: [&str; 4] = ["fairness", "isolation", "repetition", "takeover_guard"];
 
 /// Ordinary runs find this bug about once in a thousand, so `regressions.rs` sets its options.
 const FOUND_WITH_OPTIONS: Bug = Bug::ForgetFounders;

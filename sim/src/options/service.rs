@@ -10,6 +10,19 @@ impl Options {
         self.service_fault = if rng.below(runs) == 0 { rng.between(1, 5) } else { 0 };
     }
 
+    /// In `lockstep`, the other last phases need all members. So the service phase replaces them in a
+    /// third of the runs that have it, unless a theme has set up its clients or data for them.
+    #[must_use]
+    pub(crate) fn with_one_last_phase(mut self, seed: u64) -> Self {
+        let rng = &mut SimRng::new(seed, RngStream::LastPhase);
+        if self.service_fault > 0 && self.operations + self.divergence == 0 && rng.below(3) == 0 {
+            (self.lasting_faults, self.neighbours) = (0, 0);
+        } else {
+            self.service_fault = 0;
+        }
+        self
+    }
+
     /// Turns the phase off if the clients overload the leader. It then drops forwarded writes, as etcd does.
     pub(super) const fn normalize_service(&mut self) {
         if self.uncommitted_bytes > 0 {

@@ -80,6 +80,8 @@ pub(crate) struct Service {
     has_low_limits: bool,
     /// Until when a transfer of leadership that a client has requested may hold up writes.
     transfer_until: u64,
+    /// The scans since the fault: the host, when each began, and how long it took.
+    scans: Vec<(usize, u64, u64)>,
     /// The highest term of any member.
     term: u64,
     /// The requests that were checked.
@@ -104,6 +106,13 @@ impl Service {
         self.patience = Some(options.client_timeout_ms * 7 / 10 * MS).filter(|it| *it > 0);
         self.has_low_limits = options.has_low_limits();
         self.window = Some((now, now + FAILOVER_TIMEOUTS * self.election_timeout));
+    }
+
+    /// Demands no service before `time`.
+    pub(crate) fn postpone(&mut self, time: u64) {
+        if let Some((_, due)) = &mut self.window {
+            *due = time.max(*due);
+        }
     }
 
     /// Whether service has been demanded in this run.
@@ -136,6 +145,20 @@ impl Service {
         }
     }
 
+    /// Records a scan. With low thresholds, one response may take a scan for each of its keys.
+    pub(crate) fn on_scan(&mut self, host: usize, now: u64, duration: u64) {
+        if self.was_demanded() {
+            self.scans.push((host, now, duration));
+        }
+    }
+
+    /// How long a request may take. The time that its member has spent on scans meanwhile is added.
+    fn limit(&self, host: usize, called: u64) -> u64 {
+        let meanwhile = self.scans.iter().rev().take_while(|(_, began, _)| *began >= called);
+        let own = meanwhile.filter(|(scanner, ..)| *scanner == host);
+        self.max_latency + own.map(|(.., duration)| duration).sum::<u64>()
+    }
+
     /// Checks a request that was sent to `host` at the time `called`.
     ///
     /// # Errors
@@ -157,7 +180,8 @@ impl Service {
         self.checked += 1;
         let is_served = reply == Reply::Served || reply == Reply::Refused && self.has_low_limits;
         let has_given_up = self.patience.is_some_and(|patience| now - called >= patience);
-        if (is_served || has_given_up) && now - called <= self.max_latency {
+        let limit = self.limit(host, called);
+        if (is_served || has_given_up) && now - called <= limit {
             return Ok(());
         }
         let detail = format!(
@@ -165,7 +189,7 @@ impl Service {
              succeed within {} ms: {}",
             (called - began) / MS,
             (now - called) / MS,
-            self.max_latency / MS,
+            limit / MS,
             describe(),
         );
         Err(Violation { node: Some(host), ..Violation::liveness(NAME, detail) })
@@ -198,6 +222,15 @@ mod tests {
         assert!(!passes(service, 0, 6 * SECOND, SECOND, Reply::Served));
         assert!(!passes(service, 1, 6 * SECOND, MS, Reply::Refused));
         assert!(!passes(service, 1, 6 * SECOND, MS, Reply::Failed));
+    }
+
+    #[test]
+    fn request_may_wait_for_the_scans_that_its_member_runs_meanwhile() {
+        let service = &mut service();
+        service.on_scan(0, 6 * SECOND, SECOND);
+        assert!(passes(service, 0, 6 * SECOND, SECOND, Reply::Served));
+        assert!(!passes(service, 1, 6 * SECOND, SECOND, Reply::Served));
+        assert!(!passes(service, 0, 7 * SECOND, SECOND, Reply::Served));
     }
 
     #[test]

@@ -553,8 +553,6 @@ pub const MIGRATION_COUNTERS: &[&str] = &[
 
 /// The counters that only `world` increases.
 pub const WORLD_COUNTERS: &[&str] = &[
-    "service_faults",
-    "service_requests",
     "changed_bytes",
     "unresolved_dials",
     "gateway_responses",

@@ -300,6 +300,7 @@ impl Proxy {
     fn can_serve(&self, report: &Candidacy) -> bool {
         let voters = || self.members.iter().filter(|member| !member.learner);
         let reached = voters().filter(|voter| !report.unreached.contains(&voter.id)).count();
+        plant!(StayWithUnhealthyMember, return true);
         report.is_fit && reached >= majority(voters().count())
     }
 

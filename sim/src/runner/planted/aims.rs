@@ -8,8 +8,15 @@ use crate::worlds::WorldKind;
 /// The world whose runs must find a bug.
 pub const fn world_of(bug: Bug) -> WorldKind {
     match bug {
-        FormWithMajority | IgnoreOtherList | SkipUnresolvable | FormBeforeLast | RegisterTwice
-        | KeepExpiredToken | NeverFailOver | FollowRetiredAddress => WorldKind::Bootstrap,
+        FormWithMajority
+        | IgnoreOtherList
+        | SkipUnresolvable
+        | FormBeforeLast
+        | RegisterTwice
+        | KeepExpiredToken
+        | NeverFailOver
+        | FollowRetiredAddress
+        | StayWithUnhealthyMember => WorldKind::Bootstrap,
         LogSessionsAmongEtcd | CheckpointAmongEtcd | ApplyOwnRules | KeepShortTtl
         | FinishUnasked | ReportLatestVersion | SendEmptyDatabase | OmitLeaseHeader
         | ConvertWithoutLock => WorldKind::Migration,
@@ -82,6 +89,7 @@ pub(super) fn suits(bug: Bug, it: &Options) -> bool {
         ForgetReplayedMembers => it.catch_up_bytes > 0 && it.kill_mean_ms > 0,
         UseFirstUrl => it.dead_url > 0,
         FollowRetiredAddress => it.reused_address > 0,
+        StayWithUnhealthyMember => it.proxy > 0 && it.service_fault > 0,
         ForceUnasked => it.forced_starts > 0,
         SkipLazyWrite => it.operations > 0,
         HashLaterState => it.corrupt_check_ms > 0,

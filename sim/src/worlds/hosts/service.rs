@@ -26,7 +26,7 @@ pub(crate) fn begin(world: &mut impl Liveness, healthy: &[usize]) -> bool {
     let WorldParts { host_states, oracles, .. } = world.parts();
     let mut voters = remaining;
     host_states.retain_members(&mut voters, oracles);
-    demand(world, voters, victim);
+    demand(world, voters, victim, &[]);
     true
 }
 
@@ -36,17 +36,23 @@ pub(crate) fn choose_victim(world: &mut impl Liveness, hosts: &[usize]) -> Optio
     hosts.get(world.random_index(2 * hosts.len())).copied().or(leader)
 }
 
-/// Gives the victim the fault that the options name, and demands service from `hosts`.
-pub(crate) fn demand(world: &mut impl Liveness, hosts: Vec<usize>, victim: Option<usize>) {
+/// Gives the victim the fault that the options name, and demands service from `hosts`. A partition spares
+/// the links between the victim and the hosts in `spared`.
+pub(crate) fn demand(
+    world: &mut impl Liveness,
+    hosts: Vec<usize>,
+    victim: Option<usize>,
+    spared: &[usize],
+) {
     if let Some(host) = victim {
-        fail_for_good(world, host);
+        fail_for_good(world, host, spared);
     }
     let WorldParts { options, oracles, .. } = world.parts();
     let now = oracles.time();
     oracles.service.demand(hosts, options, now);
 }
 
-fn fail_for_good(world: &mut impl Liveness, host: usize) {
+fn fail_for_good(world: &mut impl Liveness, host: usize, spared: &[usize]) {
     let WorldParts { options, host_states, stats, .. } = world.parts();
     let (kind, count) = (options.service_fault, host_states.count());
     stats.service_faults += 1;
@@ -69,7 +75,9 @@ fn fail_for_good(world: &mut impl Liveness, host: usize) {
         }
     };
     if let Some(fault) = fault {
-        world.parts().network.cut(fault.directions(count));
+        let mut directions = fault.directions(count);
+        directions.retain(|(from, to)| !spared.contains(from) && !spared.contains(to));
+        world.parts().network.cut(directions);
     }
     world.record_fault(|| Traced::Step(format!("from now on, n{host} {name}")));
 }

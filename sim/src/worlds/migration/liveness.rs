@@ -59,7 +59,7 @@ impl Migration<'_> {
         }
         let victim = service::choose_victim(self.world, &all);
         hosts.retain(|host| Some(*host) != victim);
-        service::demand(self.world, hosts, victim);
+        service::demand(self.world, hosts, victim, &[]);
         self.phase = Phase::Serving { since: self.world.time };
     }
 

@@ -15,6 +15,10 @@ use crate::worlds::hosts::service;
 /// The interval between convergence checks.
 const POLL_INTERVAL: u64 = 50 * MS;
 
+/// How long it may take to replace a stream whose writer has lost power: the default read timeout, and a
+/// new connection. Until then, each message is a request of its own, which is slow between distant sites.
+const STREAM_REPLACEMENT_TIME: u64 = 6000 * MS;
+
 impl Liveness for WorldState {
     type Node = Node;
 
@@ -100,10 +104,12 @@ impl WorldState {
     fn check_convergence(&mut self) {
         let Some(healthy) = self.healthy.clone() else { return };
         let limit_ms = self.options().liveness_ms + self.host_states.repair_time_ms();
+        let healed_at = self.liveness_since;
         match liveness::unmet_condition(self, &healthy).or_else(|| self.unmet_v3(&healthy)) {
             // A short queue drops messages, and a forwarded write is not sent twice in a term.
             None if self.options().queue == 0 && service::begin(self, &healthy) => {
                 self.tcp.cancel_resets();
+                self.oracles.service.postpone(healed_at + STREAM_REPLACEMENT_TIME);
                 self.schedule(POLL_INTERVAL, Event::CheckLiveness);
             }
             None => {

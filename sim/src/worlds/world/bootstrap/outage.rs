@@ -23,13 +23,15 @@ impl Operator {
             members.iter().find(has_learner).map(|host| (*host, "lists a learner".to_owned()))
         })
         .await?;
+        // Proxies may have another route to a member than its peers have.
+        let spared = if self.rng.coin() { hosts[members.len()..].to_vec() } else { Vec::new() };
         {
             let state = &mut *self.world.lock();
             let victim = service::choose_victim(state, &members).unwrap_or(members[0]);
             hosts.retain(|host| *host != victim);
             state.sync_time();
             state.tcp.cancel_resets();
-            service::demand(state, hosts.clone(), Some(victim));
+            service::demand(state, hosts.clone(), Some(victim), &spared);
         }
         loop {
             let called = self.now();
