@@ -17,7 +17,9 @@ impl Operator {
         let mut lost = Vec::new();
         for &host in &hosts {
             self.record(|| format!("wipe and replace n{host}"));
-            lost.push((host, self.id(host), self.stop(host).await?));
+            let (id, flags) = (self.id(host), self.stop(host).await?);
+            // An empty directory refuses the flag of an earlier recovery, and the error says to omit it.
+            lost.push((host, id, flags.without("force-new-cluster")));
             self.wipe(host);
         }
         if self.is_untidy(3) {
