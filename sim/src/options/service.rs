@@ -35,6 +35,12 @@ impl Options {
         self.has_operations() || self.divergence + self.neighbours > 0
     }
 
+    /// Whether backpressure may hold requests until a checkpoint ends. With such a small log, that takes
+    /// a sync for every few bytes of the state.
+    pub(crate) const fn may_wait_for_checkpoints(&self) -> bool {
+        self.log_bytes > 0 && self.backpressure + self.low_thresholds > 0
+    }
+
     /// Whether a healthy member may refuse ordinary requests.
     pub(crate) const fn has_low_limits(&self) -> bool {
         self.waiting_requests + self.quota_bytes + self.tight_budget > 0

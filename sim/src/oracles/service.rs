@@ -102,6 +102,9 @@ impl Service {
         // Nor is a large response that passes through a small flow-control window.
         let transfer_ms = if options.v3_wide > 0 && options.v3_window_bytes > 0 { 1000 } else { 0 };
         self.max_latency = (election_ms / 2 + transfer_ms) * MS + 8 * step_us * 1000;
+        if options.may_wait_for_checkpoints() {
+            self.max_latency = options.liveness_ms * MS;
+        }
         // Some calls have a deadline of three quarters of the timeout, by a clock that may run fast.
         self.patience = Some(options.client_timeout_ms * 7 / 10 * MS).filter(|it| *it > 0);
         self.has_low_limits = options.has_low_limits();
