@@ -29,6 +29,8 @@ pub(super) struct OpenStream {
     user: RequestHeader,
     /// Whether the member may have installed a snapshot, in which a new password looks like a new user.
     has_gap: bool,
+    /// Whether such a password was set. It ends the watches only once auth is enabled.
+    may_seem_replaced: bool,
     guard: StreamGuard,
     stream: WatchStream,
     watches: BTreeMap<i64, WatchCreateRequest>,
@@ -134,6 +136,7 @@ impl OpenStream {
             opened: view.applied,
             user: RequestHeader { id: 0, username, auth_revision: users.revision() },
             has_gap: false,
+            may_seem_replaced: false,
             guard: StreamGuard::new(caller.clone()),
             stream: WatchStream::new(),
             watches: BTreeMap::new(),
@@ -158,7 +161,8 @@ impl OpenStream {
 
     /// Checks that exactly those watches are canceled whose user has lost the permission.
     fn review(&mut self, view: &View, users: &Users) -> Result<(), String> {
-        let may_seem_replaced = self.has_gap && users.rights(&self.user).is_err();
+        let may_seem_replaced = self.may_seem_replaced || self.has_gap && !users.has_same_password(&self.user);
+        self.may_seem_replaced = may_seem_replaced && !users.enabled;
         if users.is_same_user(&self.user) {
             // A new password ends no watch.
             self.user.auth_revision = users.revision();

@@ -111,10 +111,14 @@ impl Users {
         let name = caller.username.as_str();
         if self.enabled {
             require(!name.is_empty(), RpcError::EmptyUserName)?;
-            let is_current = self.users.get(name).is_none_or(|it| it.since <= caller.auth_revision);
-            require(is_current, RpcError::OldAuthRevision)?;
+            require(self.has_same_password(caller), RpcError::OldAuthRevision)?;
         }
         Ok(Rights { model: self, name })
+    }
+
+    /// Whether the user of `caller` has got no new password since `caller` was identified.
+    pub(super) fn has_same_password(&self, caller: &RequestHeader) -> bool {
+        self.users.get(caller.username.as_str()).is_none_or(|it| it.since <= caller.auth_revision)
     }
 
     /// Whether the user of `caller` has existed ever since `caller` was identified.
