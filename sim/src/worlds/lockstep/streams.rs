@@ -22,6 +22,9 @@ const NAME: &str = "links";
 
 const UPDATE_INTERVAL: u64 = 100 * MS;
 
+/// The interval at which a driver probes its peers.
+const PROBE_INTERVAL: u64 = 5000 * MS;
+
 /// The streams that a process knows to be open.
 pub(super) type OpenStreams = BTreeSet<(MemberId, StreamDirection)>;
 
@@ -86,15 +89,35 @@ impl World {
                 );
             }
         }
+        if self.options.dead_url > 0 && self.time % PROBE_INTERVAL < UPDATE_INTERVAL {
+            self.report_probes();
+        }
         self.schedule_stream_update();
+    }
+
+    /// A driver probes the URL of each open stream, which undoes the late failure of a call there.
+    fn report_probes(&mut self) {
+        for host in 0..self.hosts.len() {
+            let Some(process) = self.process_on(host) else { continue };
+            let streams = self.hosts[host].process(process).map(|it| it.streams.clone());
+            for (peer, direction) in streams.into_iter().flatten() {
+                let url = self.peer_urls(process, peer).into_iter().find(|url| !self.is_dead(url));
+                if let Some(url) = url.filter(|_| direction == StreamDirection::Outgoing) {
+                    self.deliver_input(process, Input::UrlTried { url, works: true });
+                }
+            }
+        }
+    }
+
+    fn peer_urls(&self, process: Process, peer: MemberId) -> Vec<Url> {
+        let member =
+            self.hosts[process.host].view().and_then(|view| view.cluster.members.get(&peer));
+        member.map(|it| it.peer_urls.clone()).unwrap_or_default()
     }
 
     /// Reports the URLs that a driver has tried until its stream has opened.
     fn report_dials(&mut self, process: Process, peer: MemberId) {
-        let member =
-            self.hosts[process.host].view().and_then(|view| view.cluster.members.get(&peer));
-        let urls = member.map(|it| it.peer_urls.clone());
-        for url in urls.into_iter().flatten() {
+        for url in self.peer_urls(process, peer) {
             let works = !self.is_dead(&url);
             self.deliver_input(process, Input::UrlTried { url, works });
         }

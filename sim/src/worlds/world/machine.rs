@@ -96,10 +96,10 @@ impl WorldState {
         let name = url.split(['/', ':']).find_map(|part| host_number(part, hosts));
         let resource = url.split('?').next().unwrap_or_default();
         let Some(host) = name.filter(|_| resource.ends_with("/members")) else { return };
-        let before = self.hosts[host].view().cloned();
+        let (target, before) = (self.process_on(host), self.hosts[host].view().cloned());
         self.oracles.on_members_call(process.host, call);
         if let Some(running) = self.running(process) {
-            running.member_calls.insert(call, (host, before));
+            running.member_calls.insert(call, (host, target, before));
         }
     }
 
@@ -108,13 +108,15 @@ impl WorldState {
     /// from its current view, and is unknown if its process has restarted since.
     fn on_call_end(&mut self, process: Process, call: CallId, response: Option<&CallResponse>) {
         let member_call = self.running(process).and_then(|r| r.member_calls.remove(&call));
-        if let (Some((host, before)), Some(response)) = (member_call, response) {
+        if let (Some((host, target, before)), Some(response)) = (member_call, response) {
             let formed = response.header(STATE_HEADER) == Some("formed");
             let member = response.header(MEMBER_HEADER).and_then(MemberId::parse_hex);
             let cluster_id = response.header("x-etcd-cluster-id").and_then(ClusterId::parse_hex);
             let current = self.hosts[host].view().cloned();
             let current = current.filter(|view| view.member == member);
-            let applied = current.as_ref().map_or(u64::MAX, |view| view.applied);
+            let has_restarted = target.is_some() && target != self.process_on(host);
+            let applied =
+                current.as_ref().filter(|_| !has_restarted).map_or(u64::MAX, |view| view.applied);
             // The responder may have both started and ended during the call, and so have left no view.
             // A list has all that the oracles read, so any other view can carry it.
             let has_list = json::decode_members(&response.body).is_ok();

@@ -161,7 +161,8 @@ impl OpenStream {
 
     /// Checks that exactly those watches are canceled whose user has lost the permission.
     fn review(&mut self, view: &View, users: &Users) -> Result<(), String> {
-        let may_seem_replaced = self.may_seem_replaced || self.has_gap && !users.has_same_password(&self.user);
+        let may_seem_replaced =
+            self.may_seem_replaced || self.has_gap && !users.has_same_password(&self.user);
         self.may_seem_replaced = may_seem_replaced && !users.enabled;
         if users.is_same_user(&self.user) {
             // A new password ends no watch.

@@ -74,6 +74,8 @@ impl Operator<'_> {
         self.wait_until("the second cluster to stop", |world| refusals(world) == 1)?;
         self.start_isolated(0);
         self.wait_until("its restart to be refused", |world| refusals(world) == 2)?;
+        // The refused starts have asked the peers to confirm their quorum, perhaps during an election.
+        self.await_lost_requests()?;
         // The recovery that follows starts from a leader among the peers.
         self.wait_until("a leader", |world| peers.iter().any(|host| world.is_leader(*host)))?;
         self.epochs = self.world.epochs(&peers);
