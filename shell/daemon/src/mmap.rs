@@ -75,6 +75,7 @@ pub(crate) fn map(file: &File) -> io::Result<Bytes> {
     // The mapping is private, because some network file systems refuse shared ones.
     // SAFETY: a slice requires that the mapped bytes do not change. Segments and snapshots are
     // written once, under a temporary name, and the data directory's lock keeps other members out.
+    // Of a log file, only the durable part is read.
     // Files to restore or import are documented to be at rest. If another process writes to one
     // anyway, readers see different bytes, which they treat as untrusted: they check bounds and
     // checksums. If it truncates one, `handle_unreadable_pages` takes over.
