@@ -101,7 +101,8 @@ impl World {
             let Some(process) = self.process_on(host) else { continue };
             let streams = self.hosts[host].process(process).map(|it| it.streams.clone());
             for (peer, direction) in streams.into_iter().flatten() {
-                let url = self.peer_urls(process, peer).into_iter().find(|url| !self.is_dead(url));
+                let url =
+                    self.listed_urls(process, peer).into_iter().find(|url| !self.is_dead(url));
                 if let Some(url) = url.filter(|_| direction == StreamDirection::Outgoing) {
                     self.deliver_input(process, Input::UrlTried { url, works: true });
                 }
@@ -109,7 +110,7 @@ impl World {
         }
     }
 
-    fn peer_urls(&self, process: Process, peer: MemberId) -> Vec<Url> {
+    fn listed_urls(&self, process: Process, peer: MemberId) -> Vec<Url> {
         let member =
             self.hosts[process.host].view().and_then(|view| view.cluster.members.get(&peer));
         member.map(|it| it.peer_urls.clone()).unwrap_or_default()
@@ -117,7 +118,7 @@ impl World {
 
     /// Reports the URLs that a driver has tried until its stream has opened.
     fn report_dials(&mut self, process: Process, peer: MemberId) {
-        for url in self.peer_urls(process, peer) {
+        for url in self.listed_urls(process, peer) {
             let works = !self.is_dead(&url);
             self.deliver_input(process, Input::UrlTried { url, works });
         }
