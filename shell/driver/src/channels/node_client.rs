@@ -50,6 +50,14 @@ impl ResponseReceiver {
         message.map(|message| message.map(|message| message.item))
     }
 
+    /// Returns an item that is already queued. A loop over [`poll_next`](Self::poll_next) would miss most of
+    /// a long queue, because tokio makes a task yield after 128 items.
+    pub(crate) fn try_next(&mut self) -> Option<StreamItem> {
+        let message = self.receiver.try_recv().ok()?;
+        self.saw_last = message.last;
+        Some(message.item)
+    }
+
     /// Whether the stream was closed before its last item.
     pub(crate) const fn is_truncated(&self) -> bool {
         !self.saw_last
@@ -145,5 +153,21 @@ impl NodeClient {
     fn cancel_guard<C: Borrow<mpsc::UnboundedSender<Input>>>(&self, control: C) -> CancelGuard<C> {
         let id = ClientId(self.next_id.fetch_add(1, Ordering::Relaxed));
         CancelGuard { id, control, disarmed: false }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[tokio::test]
+    async fn whole_queue_can_be_taken_without_yielding() {
+        let ((sender, receiver), (control, _inputs)) =
+            (mpsc::channel(1000), mpsc::unbounded_channel());
+        let guard = CancelGuard { id: ClientId(1), control, disarmed: false };
+        let mut events = ResponseReceiver { receiver, saw_last: false, guard };
+        let event = || StreamMessage { item: StreamItem::Event(Arc::default()), last: false };
+        while sender.try_send(event()).is_ok() {}
+        assert_eq!(std::iter::from_fn(|| events.try_next()).count(), 1000);
     }
 }

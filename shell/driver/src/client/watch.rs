@@ -2,7 +2,7 @@
 
 use std::collections::VecDeque;
 use std::sync::Arc;
-use std::task::{Context, Poll, Waker, ready};
+use std::task::{Context, Poll, ready};
 
 use bytes::Bytes;
 use quorate_core::api::Rendered;
@@ -74,9 +74,7 @@ impl<P: Platform> BodyStream for WatchBody<P> {
 
     /// Charges queued events to the budget. The queue is short, but its events can be large.
     fn check_budget(&mut self) -> Result<(), BodyError> {
-        // A no-op waker is safe: the task polls the queue again before it waits.
-        let mut cx = Context::from_waker(Waker::noop());
-        while let Poll::Ready(Some(event)) = self.events.poll_next(&mut cx) {
+        while let Some(event) = self.events.try_next() {
             self.reservation.grow(text_bytes(&event))?;
             self.backlog.push_back(event);
         }
