@@ -177,9 +177,6 @@ fn check_members(world: &mut impl Hosts, host: usize, view: &View) -> Result<(),
 /// Runs `verify` and `salvage` on the directory, as the previous process has left it.
 fn on_lock(world: &mut impl Hosts, host: usize) -> Result<(), Violation> {
     let has_damage = world.files(host).was_damaged();
-    // A member that has never had a descriptor for its marker leaves no trace of its log's end.
-    let files = world.files(host);
-    let is_traceless = files.has_no_end_marker() && files.has_corrupt(FileKind::Log);
     let may_have_bad_downloads = may_have_bad_downloads(world);
     let WorldParts { options, host_states, oracles, stats, .. } = world.parts();
     let configs = oracles.committed_log().configurations();
@@ -187,7 +184,6 @@ fn on_lock(world: &mut impl Hosts, host: usize) -> Result<(), Violation> {
     let state = &mut host_states[host];
     if std::mem::replace(&mut state.repair.has_started, true)
         || options.verifies == 0
-        || is_traceless
         || !(is_own && state.formed && state.permanent_loss != Some(DataLoss::Wiped))
         || !has_damage && stats.verified >= MAX_INTACT_VERIFIED
     {
