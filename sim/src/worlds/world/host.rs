@@ -17,6 +17,9 @@ use crate::environment::disk::FileSystem;
 use crate::scenario::plan::Moment;
 use crate::worlds::hosts::{ExitReasons, PendingCrash};
 
+/// The host of a call, and its process and view at that time.
+type CallTarget = (usize, Option<Process>, Option<Arc<View>>);
+
 /// One host. Everything except [`LiveProcess`] survives a restart.
 #[derive(Debug)]
 pub(super) struct Host {
@@ -45,8 +48,8 @@ pub(super) struct LiveProcess {
     /// If an operator requested a stop: the delay until the next start, in microseconds.
     pub(super) downtime_after_stop_us: Option<u64>,
     pub(super) exit_reasons: ExitReasons,
-    /// The pending requests for a member list: the target host, and its process and view at that time.
-    pub(super) member_calls: BTreeMap<CallId, (usize, Option<Process>, Option<Arc<View>>)>,
+    /// The pending requests for a member list.
+    pub(super) member_calls: BTreeMap<CallId, CallTarget>,
     /// Whether the node has halted. The process is about to exit.
     pub(super) halted: bool,
     /// An armed crash, and the moment that triggers it.
