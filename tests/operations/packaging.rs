@@ -92,6 +92,19 @@ fn cargo_does_not_configure_the_allocator() {
     assert!(!config.contains("MALLOC_") && !config.contains("GLIBC_TUNABLES"));
 }
 
+/// jemalloc finds its options by the name of a symbol, and would silently do without them.
+#[test]
+fn allocator_reads_the_options_of_the_binary() {
+    let mut command = clean_command(QUORATE);
+    let output =
+        command.arg("-version").env("_RJEM_MALLOC_CONF", "confirm_conf:true").output().unwrap();
+    let report = String::from_utf8_lossy(&output.stderr);
+    assert!(
+        report.contains("Set conf value: narenas:1") && !report.contains("Invalid"),
+        "{report}"
+    );
+}
+
 /// `systemd-analyze` also checks that the binary exists, so the unit is pointed at the test build.
 #[test]
 #[ignore = "needs systemd-analyze"]

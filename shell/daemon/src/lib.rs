@@ -3,7 +3,6 @@
 //! The rest of this crate is the `quorate` binary. It connects the driver to the operating system:
 //! flags, logging, signals, sockets and the disk. `quorate-core` decides what the server does.
 
-mod allocator;
 mod backup;
 mod connection;
 mod console;
@@ -57,7 +56,7 @@ compile_error!("enable the feature `aws-lc-rs` or `ring` of quorate, as for rust
 /// What only the binary needs. It is no part of the API.
 #[doc(hidden)]
 pub mod internal {
-    pub use crate::allocator::CountingAllocator;
+    pub use crate::memory::limit as memory_limit;
 }
 
 /// Runs the binary. It takes over the whole process, so it is no part of the API.
@@ -67,7 +66,6 @@ pub fn main() -> ExitCode {
     // which makes memory that the store has released resident again.
     let huge_pages = rustix::thread::disable_transparent_huge_pages(true).map_err(Into::into);
     panics::install_hook();
-    allocator::manage_heap();
     let calls = [("prctl", huge_pages), ("sigaction", mmap::handle_unreadable_pages())];
     let warnings = calls.into_iter().filter_map(|(name, it)| syscall::warning(name, &it.err()?));
     run(warnings).unwrap_or_else(|error| exit::report_fatal(&error))

@@ -1,12 +1,10 @@
-//! The `quorate` binary. Its code is in the library.
+//! The `quorate` binary. Apart from its allocator, its code is in the library.
+
+mod allocator;
 
 use std::process::ExitCode;
 
-use quorate::internal::CountingAllocator;
-
-#[global_allocator]
-static ALLOCATOR: CountingAllocator = CountingAllocator;
-
 fn main() -> ExitCode {
+    allocator::configure();
     quorate::main()
 }

@@ -1,11 +1,11 @@
-//! Detects how much memory this process uses, and may use: the minimum of physical memory, cgroup limits
-//! and rlimits.
+//! Detects how much memory this process may use: the minimum of physical memory, cgroup limits and
+//! rlimits.
 
 use std::fs;
 use std::path::{Path, PathBuf};
 
-use procfs::process::{LimitValue, Process, StatM};
-use procfs::{Current as _, FromRead as _, Meminfo};
+use procfs::process::{LimitValue, Process};
+use procfs::{Current as _, Meminfo};
 use quorate_core::base::units::format_bytes;
 use tracing::info;
 
@@ -16,7 +16,7 @@ const CGROUP_MOUNT: &str = "/sys/fs/cgroup";
 const UNUSED_MAPPED_BYTES: u64 = 128 << 20;
 
 /// Returns the limit in bytes, or `None` if the system reports none.
-pub(crate) fn limit() -> Option<u64> {
+pub fn limit() -> Option<u64> {
     let machine = Meminfo::current().ok().map(|memory| memory.mem_total);
     let groups = fs::read_to_string("/proc/self/cgroup").unwrap_or_default();
     let groups = cgroup_limit(&groups, Path::new(CGROUP_MOUNT));
@@ -41,12 +41,6 @@ pub(crate) fn log_limit() {
         ),
         None => info!(event = "memory_limit", "the system reports no memory limit"),
     }
-}
-
-/// Returns the resident memory that is not backed by files, so that the kernel cannot reclaim it.
-pub(crate) fn resident_heap_bytes() -> Option<u64> {
-    let pages = StatM::from_file("/proc/self/statm").ok()?;
-    Some(pages.resident.saturating_sub(pages.shared) * procfs::page_size())
 }
 
 /// An rlimit counts mapped memory, used or not. The budgets of a member add up to three quarters of
