@@ -7,8 +7,8 @@ use crate::interface::{Request, Response};
 const MEMORY_BYTES: u64 = 1 << 20;
 const VALUE_BYTES: usize = 10_000;
 const PUTS: i64 = 30;
-/// So many values, with the overhead of their entries, exceed an eighth of the memory.
-const ADMITTED_PUTS: i64 = 13;
+/// So many values exceed an eighth of the memory.
+const ADMITTED_PUTS: i64 = 14;
 
 fn follower() -> Member {
     let mut settings = settings().flag("quota-backend-bytes", "-1");
@@ -149,7 +149,7 @@ fn follower_falls_behind_but_responds_to_heartbeats() {
     let mut member = follower();
     (0..PUTS).for_each(|_| append(&mut member));
     let accepted = applied_puts(&member);
-    assert!((ADMITTED_PUTS + 1..=(ADMITTED_PUTS * 3 + 1) / 2).contains(&accepted), "{accepted}");
+    assert!((ADMITTED_PUTS + 1..=ADMITTED_PUTS * 3 / 2).contains(&accepted), "{accepted}");
     member.sent.clear();
     member.deliver(LAST.term, Body::Heartbeat { commit: 0, context: Bytes::new() });
     assert!(member.sent.iter().any(|sent| matches!(sent.body, Body::HeartbeatResponse { .. })));
