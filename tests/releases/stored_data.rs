@@ -150,6 +150,11 @@ fn data_of_0_9_3_opens() {
     assert_opens("0.9.3");
 }
 
+#[test]
+fn data_of_0_9_4_opens() {
+    assert_opens("0.9.4");
+}
+
 fn assert_opens(release: &str) {
     let mut restarted = Cluster::new(1);
     let files = restarted.dir().to_owned();

@@ -12,7 +12,7 @@ use prost::encoding::{decode_varint, encode_varint};
 use serde::{Deserialize, Serialize};
 
 use crate::state::v3::keyspace::segment::{EncodedSegment, Outline, SegmentId};
-use crate::state::v3::keyspace::{DroppedRecord, KeyspaceImage, RecordId};
+use crate::state::v3::keyspace::{DroppedRecord, DroppedRecords, KeyspaceImage, RecordId};
 
 /// The tolerated share of garbage over all segments. It trades write amplification for disk space.
 const GARBAGE_PERCENT: u64 = 30;
@@ -117,14 +117,11 @@ impl Catalog {
     }
 
     /// Marks records as dropped, and removes the segments that have no live record left.
-    pub(super) fn drop_records(&mut self, mut dropped: Vec<DroppedRecord>) {
-        dropped.sort_unstable_by_key(|record| record.id);
+    pub(super) fn drop_records(&mut self, dropped: DroppedRecords) {
         // Records after the last segment were never written.
-        let mut rest = dropped.as_slice();
+        let mut take_until = dropped.into_reader();
         for segment in &mut self.segments {
-            let (in_segment, later) = rest.split_at(rest.partition_point(|r| r.id <= segment.last));
-            segment.drop_records(in_segment);
-            rest = later;
+            segment.drop_records(&take_until(segment.last));
         }
         self.segments.retain(|segment| segment.live_records > 0);
     }

@@ -2,7 +2,7 @@
 name: quorate
 
 x-member: &member
-  image: localhost/quorate:0.9.3
+  image: localhost/quorate:0.9.4
   pull_policy: never
   restart: unless-stopped
   read_only: true

@@ -74,6 +74,8 @@ excuses! {
     HiddenDamage: 5,
     /// A first start is refused, because a lookup has failed or returned wrong records.
     RefusedAfterLookup: 12,
+    /// A log keeps its files, because the member had no descriptor for the marker that would reveal a loss.
+    UnmarkedLog: 1,
     /// Files are missing until the operator puts them back, so any refusal with a hint passes.
     RefusedAfterFileLoss: 10,
     /// `-force-new-cluster` is refused for any reason, and the operator removes the flag.

@@ -11,7 +11,7 @@ use crate::state::cluster::identity::{Identity, Nonce};
 use crate::state::cluster::list::InitialCluster;
 use crate::state::cluster::version::Version;
 use crate::state::machine::State;
-use crate::state::v3::keyspace::DroppedRecord;
+use crate::state::v3::keyspace::DroppedRecords;
 use crate::storage::checkpoint::{self, Catalog, SegmentFiles};
 use crate::storage::dump::StateSnapshot;
 use crate::storage::origin::ClusterOrigin;
@@ -91,7 +91,7 @@ pub(crate) struct RestoredState {
     pub(crate) state: State,
     pub(crate) conf: Conf,
     /// The compacted records that were freed. The snapshot does not list them as dropped yet.
-    pub(crate) dropped: Vec<DroppedRecord>,
+    pub(crate) dropped: DroppedRecords,
     /// The weight of those entries.
     pub(crate) replayed_bytes: u64,
     /// Whether the cluster was migrating from etcd after any of them.
@@ -99,7 +99,7 @@ pub(crate) struct RestoredState {
 }
 
 impl RestoredState {
-    pub(crate) const fn new(state: State, conf: Conf, dropped: Vec<DroppedRecord>) -> Self {
+    pub(crate) const fn new(state: State, conf: Conf, dropped: DroppedRecords) -> Self {
         Self { state, conf, dropped, replayed_bytes: 0, has_migrated: false }
     }
 }
@@ -107,7 +107,11 @@ impl RestoredState {
 impl Default for RestoredState {
     /// The state before the first entry.
     fn default() -> Self {
-        Self::new(StateSnapshot::default().into_state(0), Conf::default(), Vec::new())
+        Self::new(
+            StateSnapshot::default().into_state(0),
+            Conf::default(),
+            DroppedRecords::default(),
+        )
     }
 }
 

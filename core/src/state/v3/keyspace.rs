@@ -41,6 +41,7 @@ mod cost;
 pub(crate) mod damage;
 mod deletion;
 mod digest;
+mod dropped;
 mod encode;
 mod error;
 mod estimate;
@@ -79,9 +80,9 @@ use history::ChangeHistory;
 use record::KeyRecord;
 
 pub use change::KeyChange;
-pub(crate) use compaction::DroppedRecord;
 pub(crate) use cost::KEY_OVERHEAD;
 pub use damage::DAMAGED_VALUE;
+pub(crate) use dropped::{DroppedRecord, DroppedRecords};
 pub(crate) use encode::{KEYSPACE_VERSION, KeyspaceEncoder};
 pub use encode::{KeyspaceDecodeError, RecordError, RecordImporter};
 pub use error::KeyspaceError;

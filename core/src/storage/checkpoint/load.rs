@@ -10,7 +10,7 @@ use prost::Message as _;
 use serde::{Deserialize, Serialize};
 
 use crate::base::failure::Text;
-use crate::state::v3::keyspace::DroppedRecord;
+use crate::state::v3::keyspace::DroppedRecords;
 use crate::state::v3::keyspace::segment::{SegmentId, SegmentLoader};
 use crate::storage::catalog::{Catalog, Manifest, SegmentInfo};
 use crate::storage::dump::{self, StateSnapshot};
@@ -23,7 +23,7 @@ pub(crate) struct LoadedSnapshot {
     /// `None` if the file itself contains the v3 records.
     pub(crate) catalog: Option<Catalog>,
     /// The compacted records that loading removed. The catalog does not list them as dropped yet.
-    pub(crate) dropped: Vec<DroppedRecord>,
+    pub(crate) dropped: DroppedRecords,
     /// The size of the file's data in bytes, without the segments.
     pub(crate) len: u64,
 }
@@ -51,7 +51,12 @@ pub(crate) fn load_with<'a>(
     let len = data.len() as u64;
     let Some(manifest) = dump::manifest(data) else {
         let state = StateSnapshot::try_decode(data, Some(data))?;
-        return Ok(LoadedSnapshot { state, catalog: None, dropped: Vec::new(), len });
+        return Ok(LoadedSnapshot {
+            state,
+            catalog: None,
+            dropped: DroppedRecords::default(),
+            len,
+        });
     };
     let manifest =
         Manifest::decode(manifest).map_err(|error| corrupt(format!("the manifest: {error}")))?;

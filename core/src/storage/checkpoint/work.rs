@@ -18,7 +18,7 @@ use crate::state::digest::{StateDigest, StateHasher};
 use crate::state::entry::redactor::Redactor;
 use crate::state::v3::keyspace::copies::DamagedValues;
 use crate::state::v3::keyspace::segment::{self, EncodedSegment, SegmentId};
-use crate::state::v3::keyspace::{DroppedRecord, KeyRows, KeyspaceImage, RecordId};
+use crate::state::v3::keyspace::{DroppedRecords, KeyRows, KeyspaceImage, RecordId};
 use crate::storage::catalog::{Catalog, SegmentInfo};
 use crate::storage::dump::StateSnapshot;
 use crate::storage::error::{DecodeError, corrupt};
@@ -39,7 +39,7 @@ pub(crate) enum TaskKind {
     Plan {
         keys: KeyspaceImage,
         catalog: Catalog,
-        dropped: Vec<DroppedRecord>,
+        dropped: DroppedRecords,
         sizes: CheckpointLimits,
     },
     /// Encodes the next segment of new records.

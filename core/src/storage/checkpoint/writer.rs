@@ -17,7 +17,7 @@ use crate::base::disk::{DiskError, DiskOps};
 use crate::base::id::CallId;
 use crate::base::thresholds::Threshold;
 use crate::state::v3::keyspace::segment::{EncodedSegment, SegmentId};
-use crate::state::v3::keyspace::{DroppedRecord, KeyspaceImage, RecordId};
+use crate::state::v3::keyspace::{DroppedRecords, KeyspaceImage, RecordId};
 use crate::storage::catalog::{Catalog, SegmentInfo};
 
 /// Writes the segments of one checkpoint.
@@ -59,7 +59,7 @@ impl CheckpointWriter {
     pub(crate) fn begin(
         keys: KeyspaceImage,
         catalog: Catalog,
-        dropped: Vec<DroppedRecord>,
+        dropped: DroppedRecords,
         sizes: CheckpointLimits,
         io: &mut impl CheckpointIo,
     ) -> Self {

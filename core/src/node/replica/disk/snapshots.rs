@@ -44,8 +44,8 @@ use crate::node::replica::membership::peers::KnownPeers;
 use crate::peer::transfer::TransferReport;
 use crate::raft::{ConfState, Log, Snapshot};
 use crate::state::cluster::identity::Incarnation;
-use crate::state::v3::keyspace::DroppedRecord;
 use crate::state::v3::keyspace::segment::SegmentId;
+use crate::state::v3::keyspace::{DroppedRecord, DroppedRecords};
 use crate::storage::checkpoint::{
     Catalog, CheckpointWriter, Completion, LoadedSnapshot, SegmentFiles, SegmentVerifier,
 };
@@ -74,7 +74,7 @@ pub(crate) struct Snapshots {
     /// The last snapshot on the disk.
     newest: Option<SavedSnapshot>,
     /// The compacted v3 records that were freed since the last snapshot.
-    dropped: Vec<DroppedRecord>,
+    dropped: DroppedRecords,
     /// The segments of the last snapshot whose values are still on the heap.
     unmapped: Vec<SegmentId>,
     /// The last entry whose bytes were counted, and the [weight](weight_of) of all entries so far.
@@ -179,7 +179,7 @@ impl Snapshots {
             dir,
             files,
             newest: None,
-            dropped: Vec::new(),
+            dropped: DroppedRecords::default(),
             unmapped: Vec::new(),
             counted_index: applied,
             applied_bytes: 0,
@@ -211,7 +211,7 @@ impl Snapshots {
     pub(crate) fn resume(
         &mut self,
         snapshot: Option<RestoredSnapshot>,
-        dropped: Vec<DroppedRecord>,
+        dropped: DroppedRecords,
         applied: u64,
         replayed_bytes: u64,
     ) {
@@ -243,14 +243,14 @@ impl Snapshots {
         self.newest = Some(snapshot);
     }
 
-    fn set_dropped(&mut self, dropped: Vec<DroppedRecord>) {
-        dropped.iter().for_each(|record| self.schedule.record_dropped(*record));
+    fn set_dropped(&mut self, dropped: DroppedRecords) {
+        self.schedule.record_dropped(dropped.pushed_bytes());
         self.dropped = dropped;
     }
 
     /// Records that a compacted v3 record was freed.
     pub(crate) fn record_dropped(&mut self, record: DroppedRecord) {
-        self.schedule.record_dropped(record);
+        self.schedule.record_dropped(record.bytes.into());
         self.dropped.push(record);
     }
 
@@ -281,7 +281,7 @@ impl Snapshots {
     /// Zeroes the dropped records. The replay of a redacted recording drops them in another order,
     /// but computes nothing from them.
     pub(crate) fn zero_dropped_records(&mut self) {
-        self.dropped.fill(DroppedRecord::default());
+        self.dropped.zero();
     }
 
     fn is_uploading(&self) -> bool {

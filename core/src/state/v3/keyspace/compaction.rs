@@ -3,25 +3,10 @@
 use alloc::vec::Vec;
 use core::ops::Range;
 
-use serde::{Deserialize, Serialize};
-
-use super::record::{KeyRecord, RecordId};
+use super::dropped::DroppedRecord;
+use super::record::KeyRecord;
 use super::{Keyspace, KeyspaceError, KeyspaceImage, KeyspaceState};
 use crate::proto::kv::{CompactionRequest, CompactionResponse};
-
-/// A record that was swept: removed from memory after a compaction.
-#[derive(Clone, Copy, Debug, Default, Serialize, Deserialize)]
-pub(crate) struct DroppedRecord {
-    pub(crate) id: RecordId,
-    /// Its approximate size in a segment.
-    pub(crate) bytes: u32,
-}
-
-impl DroppedRecord {
-    fn of(record: &KeyRecord) -> Self {
-        Self { id: record.id(), bytes: u32::try_from(record.segment_bytes()).unwrap_or(u32::MAX) }
-    }
-}
 
 /// The records that the changes of the compacted revision keep, in bytes. No range can read them.
 /// The limits ignore them, or a store whose keys were all deleted and compacted would stay full.

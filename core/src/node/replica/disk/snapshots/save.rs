@@ -25,7 +25,7 @@ use crate::internal::{Effects, NodeTask};
 use crate::node::replica::context::Context;
 use crate::node::replica::disk::durable_log::DurableLog;
 use crate::raft::{Entry, Raft, Snapshot};
-use crate::state::v3::keyspace::DroppedRecord;
+use crate::state::v3::keyspace::DroppedRecords;
 use crate::state::v3::keyspace::segment::SegmentId;
 use crate::storage::checkpoint::StoredFile;
 use crate::storage::checkpoint::{
@@ -96,7 +96,7 @@ pub(super) struct SnapshotDraft {
     pub(super) saved: SavedSnapshot,
     /// This field and the next two are the counters at the time the snapshot began.
     applied_bytes: u64,
-    dropped: usize,
+    dropped_runs: usize,
     dropped_bytes: u64,
     /// Bytes of its file so far.
     pub(super) size: u64,
@@ -177,8 +177,8 @@ impl SnapshotSchedule {
         self.dropped_bytes = dropped_bytes;
     }
 
-    pub(super) fn record_dropped(&mut self, record: DroppedRecord) {
-        self.dropped_bytes += u64::from(record.bytes);
+    pub(super) const fn record_dropped(&mut self, bytes: u64) {
+        self.dropped_bytes += bytes;
     }
 }
 
@@ -191,7 +191,8 @@ impl Snapshots {
         let since_snapshot = schedule.applied_bytes..=*applied_bytes;
         assert!(since_snapshot.contains(&draft.applied_bytes), "a draft follows the last snapshot");
         assert!(
-            draft.dropped <= self.dropped.len() && draft.dropped_bytes <= schedule.dropped_bytes,
+            draft.dropped_runs <= self.dropped.run_count()
+                && draft.dropped_bytes <= schedule.dropped_bytes,
             "dropped records stay listed until a snapshot has them"
         );
     }
@@ -289,15 +290,17 @@ impl Snapshots {
             return self.write_snapshot_file(cx, state, draft, fx);
         };
         let sizes = CheckpointLimits { segment: cx.config.bounds.segment_bytes(), rewrite: 0 };
-        let writer = CheckpointWriter::begin(keys, Catalog::default(), Vec::new(), sizes, fx);
+        let (catalog, dropped) = (Catalog::default(), DroppedRecords::default());
+        let writer = CheckpointWriter::begin(keys, catalog, dropped, sizes, fx);
         self.job = SnapshotJob::WritingSegments { writer: Box::new(writer), state, draft };
     }
 
-    fn new_draft(&self, saved: SavedSnapshot) -> Box<SnapshotDraft> {
+    fn new_draft(&mut self, saved: SavedSnapshot) -> Box<SnapshotDraft> {
+        self.dropped.end_run();
         Box::new(SnapshotDraft {
             saved,
             applied_bytes: self.applied_bytes,
-            dropped: self.dropped.len(),
+            dropped_runs: self.dropped.run_count(),
             dropped_bytes: self.schedule.dropped_bytes,
             size: 0,
             new_segments: Vec::new(),
@@ -556,7 +559,12 @@ impl Snapshots {
             }
             (SaveEvent::Saved(_), SnapshotJob::SavingDecoded { snapshot, state, .. }) => {
                 let len = snapshot.data.len() as u64;
-                let content = LoadedSnapshot { state, catalog: None, dropped: Vec::new(), len };
+                let content = LoadedSnapshot {
+                    state,
+                    catalog: None,
+                    dropped: DroppedRecords::default(),
+                    len,
+                };
                 return Some(self.install(cx, log, &snapshot, content, fx));
             }
             (SaveEvent::Saved(last), SnapshotJob::Saving { draft, .. }) => {
@@ -586,8 +594,8 @@ impl Snapshots {
         if let Some(state) = draft.received.take() {
             return Some(self.install_converted(cx, log, draft, state, fx));
         }
-        self.dropped = self.dropped.split_off(draft.dropped);
-        plant!(ForgetRecordsDroppedMeanwhile, self.dropped.clear());
+        self.dropped.remove_runs(draft.dropped_runs);
+        plant!(ForgetRecordsDroppedMeanwhile, self.dropped = DroppedRecords::default());
         if !self.schedule.has_failed {
             self.schedule.halvings = self.schedule.halvings.saturating_sub(1);
         }

@@ -18,7 +18,7 @@ use crate::state::v3::keyspace::record::{
 };
 use crate::state::v3::keyspace::value::{MappedSegment, ValueLocation, is_intact};
 use crate::state::v3::keyspace::{
-    DroppedRecord, KeyChange, Keyspace, KeyspaceImage, KeyspaceState, Lease,
+    DroppedRecords, KeyChange, Keyspace, KeyspaceImage, KeyspaceState, Lease,
 };
 
 const DAMAGED_SEGMENT: &str = "checksum mismatch";
@@ -215,7 +215,7 @@ impl SegmentLoader {
     }
 
     /// Sweeps any pending compaction, and returns the keyspace and the swept records.
-    pub(crate) fn finish(self) -> Result<(KeyspaceImage, Vec<DroppedRecord>), &'static str> {
+    pub(crate) fn finish(self) -> Result<(KeyspaceImage, DroppedRecords), &'static str> {
         let Outline { revision, compacted, swept_revision, leases, .. } = self.outline;
         if !(1..=MAX_REVISION.cast_signed()).contains(&revision)
             || !(-1..=revision).contains(&compacted)
@@ -237,7 +237,7 @@ impl SegmentLoader {
         let image =
             self.builder.finish(Revisions { last: revision, compacted, swept_revision }, leases);
         let mut keys = Keyspace::from_image(image);
-        let mut dropped = Vec::new();
+        let mut dropped = DroppedRecords::default();
         keys.sweep_before(compacted, usize::MAX, |record| dropped.push(record));
         Ok((keys.image(), dropped))
     }

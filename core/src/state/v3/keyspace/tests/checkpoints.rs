@@ -25,7 +25,7 @@ pub(crate) const OWNER: LogOwner = LogOwner { member: MemberId(1), cluster: Clus
 #[derive(Default)]
 pub(crate) struct Member {
     pub(crate) keys: Keyspace,
-    dropped: Vec<DroppedRecord>,
+    dropped: DroppedRecords,
     catalog: Catalog,
     files: SegmentFiles,
     pub(crate) io: FakeIo,
