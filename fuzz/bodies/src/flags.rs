@@ -21,7 +21,6 @@ pub fn run(input: &[u8]) {
     let variables = variables.iter().filter_map(|line| line.split_once('='));
     let variables: Vec<_> = variables.map(|(n, v)| (n.to_owned(), v.to_owned())).collect();
 
-    let of_etcd = EtcdSettings::from_command_line(&args, variables.clone());
     match EtcdSettings::from_manifest("etcd.yaml", input) {
         Ok(settings) => assess(&settings),
         Err(refusal) => assert_explained(&refusal),
@@ -38,7 +37,8 @@ pub fn run(input: &[u8]) {
         Ok(Arguments::Flags(given)) => given,
     };
     assert_round_trip(&given);
-    assess(&of_etcd);
+    // This looks for a suggestion for each unknown flag, which is slow. Manifests cover that.
+    assess(&EtcdSettings::from_command_line(&args, variables.clone()));
     let mut settings = Settings::new();
     for (name, text) in given {
         settings.set(name, GivenValue { text, source: ValueSource::Flag });
