@@ -83,7 +83,7 @@ impl UrlChoice {
 }
 
 /// The scheme, host and port of a URL.
-fn origin(url: &str) -> String {
+pub(crate) fn origin(url: &str) -> String {
     let (scheme, rest) = url.split_once("://").unwrap_or_default();
     // The path of a Unix socket begins with a slash, and is escaped in the URL of a request.
     let authority = rest.split(['/', '?']).next().filter(|it| !it.is_empty()).unwrap_or(rest);

@@ -13,7 +13,7 @@ use crate::base::links::{LinkState, LinkStatus, StreamDirection, has_linked_majo
 use crate::base::time::{Duration, Instant};
 use crate::base::tls::TlsRole;
 use crate::base::url::Url;
-use crate::base::url_choice::UrlChoice;
+use crate::base::url_choice::{UrlChoice, origin};
 use crate::internal::Output;
 
 /// A link settles after this time and an election timeout. That covers a dial that times out.
@@ -39,7 +39,7 @@ pub(crate) struct Links {
     pub(crate) linked_learners: BTreeSet<MemberId>,
     #[serde(default)]
     pub(crate) url_choice: UrlChoice,
-    /// The URL of each call to a peer that is in flight.
+    /// The URL of each call to a peer that is in flight, unless that URL has worked since the call began.
     #[serde(default)]
     calls: BTreeMap<CallId, String>,
 }
@@ -99,6 +99,16 @@ impl Links {
         }
     }
 
+    /// Records that the stream at `url` works, and returns whether that is news.
+    ///
+    /// A call that began earlier may still time out, because the peer was down then. That must not move
+    /// all later calls to the next URL, which may be dead.
+    fn record_success(&mut self, url: &str) -> bool {
+        let working = origin(url);
+        self.calls.retain(|_, called| origin(called) != working);
+        self.url_choice.record_success(url)
+    }
+
     /// Whether there are streams in both directions.
     pub(crate) fn is_connected(&self, peer: MemberId) -> bool {
         self.peers.get(&peer).is_some_and(|streams| streams.outgoing > 0 && streams.incoming > 0)
@@ -142,11 +152,10 @@ impl Context {
 
     /// Records the driver's attempt at a URL. The driver reads the current URL from the view.
     pub(crate) fn record_url_attempt(&mut self, url: &Url, works: bool) {
-        let choice = &mut self.links.url_choice;
         if works {
-            self.view_dirty |= choice.record_success(&url.to_string());
+            self.view_dirty |= self.links.record_success(&url.to_string());
         } else {
-            choice.record_failure(&url.to_string());
+            self.links.url_choice.record_failure(&url.to_string());
             self.view_dirty = true;
         }
     }
@@ -199,5 +208,27 @@ impl Context {
             links.status = Arc::new(status);
             self.view_dirty = true;
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use alloc::format;
+
+    use super::*;
+
+    #[test]
+    fn failed_call_leaves_a_url_only_if_that_has_not_worked_since_the_call_began() {
+        let urls @ [dead, working] = ["http://a:1", "http://b:1"];
+        let mut links = Links::new(Instant::default());
+        links.url_choice.record_failure(dead);
+        links.calls.insert(CallId(1), format!("{working}/members"));
+        links.record_success(working);
+        links.calls.insert(CallId(2), format!("{working}/leases"));
+
+        links.record_call_end(CallId(1), None);
+        assert_eq!(links.url_choice.current(&urls), Some(&working));
+        links.record_call_end(CallId(2), None);
+        assert_eq!(links.url_choice.current(&urls), Some(&dead));
     }
 }
