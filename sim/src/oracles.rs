@@ -557,6 +557,9 @@ impl Oracles {
         let own_id = self.membership.member(node);
         let configs = self.committed_log.configurations();
         self.publications.on_handled(node, own_id, machine, configs)?;
+        if let Some(raft) = machine.raft_status() {
+            self.membership.on_commit(node, raft.commit, self.time, self.election_timeout);
+        }
         self.membership.on_handled(node, machine, configs)
     }
 

@@ -9,7 +9,7 @@
 //! back. A member that exits as removed was indeed removed. A leader promotes a learner only after
 //! the learner has published its attributes and caught up.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use quorate_core::base::id::MemberId;
 use quorate_core::internal::{Exit, StopCause};
@@ -25,8 +25,11 @@ use crate::environment::machine::{Machine, RaftStatus};
 
 const NAME: &str = "membership";
 
-/// The maximum lag of a learner at its promotion, in entries.
+/// The maximum lag of a learner at its promotion, in entries, unless it lacks only recent ones.
 const MAX_LEARNER_LAG: u64 = 256;
+
+/// For how many election timeouts a commit is recent. The leader allows one, by its own clock.
+const RECENT_TIMEOUTS: u64 = 2;
 
 /// The votes and acknowledgements that each member has received.
 #[derive(Debug)]
@@ -47,6 +50,8 @@ struct Received {
     acks: (u64, BTreeMap<SenderId, (u64, bool)>),
     /// The highest index that each peer acknowledged in that term while it counted.
     matched: BTreeMap<MemberId, u64>,
+    /// When each recent commit index was reached, after the last one that is not recent.
+    commits: VecDeque<(u64, u64)>,
     /// Whether the member received proposed changes, and may have appended them.
     got_proposal: bool,
     /// The latest known boot (process start) of each peer.
@@ -119,6 +124,17 @@ impl Membership {
             }
             Body::Propose { entries } => state.got_proposal |= entries.iter().any(is_change),
             _ => {}
+        }
+    }
+
+    /// Records the commit index of a member. The times are in nanoseconds.
+    pub(super) fn on_commit(&mut self, node: usize, index: u64, now: u64, election_timeout: u64) {
+        let commits = &mut self.members[node].commits;
+        if commits.back().is_none_or(|(_, last)| *last != index) {
+            commits.push_back((now, index));
+        }
+        while commits.get(1).is_some_and(|(at, _)| at + RECENT_TIMEOUTS * election_timeout < now) {
+            commits.pop_front();
         }
     }
 
@@ -241,7 +257,8 @@ impl Membership {
         }
         let matched =
             state.matched.get(&learner).copied().filter(|_| term == entry.term).unwrap_or(0);
-        if matched > 0 && matched + MAX_LEARNER_LAG + 1 >= entry.index {
+        let lacks_only_recent = state.commits.front().is_some_and(|(_, index)| matched >= *index);
+        if matched > 0 && (matched + MAX_LEARNER_LAG + 1 >= entry.index || lacks_only_recent) {
             return Ok(());
         }
         let detail =

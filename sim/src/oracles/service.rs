@@ -99,8 +99,9 @@ impl Service {
         // a new connection, a slow sync and a slow task, is not.
         let step_us = 2 * (options.disk_sync_us + options.delay_mean_us + options.batch_us)
             + 1000 * (options.round_trip_ms + options.slow_apply_ms);
-        // Nor is a large response that passes through a small flow-control window.
-        let transfer_ms = if options.v3_wide > 0 && options.v3_window_bytes > 0 { 1000 } else { 0 };
+        // Nor is a message that is many times as large as its flow-control window.
+        let has_transfers = options.v3_wide > 0 && options.v3_window_bytes + options.v3_bulk > 0;
+        let transfer_ms = if has_transfers { 1000 } else { 0 };
         self.max_latency = (election_ms / 2 + transfer_ms) * MS + 8 * step_us * 1000;
         if options.may_wait_for_checkpoints() {
             self.max_latency = options.liveness_ms * MS;
@@ -109,6 +110,11 @@ impl Service {
         self.patience = Some(options.client_timeout_ms * 7 / 10 * MS).filter(|it| *it > 0);
         self.has_low_limits = options.has_low_limits();
         self.window = Some((now, now + FAILOVER_TIMEOUTS * self.election_timeout));
+    }
+
+    /// Lets a request wait for a slow sync of each other client's write.
+    pub(crate) const fn allow_queued_syncs(&mut self, options: &Options) {
+        self.max_latency += options.writing_clients() * 2 * options.disk_sync_us * 1000;
     }
 
     /// Demands no service before `time`.

@@ -204,7 +204,7 @@ fn data_loss_report_from_an_earlier_boot_is_ignored() {
 
 #[test]
 fn promotion_of_unready_learner_is_detected() {
-    let promote = |matched: Option<(u64, u64)>, lag: u64, publishes: u64| {
+    let promote_at = |now: u64, matched: Option<(u64, u64)>, lag: u64, publishes: u64| {
         let (mut membership, mut configs, mut leader) = with_leader();
         leader.push(2, EntryKind::ConfChange, change(ConfChangeKind::AddLearner, 9));
         let publication = Command::new(Verb::Put, attributes_path(id(publishes)));
@@ -233,8 +233,14 @@ fn promotion_of_unready_learner_is_detected() {
         let entries = leader.entries.last().cloned().into_iter().collect();
         let body = Body::Append { prev: LogId { term: 2, index: 7 + lag }, entries, commit: 4 };
         let message = Message { from: id(1), to: id(2), term: 2, body };
+        // The entries that the learner lacks are committed at the time 1.
+        for (index, time) in [(7, 0), (7 + lag, 1), (7 + lag, now)] {
+            membership.on_commit(0, index, time, 10);
+        }
         membership.on_send(0, &leader, &message, &configs)
     };
+    let promote = |matched, lag, published| promote_at(22, matched, lag, published);
+    assert_eq!(promote_at(21, Some((2, 7)), MAX_LEARNER_LAG + 1, 9), Ok(()), "the lag is recent");
     assert_eq!(promote(Some((2, 7)), 0, 9), Ok(()));
     assert_eq!(promote(Some((2, 7)), MAX_LEARNER_LAG, 9), Ok(()));
     assert!(promote(Some((2, 7)), MAX_LEARNER_LAG + 1, 9).is_err(), "the learner lags");

@@ -24,6 +24,9 @@ pub(crate) trait Liveness: Injector {
     /// The state machine that the processes run.
     type Node: Machine;
 
+    /// Whether one sync of a file covers all that are queued, as in the production driver.
+    const COALESCES_SYNCS: bool;
+
     /// Resumes the process of a host, if it is paused.
     fn resume_host(&mut self, host: usize);
 

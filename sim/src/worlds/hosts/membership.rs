@@ -29,6 +29,9 @@ const RETRY_DELAY_US: u64 = 1_000_000;
 /// The maximum delay until an added member starts.
 const MAX_START_DELAY_US: u64 = 3_000_000;
 
+/// The minimum of that delay in a planned operation, which starts the member only once it has been added.
+const PLANNED_START_DELAY_US: u64 = 500_000;
+
 /// The maximum delay until a new pod starts.
 const MAX_POD_DELAY_US: usize = 2_000_000;
 
@@ -317,7 +320,9 @@ fn prepare_change(world: &mut impl Hosts, change: Change) -> Option<MembersReque
                 return None;
             }
             let down_us = world.random_index(MAX_START_DELAY_US as usize) as u64;
-            world.schedule_start(host, down_us);
+            let least_us =
+                if world.parts().options.routines > 0 { PLANNED_START_DELAY_US } else { 0 };
+            world.schedule_start(host, down_us.max(least_us));
             let peer_urls = vec![url];
             Some(if world.parts().host_states.manual_learners {
                 MembersRequest::AddLearner { peer_urls }
@@ -379,7 +384,11 @@ impl HostStates {
         let MembersRequest::Remove { id } = *request else { return Ok(()) };
         let Some(voters) = configs.voters_after_removal(id) else { return Ok(()) };
         let is_voter = |host: &&usize| self[**host].assigned.is_some_and(|id| voters.contains(&id));
-        let down: Vec<_> = down.iter().filter(is_voter).collect();
+        // A member that was added at the URL of another host may run there.
+        let is_at_home = |host: &&usize| {
+            self[**host].join.as_ref().is_none_or(|it| it.url_kind != AddUrl::Elsewhere)
+        };
+        let down: Vec<_> = down.iter().filter(is_voter).filter(is_at_home).collect();
         if down.len() * 2 < voters.len() {
             return Ok(());
         }

@@ -19,6 +19,8 @@ const POLL_INTERVAL: u64 = 50 * MS;
 impl Liveness for World {
     type Node = Node;
 
+    const COALESCES_SYNCS: bool = false;
+
     fn resume_host(&mut self, host: usize) {
         if let Some(process) = self.process_on(host) {
             self.resume(process);

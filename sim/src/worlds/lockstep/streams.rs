@@ -95,16 +95,15 @@ impl World {
         self.schedule_stream_update();
     }
 
-    /// A driver probes the URL of each open stream, which undoes the late failure of a call there.
+    /// A driver probes the URL of each open stream, which undoes the late failure of a call there. If that
+    /// URL has fallen silent, the stream has failed there, and has moved to the next.
     fn report_probes(&mut self) {
         for host in 0..self.hosts.len() {
             let Some(process) = self.process_on(host) else { continue };
             let streams = self.hosts[host].process(process).map(|it| it.streams.clone());
             for (peer, direction) in streams.into_iter().flatten() {
-                let url =
-                    self.listed_urls(process, peer).into_iter().find(|url| !self.is_dead(url));
-                if let Some(url) = url.filter(|_| direction == StreamDirection::Outgoing) {
-                    self.deliver_input(process, Input::UrlTried { url, works: true });
+                if direction == StreamDirection::Outgoing {
+                    self.report_dials(process, peer);
                 }
             }
         }

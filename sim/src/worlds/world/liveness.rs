@@ -22,6 +22,8 @@ const STREAM_REPLACEMENT_TIME: u64 = 6000 * MS;
 impl Liveness for WorldState {
     type Node = Node;
 
+    const COALESCES_SYNCS: bool = true;
+
     fn resume_host(&mut self, host: usize) {
         if let Some(process) = self.process_on(host) {
             self.resume(process);

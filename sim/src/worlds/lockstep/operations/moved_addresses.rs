@@ -10,6 +10,7 @@ use super::neighbours::{has_member, pod_flags};
 use super::{Failure, Operator, TIMEOUT, expect};
 use crate::oracles::backups::restored_member::write_directory;
 use crate::scenario::plan::{Crash, Fault};
+use crate::worlds::hosts::liveness::Liveness as _;
 use crate::worlds::hosts::{Hosts as _, Injector as _};
 use crate::worlds::lockstep::MS;
 
@@ -126,6 +127,8 @@ impl Operator<'_> {
         self.rng.shuffle(&mut order);
         for &host in &order {
             self.world.kill_process(host, Crash::Power);
+            // A host that has been down since the faults would start among the empty founders.
+            self.world.cancel_start(host);
         }
         let mut other = self.neighbour(self.world.options.members);
         self.operate(&mut other, |this, empty| {
