@@ -197,6 +197,8 @@ impl SalvageLoader {
         let leases = &mut self.loader.outline.leases;
         let placeholder = |id| Grant { id, granted_ttl: MISSING_TTL, remaining_ttl: 0 };
         leases.extend(self.loader.builder.keys_by_lease().into_keys().map(placeholder));
+        // The outline may be from a damaged snapshot, and a backup with this ID cannot be restored.
+        leases.retain(|lease| lease.id != 0);
         leases.sort_by_key(|lease| lease.id);
         leases.dedup_by_key(|lease| lease.id);
         Ok((self.loader.finish()?.0, self.damage))
@@ -282,5 +284,19 @@ impl RecordDamage {
             *keys = keys.clone().with_bumped_revision(1);
         }
         suspects
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::state::v3::keyspace::Keyspace;
+
+    #[test]
+    fn lease_whose_id_was_damaged_to_zero_is_dropped() {
+        let mut outline = Keyspace::new().as_image().outline();
+        outline.leases.extend([0, 7].map(|id| Grant { id, granted_ttl: 60, remaining_ttl: 60 }));
+        let (keys, _) = SalvageLoader::new(outline).finish().unwrap();
+        assert_eq!([0, 7].map(|id| keys.lease(id).is_some()), [false, true]);
     }
 }
