@@ -25,6 +25,9 @@ excuses! {
     Undecided: 1,
     /// No voter has intact data, so only a backup could help. The run has no liveness phase.
     AllDataLost: 1,
+    /// A voter has lost its data before another has applied a removal, so the rest elect no leader. The status
+    /// does not recognize that. The run has no liveness phase.
+    UnappliedRemoval: 1,
     /// A forced start has dropped committed entries that no running member had. The oracles that need
     /// the earlier history end.
     Fork: 6,

@@ -40,6 +40,8 @@ pub(super) struct Observer {
     pub(super) may_be_full: bool,
     /// Whether the member has ever gone out of service.
     pub(super) may_be_ineligible: bool,
+    /// Whether the process has ever found that its member has lost data.
+    has_lost_data: bool,
     /// How long the disk has been busy without a break, at most, since the previous wake.
     pub(super) disk_wait: Duration,
     /// The last term in which the member has led while its disk completed nothing for an election
@@ -77,6 +79,7 @@ impl Observer {
             synced_step: 0,
             may_be_full: false,
             may_be_ineligible: false,
+            has_lost_data: false,
             disk_wait: Duration::ZERO,
             stalled_term: None,
             idle_at: Instant::default(),
@@ -194,8 +197,10 @@ impl Observer {
                     (self.is_full, self.may_be_full) = (true, true);
                 }
                 Output::Note(Note::DiskRecovered) => self.is_full = false,
-                Output::Note(Note::Behind { .. })
-                | Output::Notice(Notice::NewestLogWins { .. }) => self.is_opaque = true,
+                Output::Note(Note::Behind { .. }) => {
+                    (self.is_opaque, self.has_lost_data) = (true, true)
+                }
+                Output::Notice(Notice::NewestLogWins { .. }) => self.is_opaque = true,
                 Output::Note(Note::CorruptionCheck(CheckEvent::OutOfService { .. })) => {
                     self.may_be_ineligible = true;
                 }
@@ -237,6 +242,11 @@ impl Observer {
     /// Whether no write is pending, or waits for space.
     pub(super) const fn is_disk_idle(&self) -> bool {
         self.disk_ops.is_empty() && !self.may_be_full
+    }
+
+    /// Whether the member may drop its messages, because it has lost data and is saving its identity.
+    pub(super) const fn may_be_mute(&self) -> bool {
+        self.has_lost_data && !self.is_disk_idle()
     }
 
     /// Whether the member surely leads, or has heard its leader within the election timeout.

@@ -416,8 +416,9 @@ fn finish_forced_start(world: &mut impl Liveness, ForcedStart { host, last_copy 
 /// Ends a run whose cluster does not serve despite the remedies.
 fn give_up(world: &mut impl Liveness, status: &ClusterStatus) {
     let WorldParts { host_states, oracles, stats, .. } = world.parts();
-    if host_states.healthy_voters(None, oracles).is_empty() {
-        stats.excuse(Excuse::AllDataLost);
+    let is_stuck = host_states.lacks_quorum_before_removal(oracles);
+    if is_stuck || host_states.healthy_voters(None, oracles).is_empty() {
+        stats.excuse(if is_stuck { Excuse::UnappliedRemoval } else { Excuse::AllDataLost });
         world.abort_requests();
         return liveness::check_histories(world);
     }

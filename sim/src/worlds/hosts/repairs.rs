@@ -131,10 +131,10 @@ pub(super) fn on_output(world: &mut impl Hosts, host: usize, output: &Output) {
             check_cause(world, host, event).and_then(|()| on_event(world, host, event))
         }
         Output::Note(Note::Applied { last, .. }) => {
+            let is_ready = world.view(host).is_some_and(|view| view.ready);
             let state = &mut world.parts().host_states[host];
-            state
-                .applied
-                .on_apply(last.index, state.repair.offered_snapshots.contains(&last.index));
+            let is_snapshot = state.repair.offered_snapshots.contains(&last.index);
+            state.applied.on_apply(last.index, is_snapshot, is_ready);
             Ok(())
         }
         Output::Note(Note::BootDecided { restart: true, .. }) => on_loaded(world, host),
