@@ -105,8 +105,8 @@ impl Cell {
         format!("{}; {}", self.client.name, self.usage.name)
     }
 
-    /// Whether Quorate has more such calls than etcd, beyond noise.
-    pub(super) fn has_more(&self, is_counted: impl Fn(&Call) -> bool) -> bool {
+    /// Compares the two servers by the calls that count as bad.
+    pub(super) fn disagreements(&self, is_counted: impl Fn(&Call) -> bool) -> Disagreements {
         let [quorate, etcd] = &self.calls;
         let only_in = |these: &[Call], those: &[Call]| {
             these
@@ -115,7 +115,7 @@ impl Cell {
                 .filter(|(this, that)| is_counted(this) && !is_counted(that))
                 .count()
         };
-        exceeds_noise(only_in(quorate, etcd), only_in(etcd, quorate))
+        Disagreements { quorate: only_in(quorate, etcd), etcd: only_in(etcd, quorate) }
     }
 
     /// Lists the distinct errors of each server, with their number and their times.
@@ -146,17 +146,35 @@ impl Cell {
     }
 }
 
-/// McNemar's test, on the pairs of simultaneous calls in which only one server did badly. If the servers
-/// are equally good, each is as likely to be that one. The variance of the difference is then the sum,
-/// and two standard deviations count as noise.
-fn exceeds_noise(quorate: usize, etcd: usize) -> bool {
-    quorate.saturating_sub(etcd).pow(2) > 4 * (quorate + etcd)
+/// The pairs of simultaneous calls in which only one server did badly, by that server.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Disagreements {
+    quorate: usize,
+    etcd: usize,
+}
+
+/// Whether Quorate does worse in the mean of these runs, by McNemar's test.
+///
+/// If the servers are equally good, each is as likely to be the bad one of a pair. The variance of the
+/// difference is then the sum, and two standard deviations count as noise. The test takes the mean and
+/// not the total, because the calls of one burst are not independent.
+pub(super) fn exceeds_noise(runs: &[Disagreements]) -> bool {
+    let quorate: usize = runs.iter().map(|run| run.quorate).sum();
+    let etcd: usize = runs.iter().map(|run| run.etcd).sum();
+    quorate.saturating_sub(etcd).pow(2) > 4 * runs.len() * (quorate + etcd)
 }
 
 #[test]
 fn tolerated_noise_grows_with_the_bad_calls_of_etcd() {
     for (etcd, tolerated) in [(0, 4), (10, 21), (50, 72)] {
-        assert!(!exceeds_noise(0, etcd) && !exceeds_noise(tolerated, etcd));
-        assert!(exceeds_noise(tolerated + 1, etcd));
+        let is_worse = |quorate| exceeds_noise(&[Disagreements { quorate, etcd }; 3]);
+        assert!(!is_worse(0) && !is_worse(tolerated) && is_worse(tolerated + 1));
     }
+}
+
+#[test]
+fn good_run_does_not_hide_a_bad_one() {
+    let is_worse =
+        |runs: [usize; 3]| exceeds_noise(&runs.map(|quorate| Disagreements { quorate, etcd: 0 }));
+    assert!(is_worse([0, 13, 0]) && is_worse([7, 0, 7]) && !is_worse([0, 12, 0]));
 }

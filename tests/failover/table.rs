@@ -6,14 +6,15 @@
 //! The whole table overloads unoptimized members. `QUORATE_FAILOVER_CLIENTS='Go 3.4|nginx'` selects
 //! rows by a part of their names.
 
+use std::collections::BTreeMap;
 use std::path::Path;
 use std::process::Command;
 use std::sync::{Mutex, PoisonError};
 use std::{env, thread};
 
 use super::cells::{
-    CLIENTS, Call, Cell, GRPCIO, HAPROXY, PATRONI_V2, RealClient, Route, SLOW_LATENCY, USAGES,
-    Usage,
+    CLIENTS, Call, Cell, Disagreements, GRPCIO, HAPROXY, PATRONI_V2, RealClient, Route,
+    SLOW_LATENCY, USAGES, Usage, exceeds_noise,
 };
 use super::load::Load;
 use super::program::installed;
@@ -22,8 +23,8 @@ use crate::support::generated::{assert_generated, read};
 use crate::support::rng::env_number;
 use crate::support::{binary, etcd};
 
-/// A cell must be worse in this many runs in a row. Bad calls come in bursts, as during an election or
-/// a client's backoff, so a single run exceeds the noise of independent calls too often.
+/// How many runs are pooled. Bad calls come in bursts, as during an election or a client's backoff, so
+/// a single run exceeds the noise of independent calls too often.
 const RUNS: u64 = 3;
 const PAGE: &str = "generated/clients.md";
 
@@ -61,9 +62,9 @@ fn clients_do_as_well_as_with_etcd_when_all_members_start() {
 #[test]
 #[ignore = "needs etcd 3.5, the clients"]
 fn grpcio_patroni_and_haproxy_leave_a_member_that_is_cut_off() {
-    assert_no_cell_stays_worse(
+    assert_no_cell_is_worse(
         || measure(Situation::CutOff, &[GRPCIO, PATRONI_V2, HAPROXY], &USAGES[..2]),
-        |cell| cell.has_more(|call| call.error.is_some()),
+        |cell| vec![cell.disagreements(|call| call.error.is_some())],
     );
 }
 
@@ -75,45 +76,47 @@ fn check_table(situation: Situation) {
     let mut should_write = env::var_os("QUORATE_REWRITE").is_some();
     let run = || {
         let cells = measure(situation, &clients, USAGES);
-        // The page gets the first run, because the last one is selected for being good.
         if std::mem::take(&mut should_write) {
             assert_generated(PAGE, &format!("{situation:?}"), &render(&cells));
             assert_generated(PAGE, "versions", &versions());
         }
         cells
     };
-    assert_no_cell_stays_worse(run, |cell| is_worse(situation, cell));
+    assert_no_cell_is_worse(run, |cell| compare(situation, cell));
 }
 
-fn is_worse(situation: Situation, cell: &Cell) -> bool {
+/// Compares the failed calls of a cell, and its failed and slow calls together.
+fn compare(situation: Situation, cell: &Cell) -> Vec<Disagreements> {
     // The one documented limit: while its peers may be serving, a starting member sends gRPC calls
     // away. A write with no other endpoint then fails unapplied, where etcd lets it wait.
     let may_fail_writes = cell.client.route == Route::Grpc
         && !cell.usage.has_all_endpoints
         && matches!(situation, Situation::RollingRestart | Situation::CutOff | Situation::CatchUp);
-    cell.has_more(|call| call.error.is_some() && !(call.is_write && may_fail_writes))
-        || cell.has_more(|call| call.error.is_some() || call.latency > SLOW_LATENCY)
+    vec![
+        cell.disagreements(|call| call.error.is_some() && !(call.is_write && may_fail_writes)),
+        cell.disagreements(|call| call.error.is_some() || call.latency > SLOW_LATENCY),
+    ]
 }
 
-fn assert_no_cell_stays_worse(
+/// Pools each comparison of each cell over all runs, and asserts that none is worse than etcd's.
+fn assert_no_cell_is_worse(
     mut run: impl FnMut() -> Vec<Cell>,
-    is_worse: impl Fn(&Cell) -> bool,
+    compare: impl Fn(&Cell) -> Vec<Disagreements>,
 ) {
     // Several tables at once would overload a small machine, and overwrite each other's page.
     static TURN: Mutex<()> = Mutex::new(());
     let _turn = TURN.lock().unwrap_or_else(PoisonError::into_inner);
-    let mut suspects = Vec::new();
-    for number in 0..env_number("QUORATE_FAILOVER_RUNS").unwrap_or(RUNS) {
-        let mut worse: Vec<String> =
-            run().iter().filter(|it| is_worse(it)).map(Cell::name).collect();
-        println!("worse in this run: {worse:?}");
-        worse.retain(|name| number == 0 || suspects.contains(name));
-        if worse.is_empty() {
-            return;
+    let mut pooled = BTreeMap::<_, Vec<Disagreements>>::new();
+    for _ in 0..env_number("QUORATE_FAILOVER_RUNS").unwrap_or(RUNS) {
+        for cell in run() {
+            for (comparison, found) in compare(&cell).into_iter().enumerate() {
+                pooled.entry((cell.name(), comparison)).or_default().push(found);
+            }
         }
-        suspects = worse;
     }
-    panic!("these cells were worse than etcd's in every run: {suspects:#?}");
+    pooled.retain(|_, runs| exceeds_noise(runs));
+    let worse = pooled.iter().map(|((cell, _), runs)| format!("\n{cell}: {runs:?}"));
+    assert!(pooled.is_empty(), "these cells are worse than etcd's:{}", String::from_iter(worse));
 }
 
 fn measure(situation: Situation, clients: &[RealClient], usages: &[Usage]) -> Vec<Cell> {
