@@ -198,7 +198,7 @@ impl Observer {
                 }
                 Output::Note(Note::DiskRecovered) => self.is_full = false,
                 Output::Note(Note::Behind { .. }) => {
-                    (self.is_opaque, self.has_lost_data) = (true, true)
+                    (self.is_opaque, self.has_lost_data) = (true, true);
                 }
                 Output::Notice(Notice::NewestLogWins { .. }) => self.is_opaque = true,
                 Output::Note(Note::CorruptionCheck(CheckEvent::OutOfService { .. })) => {
