@@ -1,7 +1,7 @@
 //! What members must have on disk after a quiet time, and the recovery of one of them after all
 //! others are lost.
 
-use quorate_core::interface::{MembersRequest, Request, Response};
+use quorate_core::interface::{MembersRequest, Request, RequestFailure, Response};
 use quorate_core::state::cluster::boots::{Boot, PeerHistory};
 use quorate_core::state::v2::store::Verb;
 use quorate_core::storage::disk_state::PEERS;
@@ -146,7 +146,16 @@ impl Operator<'_> {
     }
 
     pub(super) fn send_key(&mut self, host: usize, verb: Verb, key: &str) -> Result<(), Failure> {
-        let response = self.request(host, Request::Keys(request(verb, key, "")))?;
+        let command = Request::Keys(request(verb, key, ""));
+        let mut response = self.request(host, command.clone())?;
+        // A follower's report of a full disk outlasts the faults by two election timeouts.
+        let reports_until = self.world.liveness_since + 3 * self.world.options.election_ms * MS;
+        if matches!(response, Response::Failed(RequestFailure::NoSpace))
+            && self.world.time < reports_until
+        {
+            self.sleep(reports_until - self.world.time)?;
+            response = self.request(host, command)?;
+        }
         let is_ok = matches!(response, Response::Keys { result: Ok(_), .. });
         expect((verb, key, response), &is_ok, &true)
     }
