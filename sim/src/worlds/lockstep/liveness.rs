@@ -115,7 +115,7 @@ impl World {
         self.wake_idle_v3();
         let limit_ms = self.options.liveness_ms + self.host_states.repair_time_ms();
         match self.unmet_condition(&healthy) {
-            None if !self.options.has_last_phase() && service::begin(self, &healthy) => {
+            None if !self.options.has_last_phase() && self.begin_service(&healthy) => {
                 self.queue.push(self.time + POLL_INTERVAL, Event::CheckLiveness);
             }
             None => {
@@ -174,5 +174,13 @@ impl World {
         }
         let quorum = liveness::statuses(self, healthy);
         Some(format!("no leader has committed an entry without requests of clients: {quorum:?}"))
+    }
+}
+
+impl World {
+    /// Begins the service phase, unless a member still drains after a stop that was among the faults.
+    fn begin_service(&mut self, healthy: &[usize]) -> bool {
+        let mut running = self.hosts.iter().filter_map(|host| host.running.as_ref());
+        running.all(|it| it.downtime_after_stop_us.is_none()) && service::begin(self, healthy)
     }
 }
