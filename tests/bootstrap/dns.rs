@@ -9,6 +9,7 @@ use crate::support::client::Client;
 use crate::support::cluster::{self, Cluster, name};
 use crate::support::dns::MockDnsServer;
 use crate::support::identity::recorded_etcd_ids;
+use crate::support::layout::member_dir;
 use crate::support::process::Process;
 use crate::support::refusal::{is_absent, run};
 use crate::support::wait::{wait_for, wait_until};
@@ -452,6 +453,9 @@ fn guide_dns_commands_form_a_cluster_with_dnsmasq() {
                 let read = client.get("http://localhost:2379/v2/keys/message?quorum=true");
                 read.is_ok_and(|read| read.at("/node/value") == "Hello world")
             });
+            // The proxy does not wait for its disk before it forwards.
+            let record = member_dir(&dir.path().join("default.quorate")).join("quorate.proxy");
+            wait_until("the proxy has saved the members", || record.exists());
         }
     }
 }
