@@ -41,13 +41,6 @@ impl Options {
         self.log_bytes > 0 && self.backpressure + self.low_thresholds > 0
     }
 
-    /// The clients that write all the time.
-    pub(crate) const fn writing_clients(&self) -> u64 {
-        let v2 = self.registers + self.inserters + self.counters + self.ttl_writers + self.v2_wide;
-        let v3 = self.v3_registers + self.v3_counters + self.v3_leases + self.v3_wide;
-        v2 + v3 + self.v3_lockers + self.v3_candidates + self.v3_tenants
-    }
-
     /// Whether a healthy member may refuse ordinary requests.
     pub(crate) const fn has_low_limits(&self) -> bool {
         self.waiting_requests + self.quota_bytes + self.tight_budget > 0

@@ -26,6 +26,12 @@ const TERM_TIMEOUTS: u64 = 3;
 /// For how many election timeouts the requests are checked.
 const WINDOW_TIMEOUTS: u64 = 4;
 
+/// The writes in flight can fill several log segments of this size.
+const TINY_SEGMENT_BYTES: u64 = 16_384;
+
+/// The syncs that a write may then wait for: four for each new segment, and one for each removed segment.
+const SEGMENT_SYNCS: u64 = 32;
+
 /// How a request has ended, as far as this oracle cares.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Reply {
@@ -103,6 +109,9 @@ impl Service {
         let has_transfers = options.v3_wide > 0 && options.v3_window_bytes + options.v3_bulk > 0;
         let transfer_ms = if has_transfers { 1000 } else { 0 };
         self.max_latency = (election_ms / 2 + transfer_ms) * MS + 8 * step_us * 1000;
+        if options.segment_bytes <= TINY_SEGMENT_BYTES {
+            self.max_latency += SEGMENT_SYNCS * options.disk_sync_us * 1000;
+        }
         if options.may_wait_for_checkpoints() {
             self.max_latency = options.liveness_ms * MS;
         }
@@ -110,11 +119,6 @@ impl Service {
         self.patience = Some(options.client_timeout_ms * 7 / 10 * MS).filter(|it| *it > 0);
         self.has_low_limits = options.has_low_limits();
         self.window = Some((now, now + FAILOVER_TIMEOUTS * self.election_timeout));
-    }
-
-    /// Lets a request wait for a slow sync of each other client's write.
-    pub(crate) const fn allow_queued_syncs(&mut self, options: &Options) {
-        self.max_latency += options.writing_clients() * 2 * options.disk_sync_us * 1000;
     }
 
     /// Demands no service before `time`.

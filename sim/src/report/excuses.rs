@@ -49,6 +49,9 @@ excuses! {
     /// A pending removal has cost the healthy members their quorum, so the operator takes over. Or it has
     /// locked a pod out, and the liveness phase begins again without it.
     LateRemoval: 2,
+    /// A member was removed before the leader had redialled it after a restart. The leader refuses it any new
+    /// connection, so a write that it has accepted meanwhile times out.
+    RemovedAtStart: 1,
     /// A late effect of a fault has restarted a member or changed the term during a last phase. Or a
     /// pending removal has taken effect then, and the removed process may accept a stream from a clone.
     OperationsDisturbed: 1,

@@ -203,7 +203,7 @@ impl Campaigns {
         let missing = missing.filter(|id| is_due && **id != step.id() && !granted.contains(id));
         ensure!(
             step,
-            missing.eq(&asked) || asked.is_empty() && step.may_be_mute(),
+            missing.eq(&asked) || asked.is_empty() && step.may_be_mute,
             "asks {asked:?} for votes; {granted:?} have granted them"
         );
         if is_due {

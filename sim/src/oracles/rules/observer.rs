@@ -14,6 +14,7 @@ use quorate_core::internal::{Input, Notice, Output, Threshold, Thresholds};
 use quorate_core::node::Inspection;
 use quorate_core::raft::{Body, Conf, Message};
 use quorate_core::state::cluster::identity::Introduction;
+use quorate_core::storage::disk_state::IDENTITY;
 
 use super::facts::{Cause, RaftState, Received, Role, Settings, StepSummary};
 use crate::environment::disk;
@@ -42,6 +43,8 @@ pub(super) struct Observer {
     pub(super) may_be_ineligible: bool,
     /// Whether the process has ever found that its member has lost data.
     has_lost_data: bool,
+    /// Whether such a member may still be saving its identity. It drops its messages meanwhile.
+    pub(super) may_be_mute: bool,
     /// How long the disk has been busy without a break, at most, since the previous wake.
     pub(super) disk_wait: Duration,
     /// The last term in which the member has led while its disk completed nothing for an election
@@ -80,6 +83,7 @@ impl Observer {
             may_be_full: false,
             may_be_ineligible: false,
             has_lost_data: false,
+            may_be_mute: false,
             disk_wait: Duration::ZERO,
             stalled_term: None,
             idle_at: Instant::default(),
@@ -183,6 +187,8 @@ impl Observer {
             match output {
                 Output::Disk(op) => {
                     let sync = matches!(op, Op::Sync { .. }).then_some(self.number);
+                    self.may_be_mute |= self.has_lost_data
+                        && matches!(op, Op::Create { path, .. } if path.starts_with(IDENTITY));
                     self.disk_ops.extend(disk::ticket(op).map(|ticket| (ticket, sync)));
                 }
                 // Only the view of a running member has boot IDs.
@@ -198,7 +204,7 @@ impl Observer {
                 }
                 Output::Note(Note::DiskRecovered) => self.is_full = false,
                 Output::Note(Note::Behind { .. }) => {
-                    (self.is_opaque, self.has_lost_data) = (true, true);
+                    (self.is_opaque, self.has_lost_data, self.may_be_mute) = (true, true, true);
                 }
                 Output::Notice(Notice::NewestLogWins { .. }) => self.is_opaque = true,
                 Output::Note(Note::CorruptionCheck(CheckEvent::OutOfService { .. })) => {
@@ -224,6 +230,7 @@ impl Observer {
             self.may_be_full = self.is_full;
             self.disk_wait = Duration::ZERO;
         }
+        self.may_be_mute &= !self.is_disk_idle();
         self.state = Some(step.after);
         self.unsent = step.unsent;
     }
@@ -242,11 +249,6 @@ impl Observer {
     /// Whether no write is pending, or waits for space.
     pub(super) const fn is_disk_idle(&self) -> bool {
         self.disk_ops.is_empty() && !self.may_be_full
-    }
-
-    /// Whether the member may drop its messages, because it has lost data and is saving its identity.
-    pub(super) const fn may_be_mute(&self) -> bool {
-        self.has_lost_data && !self.is_disk_idle()
     }
 
     /// Whether the member surely leads, or has heard its leader within the election timeout.

@@ -354,7 +354,9 @@ impl HostStates {
             Exit::Fault(_) => reasons.has_bug,
         };
         if explained {
-            return Ok(ExitAction { removed, restart: host_state.should_restart(removed) });
+            // The operator starts a stopped member again, even if the supervisor has given up.
+            let restart = host_state.should_restart(removed) || stop_requested && !removed;
+            return Ok(ExitAction { removed, restart });
         }
         let detail = format!("{exit:?}");
         let file = Subject::file_in(&detail);

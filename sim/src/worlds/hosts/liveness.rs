@@ -24,8 +24,8 @@ pub(crate) trait Liveness: Injector {
     /// The state machine that the processes run.
     type Node: Machine;
 
-    /// Whether one sync of a file covers all that are queued, as in the production driver.
-    const COALESCES_SYNCS: bool;
+    /// Whether the operator has sent a stop or a membership change to a host, which may still take effect.
+    fn has_pending_change(&self, host: usize) -> bool;
 
     /// Resumes the process of a host, if it is paused.
     fn resume_host(&mut self, host: usize);
@@ -164,6 +164,7 @@ fn ignore_checks_in_flight(world: &mut impl Liveness, quorum: &mut [MemberStatus
 pub(crate) fn unmet_condition(world: &mut impl Liveness, healthy: &[usize]) -> Option<String> {
     let mut quorum = statuses(world, healthy);
     let (progress, pending) = world.progress();
+    let changing = healthy.iter().find(|host| world.has_pending_change(**host));
     ignore_checks_in_flight(world, &mut quorum);
     let WorldParts { host_states, oracles, .. } = world.parts();
     let last = oracles.committed_log().last_index();
@@ -172,6 +173,8 @@ pub(crate) fn unmet_condition(world: &mut impl Liveness, healthy: &[usize]) -> O
     let learners: Vec<_> =
         learners.into_iter().map(|host| (host, promotion_blocker(world, healthy, host))).collect();
     unconverged(&quorum, progress, pending, last)
+        // Such a change can take the request timeout, and would be a fault in the next phase.
+        .or_else(|| changing.map(|host| format!("n{host} has a pending stop or membership change")))
         .or_else(|| needs_requests.then(|| "the elections do not end".to_owned()))
         .or_else(|| unpromoted(&learners))
         .or_else(|| world.missing_event())

@@ -38,8 +38,8 @@ pub(crate) fn choose_victim(world: &mut impl Liveness, hosts: &[usize]) -> Optio
 
 /// Gives the victim the fault that the options name, and demands service from `hosts`. A partition spares
 /// the links between the victim and the hosts in `spared`.
-pub(crate) fn demand<W: Liveness>(
-    world: &mut W,
+pub(crate) fn demand(
+    world: &mut impl Liveness,
     hosts: Vec<usize>,
     victim: Option<usize>,
     spared: &[usize],
@@ -50,9 +50,6 @@ pub(crate) fn demand<W: Liveness>(
     let WorldParts { options, oracles, .. } = world.parts();
     let now = oracles.time();
     oracles.service.demand(hosts, options, now);
-    if !W::COALESCES_SYNCS {
-        oracles.service.allow_queued_syncs(options);
-    }
 }
 
 fn fail_for_good(world: &mut impl Liveness, host: usize, spared: &[usize]) {

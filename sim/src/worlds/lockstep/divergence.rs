@@ -14,6 +14,7 @@ use crate::oracles::divergence::{Damage, Divergence};
 use crate::report::excuses::Excuse;
 use crate::scenario::plan::Crash;
 use crate::worlds::hosts::Hosts as _;
+use crate::worlds::hosts::liveness::Liveness as _;
 
 /// The interval between two looks at the members. It also lets them finish their disk writes.
 const POLL_INTERVAL: u64 = 500 * MS;
@@ -89,13 +90,7 @@ impl World {
             && view.cluster.nonce.is_some()
             && healthy.len() > 1
             && healthy.iter().all(is_voter)
-            && !self.has_pending_change()
-    }
-
-    /// Whether an operator's membership change or stop may still take effect.
-    pub(super) fn has_pending_change(&self) -> bool {
-        let mut running = self.hosts.iter().filter_map(|host| host.running.as_ref());
-        running.any(|it| !it.member_changes.is_empty() || it.downtime_after_stop_us.is_some())
+            && !(0..self.hosts.len()).any(|host| self.has_pending_change(host))
     }
 
     /// Passes a node's outputs to the oracle of this phase.

@@ -365,7 +365,16 @@ impl World {
         let slow_sync = self.hosts[process.host].slow_sync.filter(|_| sync);
         let Some(running) = self.hosts[process.host].process(process) else { return };
         let start = running.disk_free_at.max(time);
-        // As in the driver, the syncs that wait for a slow one share the next.
+        // As in the driver, a sync shares one of the same file that has not begun. During the faults,
+        // each sync takes its own time, so that crashes find long queues.
+        let waiting = running.last_sync.filter(|(_, begins)| *begins > time).map(|(file, _)| file);
+        match op {
+            Op::Sync { file, .. } if waiting == Some(file) && self.healthy.is_some() => latency = 0,
+            Op::Sync { file, .. } => running.last_sync = Some((file, start)),
+            Op::Write { file, .. } if waiting == Some(file) => {}
+            _ => running.last_sync = None,
+        }
+        // The syncs that wait for a slow one always share the next.
         let end = start + slow_sync.filter(|slow| start <= time + slow).unwrap_or(latency);
         running.disk_free_at = end;
         let awaited = disk::ticket(&op).is_some();

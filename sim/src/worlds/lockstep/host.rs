@@ -7,6 +7,7 @@ use bytes::Bytes;
 use quorate_core::Node;
 use quorate_core::api::peer::join::{JoinAdmission, JoinPolicy};
 use quorate_core::api::peer::leases::LeaseQuery;
+use quorate_core::base::disk::FileId;
 use quorate_core::base::http::RequestHead;
 use quorate_core::base::id::{CallId, ClientId, ClusterId, MemberId};
 use quorate_core::base::member::Member;
@@ -117,6 +118,8 @@ pub(super) struct LiveProcess {
     pub(super) failed_tasks: BTreeMap<CallId, NodeTask>,
     pub(super) disk_queue: VecDeque<QueuedOp>,
     pub(super) disk_free_at: u64,
+    /// The file of the last queued sync and when that sync begins, while only writes of that file follow it.
+    pub(super) last_sync: Option<(FileId, u64)>,
     /// The pending v2 requests, each as a client and its sequence number.
     pub(super) requests: BTreeMap<ClientId, (usize, u64)>,
     /// The pending v3 requests, in the same form.
@@ -245,6 +248,7 @@ impl LiveProcess {
             failed_tasks: BTreeMap::new(),
             disk_queue: VecDeque::new(),
             disk_free_at: 0,
+            last_sync: None,
             requests: BTreeMap::new(),
             requests_v3: BTreeMap::new(),
             calls_v3: BTreeMap::new(),

@@ -19,7 +19,10 @@ const POLL_INTERVAL: u64 = 50 * MS;
 impl Liveness for World {
     type Node = Node;
 
-    const COALESCES_SYNCS: bool = false;
+    fn has_pending_change(&self, host: usize) -> bool {
+        let Some(running) = &self.hosts[host].running else { return false };
+        !running.member_changes.is_empty() || running.downtime_after_stop_us.is_some()
+    }
 
     fn resume_host(&mut self, host: usize) {
         if let Some(process) = self.process_on(host) {
@@ -115,7 +118,7 @@ impl World {
         self.wake_idle_v3();
         let limit_ms = self.options.liveness_ms + self.host_states.repair_time_ms();
         match self.unmet_condition(&healthy) {
-            None if !self.options.has_last_phase() && self.begin_service(&healthy) => {
+            None if !self.options.has_last_phase() && service::begin(self, &healthy) => {
                 self.queue.push(self.time + POLL_INTERVAL, Event::CheckLiveness);
             }
             None => {
@@ -174,13 +177,5 @@ impl World {
         }
         let quorum = liveness::statuses(self, healthy);
         Some(format!("no leader has committed an entry without requests of clients: {quorum:?}"))
-    }
-}
-
-impl World {
-    /// Begins the service phase, unless a member still drains after a stop that was among the faults.
-    fn begin_service(&mut self, healthy: &[usize]) -> bool {
-        let mut running = self.hosts.iter().filter_map(|host| host.running.as_ref());
-        running.all(|it| it.downtime_after_stop_us.is_none()) && service::begin(self, healthy)
     }
 }

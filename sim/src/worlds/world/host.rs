@@ -30,6 +30,10 @@ pub(super) struct Host {
     pub(super) clock: Clock,
     pub(super) files: FileSystem,
     pub(super) full: bool,
+    /// The membership changes that were sent to this host, and have no result yet.
+    pub(super) pending_changes: usize,
+    /// Whether a planned removal has followed the member's start before its peers have redialled it.
+    pub(super) was_removed_at_start: bool,
 }
 
 /// The process of a member.
@@ -67,7 +71,16 @@ impl fmt::Debug for LiveProcess {
 impl Host {
     pub(super) fn new(runtime: &Handle, name: &str, clock: Clock) -> Self {
         let id = runtime.create_node().name(name).build().id();
-        Self { id, boot: 0, running: None, clock, files: FileSystem::default(), full: false }
+        Self {
+            id,
+            boot: 0,
+            running: None,
+            clock,
+            files: FileSystem::default(),
+            full: false,
+            pending_changes: 0,
+            was_removed_at_start: false,
+        }
     }
 
     /// The last view that the process published.

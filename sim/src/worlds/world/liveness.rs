@@ -22,7 +22,11 @@ const STREAM_REPLACEMENT_TIME: u64 = 6000 * MS;
 impl Liveness for WorldState {
     type Node = Node;
 
-    const COALESCES_SYNCS: bool = true;
+    fn has_pending_change(&self, host: usize) -> bool {
+        let host = &self.hosts[host];
+        host.pending_changes > 0
+            || host.running.as_ref().is_some_and(|it| it.downtime_after_stop_us.is_some())
+    }
 
     fn resume_host(&mut self, host: usize) {
         if let Some(process) = self.process_on(host) {

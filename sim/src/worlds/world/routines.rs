@@ -12,6 +12,7 @@ use quorate_core::internal::{LastReport, has_started};
 use super::sleep::Sleep;
 use super::{MS, World, WorldState};
 use crate::report::Violation;
+use crate::report::excuses::Excuse;
 use crate::report::record::Traced;
 use crate::rng::{RngStream, SimRng};
 use crate::scenario::plan::{AddUrl, Change, Fault};
@@ -24,6 +25,9 @@ const POLL_INTERVAL: u64 = 5 * MS;
 
 /// How long the operator waits for one step.
 const STEP_TIMEOUT: u64 = 10_000 * MS;
+
+/// The time in which the peers redial a member that has started.
+const REDIAL_TIME: u64 = 100 * MS;
 
 /// How a request has ended without its result.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -106,6 +110,7 @@ impl Operator {
 
     async fn add(&mut self, host: usize) {
         let auto = self.rng.coin();
+        self.world.lock().hosts[host].was_removed_at_start = false;
         self.request(Change::Add { host, at: AddUrl::Home, auto });
         self.wait_for_start(host).await;
         self.members.push(host);
@@ -113,6 +118,11 @@ impl Operator {
 
     async fn remove(&mut self) {
         let host = if self.rng.below(3) == 0 { self.leader().await } else { self.any_member() };
+        {
+            let mut state = self.world.lock();
+            let is_new = state.serving_since(host).is_some_and(|at| state.now() < at + REDIAL_TIME);
+            state.hosts[host].was_removed_at_start = is_new;
+        }
         self.request(Change::Remove { host });
         self.members.retain(|member| *member != host);
         self.wait_for("an exit", |state| (!state.is_running(host)).then_some(())).await;
@@ -189,7 +199,12 @@ impl WorldState {
         describe: impl FnOnce() -> String,
     ) {
         let was_serving = self.serving_since(host).is_some_and(|since| since < called);
-        if self.has_only_routines() && (was_serving || unserved == Unserved::Failed) {
+        if !self.has_only_routines() {
+            return;
+        }
+        if unserved == Unserved::Failed && self.hosts[host].was_removed_at_start {
+            self.stats.excuse(Excuse::RemovedAtStart);
+        } else if was_serving || unserved == Unserved::Failed {
             self.fail_routine(host, format!("{unserved:?}: {}", describe()));
         }
     }

@@ -95,6 +95,7 @@ impl World {
     /// Sends a membership change to a member, over a new connection.
     fn request_change(&self, host: usize, number: usize, request: MembersRequest) {
         let Some(platform) = self.client_platform() else { return };
+        self.lock().hosts[host].pending_changes += 1;
         let world = self.clone();
         let spawner = platform.spawner.clone();
         drop(spawner.spawn(async move {
@@ -106,6 +107,7 @@ impl World {
                 () = timeout => ChangeResult::Unknown,
             };
             let state = &mut *world.lock();
+            state.hosts[host].pending_changes -= 1;
             if !matches!(result, ChangeResult::Done(_)) {
                 state.fail_routine(host, format!("{result:?}: {request:?}"));
             }
