@@ -321,6 +321,18 @@ mod tests {
     use crate::state::v3::keyspace::Keyspace;
 
     #[test]
+    fn merge_drops_the_records_after_a_dropped_one_that_a_rebuilt_segment_lacks() {
+        let mut keys = Keyspace::new();
+        for key in ["a", "b", "c"] {
+            keys.put(&PutRequest { key: key.into(), ..PutRequest::default() }).unwrap();
+        }
+        let rebuilt = segment::encode(&mut keys.as_image().rows_after(2), usize::MAX).unwrap();
+        let dropped = Vec::from([2, 3].map(|revision| RecordId { revision, sub: 0 }));
+        let merged = segment::merge([(&rebuilt.bytes[..], dropped)], 0).unwrap();
+        assert_eq!((rebuilt.records, merged.records), (2, 1));
+    }
+
+    #[test]
     fn merge_fails_when_an_input_is_damaged_after_verification() {
         let mut keys = Keyspace::new();
         keys.put(&PutRequest { key: "a".into(), value: "b".into(), ..PutRequest::default() })

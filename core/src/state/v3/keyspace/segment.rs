@@ -157,9 +157,19 @@ pub(crate) fn verify(id: SegmentId, segment: &[u8]) -> bool {
 
 /// Returns the records of a verified segment, except those in the sorted list `dropped`.
 fn live_records(segment: &[u8], dropped: Vec<RecordId>) -> impl Iterator<Item = SegmentRecord<'_>> {
+    let mut is_dropped = dropped_filter(dropped);
+    SegmentReader::new(segment).into_iter().flatten().filter(move |item| !is_dropped(item.id))
+}
+
+/// Returns a test of whether a record is in the sorted list `dropped`. Call it in the order of the records.
+///
+/// The list may name records that the segment lacks, because a repair rebuilds only the live ones.
+fn dropped_filter(dropped: Vec<RecordId>) -> impl FnMut(RecordId) -> bool {
     let mut dropped = dropped.into_iter().peekable();
-    let items = SegmentReader::new(segment).into_iter().flatten();
-    items.filter(move |item| dropped.next_if_eq(&item.id).is_none())
+    move |record| {
+        while dropped.next_if(|id| *id < record).is_some() {}
+        dropped.next_if_eq(&record).is_some()
+    }
 }
 
 #[derive(Clone)]

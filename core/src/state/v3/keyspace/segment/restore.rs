@@ -9,7 +9,7 @@ use core::hash::Hasher as _;
 use bytes::Bytes;
 use siphasher::sip::SipHasher13;
 
-use super::{MAGIC, SegmentId, SegmentReader, SegmentRecord, segment_id};
+use super::{MAGIC, SegmentId, SegmentReader, SegmentRecord, dropped_filter, segment_id};
 use crate::state::tree::Tree;
 use crate::state::v3::keyspace::builder::{KeyspaceBuilder, RecordDraft, Revisions};
 use crate::state::v3::keyspace::encode::MAX_REVISION;
@@ -181,11 +181,9 @@ impl SegmentLoader {
         dropped: Vec<RecordId>,
     ) -> Result<(), &'static str> {
         let history = self.outline.history();
-        let mut dropped = dropped.into_iter().peekable();
+        let mut is_dropped = dropped_filter(dropped);
         visit_records(id, segment, |item, location| {
-            // A rebuilt segment lacks the dropped records.
-            while dropped.next_if(|id| *id < item.id).is_some() {}
-            if dropped.next_if_eq(&item.id).is_some() {
+            if is_dropped(item.id) {
                 return Ok(());
             }
             if item.id <= self.last || item.id.revision > self.outline.revision {
