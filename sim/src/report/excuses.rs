@@ -28,6 +28,8 @@ excuses! {
     /// A voter has lost its data before another has applied a removal, so the rest elect no leader. The status
     /// does not recognize that. The run has no liveness phase.
     UnappliedRemoval: 1,
+    /// All logs were damaged, and the newest has lost the commit of its own member's addition. The run ends.
+    LostCommitIndex: 1,
     /// A forced start has dropped committed entries that no running member had. The oracles that need
     /// the earlier history end.
     Fork: 6,

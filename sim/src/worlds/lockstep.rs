@@ -322,7 +322,7 @@ impl World {
             Event::Backup(event) => self.dispatch_backup(event),
             Event::Crash(process, crash) => self.fire_crash(process, crash),
             Event::Start(process) => self.start(process),
-            Event::Resume(process) => self.resume(process),
+            Event::Resume(process) => self.resume_if_due(process),
             Event::StopDeadline(process) => self.on_stop_timeout(process),
             Event::Fault(event) => self.handle_fault_event(event),
             Event::SampleStatus => self.sample_status(),

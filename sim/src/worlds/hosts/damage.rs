@@ -108,9 +108,13 @@ fn corrupt(world: &mut impl Hosts, host: usize, rot: &Rot, is_spare: bool) -> bo
             let mut files = world.files(host).durable_copy();
             files.zero_log_from(offset);
             let has_no_writes = files.has_no_writes();
+            let has_no_entries = files.intact_entries().is_empty();
             data::roll_back(world, host, files, 0);
             if has_no_writes {
                 world.parts().oracles.on_blank_log(host);
+            } else if has_no_entries && !has_current_roster(world, host) {
+                // A snapshot beside an empty log reveals the loss, and the member has no peers to ask.
+                world.parts().host_states[host].permanent_loss.get_or_insert(DataLoss::Corrupted);
             }
         }
         return false;

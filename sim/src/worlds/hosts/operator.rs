@@ -112,6 +112,10 @@ pub(crate) fn end_faults(world: &mut impl Liveness) {
 /// Handles healthy members that have not converged in time. That is a violation, unless a pending
 /// removal has locked one of them out, or has cost their quorum. Returns whether the run continues.
 pub(crate) fn time_out(world: &mut impl Liveness, healthy: &[usize], why: &str) -> bool {
+    if newest_log_lacks_its_vote(world, healthy) {
+        world.parts().stats.excuse(Excuse::LostCommitIndex);
+        return false;
+    }
     let WorldParts { host_states, oracles, stats, network, .. } = world.parts();
     let configs = oracles.committed_log().configurations();
     let mut remaining = healthy.to_vec();
@@ -137,6 +141,17 @@ pub(crate) fn time_out(world: &mut impl Liveness, healthy: &[usize], why: &str) 
     }
     begin_recovery(world);
     true
+}
+
+/// Whether the cluster waits for the member with the newest log, which cannot campaign: a repair has lost
+/// its commit index, so it has not applied its own addition. `docs/operate/repair.md` lists that as a limit.
+fn newest_log_lacks_its_vote(world: &mut impl Liveness, healthy: &[usize]) -> bool {
+    let last = |host: &&usize| world.inspect(**host, |node, _| node.last());
+    let Some(&newest) = healthy.iter().max_by_key(last) else { return false };
+    let WorldParts { host_states, .. } = world.parts();
+    let (has_shared_damage, id) = (host_states.shares_damage, host_states[newest].assigned);
+    let votes = world.inspect(newest, |node, _| Some(node.voters()?.contains(&id?))).flatten();
+    has_shared_damage && votes == Some(false) && !healthy.iter().any(|host| world.is_leader(*host))
 }
 
 fn begin_recovery(world: &mut impl Liveness) {

@@ -93,13 +93,13 @@ impl HostStates {
         contact.is_some_and(|contact| self.is_listed(contact) && (listed == 0 || contact < listed))
     }
 
-    /// Whether a pod was removed before it took part, and the cluster need not admit it again. Unlike
-    /// other removed members, it does not exit, but keeps asking for a place.
+    /// Whether a pod was removed before it took part, or has set its files aside, and the cluster need
+    /// not admit it again. Unlike other removed members, it does not exit, but keeps asking for a place.
     pub(super) fn is_locked_out(&self, host: usize, configs: &ConfigHistory) -> bool {
-        self.is_pod(host)
-            && !self[host].formed
-            && self[host].was_removed_on_request(configs)
-            && !self.can_rejoin(host)
+        let state = &self[host];
+        let needs_place = !state.formed && state.was_removed_on_request(configs)
+            || state.permanent_loss == Some(DataLoss::Wiped);
+        self.is_pod(host) && needs_place && !self.can_rejoin(host)
     }
 
     /// Whether the host has a voter that takes part with its own data.

@@ -109,6 +109,7 @@ impl Hosts for World {
         let Some(running) = self.hosts[host].process(process) else { return };
         if running.paused.is_none() {
             running.paused = Some(VecDeque::new());
+            running.resume_at = self.time + length_us * 1000;
             self.stats.pauses += 1;
             self.recorder.record(self.time, Actor::Node(host), || Traced::Pause);
             self.queue.push(self.time + length_us * 1000, Event::Resume(process));

@@ -110,6 +110,8 @@ pub(super) struct LiveProcess {
     pub(super) streams: BTreeSet<(MemberId, StreamDirection)>,
     /// Inputs that wait while the process is paused.
     pub(super) paused: Option<VecDeque<Input>>,
+    /// When the last pause ends. An earlier one may have been cut short, and its event still be due.
+    pub(super) resume_at: u64,
     /// Whether the end of a batch is scheduled.
     pub(super) batch_open: bool,
     /// The time of the earliest scheduled deadline check.
@@ -243,6 +245,7 @@ impl LiveProcess {
             peers: Vec::new(),
             streams: BTreeSet::new(),
             paused: None,
+            resume_at: 0,
             batch_open: false,
             deadline_at: None,
             failed_tasks: BTreeMap::new(),

@@ -130,6 +130,12 @@ impl World {
         sim_host.running.as_ref().map(|_| Process { host, boot: sim_host.boot })
     }
 
+    pub(super) fn resume_if_due(&mut self, process: Process) {
+        if self.hosts[process.host].process(process).is_some_and(|it| it.resume_at <= self.time) {
+            self.resume(process);
+        }
+    }
+
     /// Resumes a paused process, which gets all queued inputs in one batch.
     pub(super) fn resume(&mut self, process: Process) {
         let Some(running) = self.hosts[process.host].process(process) else { return };

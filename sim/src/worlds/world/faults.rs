@@ -113,8 +113,10 @@ impl Hosts for WorldState {
 
     fn pause(&mut self, host: usize, length_us: u64) {
         let Some(process) = self.process_on(host) else { return };
+        let now = self.now();
         let Some(running) = self.running(process) else { return };
         if !std::mem::replace(&mut running.paused, true) {
+            running.resume_at = now + length_us * 1000;
             self.stats.pauses += 1;
             self.runtime.pause(self.hosts[host].id);
             self.record(Actor::Node(host), || Traced::Pause);

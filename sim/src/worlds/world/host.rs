@@ -45,6 +45,8 @@ pub(super) struct LiveProcess {
     /// Since when its views have said that it serves.
     pub(super) serving_since: Option<u64>,
     pub(super) paused: bool,
+    /// When the last pause ends. An earlier one may have been cut short, and its event still be due.
+    pub(super) resume_at: u64,
     /// The time before which the disk begins no operation.
     pub(super) stalled_until: u64,
     /// When the last work on a blocking thread ends.
@@ -103,6 +105,7 @@ impl LiveProcess {
             view: None,
             serving_since: None,
             paused: false,
+            resume_at: 0,
             stalled_until: 0,
             busy_until: 0,
             downtime_after_stop_us: None,

@@ -174,7 +174,12 @@ impl World {
                 if is_supervised { self.start_supervised(process) } else { self.start(process) }
             }
             Event::Restart(process) => state.restart_for_repair(process),
-            Event::Resume(process) => state.resume(process),
+            Event::Resume(process) => {
+                let now = state.now();
+                if state.running(process).is_some_and(|it| it.resume_at <= now) {
+                    state.resume(process);
+                }
+            }
             Event::StopDeadline(process) => state.on_stop_timeout(process),
             Event::SampleStatus => state.sample_status(),
             Event::Survey(reading) => {
