@@ -30,6 +30,9 @@ excuses! {
     UnappliedRemoval: 1,
     /// All logs were damaged, and the newest has lost the commit of its own member's addition. The run ends.
     LostCommitIndex: 1,
+    /// The members that respond have an outdated list, so the status names none of the intact voters. The run
+    /// has no liveness phase.
+    UnlistedVoters: 1,
     /// A forced start has dropped committed entries that no running member had. The oracles that need
     /// the earlier history end.
     Fork: 6,
@@ -71,6 +74,8 @@ excuses! {
     SlowLeader: 1,
     /// All disks have become slow while a handover by priority was due, which cost a second election.
     SlowHandover: 1,
+    /// All disks have become slow, and the one election that this may cost has had a split vote.
+    SlowElection: 1,
     /// A view lacks the name of a member that has not started, because etcd's snapshots omit it.
     MissingName: 18,
     /// Distant members count as current, because corruption checks never let the log rest.

@@ -248,6 +248,11 @@ impl HostState {
         self.data_lost || self.unrepaired.is_some()
     }
 
+    /// False if the member was added at the URL of another host.
+    fn is_added_at_home(&self) -> bool {
+        self.join.as_ref().is_none_or(|it| it.url_kind != AddUrl::Elsewhere)
+    }
+
     const fn mark_data_lost(&mut self) {
         self.data_lost = true;
         self.recovered = false;

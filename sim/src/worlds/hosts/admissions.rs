@@ -68,6 +68,8 @@ struct Inquiry {
     applies: bool,
     /// The member that the committed log had at the caller's URL.
     listed: Option<MemberId>,
+    /// Whether the called member knew the name of that one. It may learn that before it responds.
+    knew_name: bool,
 }
 
 impl SearchWatch {
@@ -168,8 +170,12 @@ fn on_call(world: &mut impl Hosts, host: usize, call: CallId, request: &Call) {
     let name = request.url.split(['/', ':']).nth(3).unwrap_or_default();
     let (sent, applies) = (oracles.time(), request.method == Method::Post);
     let listed = listed_at(home, oracles.committed_log().configurations());
-    let inquiry = Inquiry { to: host_number(name, host_states.count()), sent, applies, listed };
-    host_states[host].search.calls.insert(call, inquiry);
+    let to = host_number(name, host_states.count());
+    let knew_name = to.and_then(|to| world.view(to)).is_some_and(|view| {
+        view.cluster.iter().any(|it| Some(it.id) == listed && !it.client_urls.is_empty())
+    });
+    let WorldParts { host_states, .. } = world.parts();
+    host_states[host].search.calls.insert(call, Inquiry { to, sent, applies, listed, knew_name });
     if !applies {
         return;
     }
@@ -278,7 +284,9 @@ fn objection_to_consent(
     let objections = [
         (state.pod.wrong == Some(WrongFlag::Token), "it has another token"),
         (
-            state.pod.wrong == Some(WrongFlag::Name) && own.is_some_and(has_started),
+            state.pod.wrong == Some(WrongFlag::Name)
+                && inquiry.knew_name
+                && own.is_some_and(has_started),
             "the member at its URL has another name",
         ),
         (options.tls > 0 && has_other_certificate, "its certificate is not valid for its URL"),

@@ -292,6 +292,8 @@ fn prepare_change(world: &mut impl Hosts, change: Change) -> Option<MembersReque
             stats.removed_apart += u64::from(network.is_partitioned(host));
             Some(MembersRequest::Remove { id })
         }
+        // A member that was added at the URL of another host may run there, and would be cut off.
+        Change::Move { host, .. } if !host_states[host].is_added_at_home() => None,
         Change::Move { host, by_name } => {
             let id = host_states[host].assigned?;
             host_states[host].only_by_name = None;
@@ -385,9 +387,7 @@ impl HostStates {
         let Some(voters) = configs.voters_after_removal(id) else { return Ok(()) };
         let is_voter = |host: &&usize| self[**host].assigned.is_some_and(|id| voters.contains(&id));
         // A member that was added at the URL of another host may run there.
-        let is_at_home = |host: &&usize| {
-            self[**host].join.as_ref().is_none_or(|it| it.url_kind != AddUrl::Elsewhere)
-        };
+        let is_at_home = |host: &&usize| self[**host].is_added_at_home();
         let down: Vec<_> = down.iter().filter(is_voter).filter(is_at_home).collect();
         if down.len() * 2 < voters.len() {
             return Ok(());

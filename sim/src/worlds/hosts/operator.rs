@@ -431,9 +431,18 @@ fn finish_forced_start(world: &mut impl Liveness, ForcedStart { host, last_copy 
 /// Ends a run whose cluster does not serve despite the remedies.
 fn give_up(world: &mut impl Liveness, status: &ClusterStatus) {
     let WorldParts { host_states, oracles, stats, .. } = world.parts();
-    let is_stuck = host_states.lacks_quorum_before_removal(oracles);
-    if is_stuck || host_states.healthy_voters(None, oracles).is_empty() {
-        stats.excuse(if is_stuck { Excuse::UnappliedRemoval } else { Excuse::AllDataLost });
+    let voters = host_states.healthy_voters(None, oracles);
+    let listed = Vec::from_iter(status.report.members.iter().map(|it| MemberId::parse_hex(&it.id)));
+    let is_listed = |host: &usize| listed.contains(&host_states[*host].assigned);
+    let excuse = if host_states.lacks_quorum_before_removal(oracles) {
+        Some(Excuse::UnappliedRemoval)
+    } else if voters.is_empty() {
+        Some(Excuse::AllDataLost)
+    } else {
+        (!listed.is_empty() && !voters.iter().any(is_listed)).then_some(Excuse::UnlistedVoters)
+    };
+    if let Some(excuse) = excuse {
+        stats.excuse(excuse);
         world.abort_requests();
         return liveness::check_histories(world);
     }

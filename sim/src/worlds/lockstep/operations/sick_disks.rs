@@ -197,6 +197,7 @@ impl Operator<'_> {
         let round_trip = 2 * self.world.options.delay_mean_us * 1000;
         let (start, term) = (self.world.time, self.view(via)?.term);
         let is_handover_due = self.has_preferred_follower();
+        let mut has_had_successor = false;
         // A leader may try each full member before it finds a successor.
         let (value_bytes, attempts) =
             if fault == DiskFault::Full { (2000, sick.len()) } else { (1, 0) };
@@ -221,6 +222,7 @@ impl Operator<'_> {
                 sent_at = now;
                 self.submit(via, write.clone());
             }
+            has_had_successor |= view.term == term + 1 && view.leader.is_some();
             let has_sick_leader = sick.iter().any(|host| self.world.is_leader(*host));
             let problem = match fault {
                 _ if has_lease && view.keys.lease(LEASE).is_none() => "a renewed lease has expired",
@@ -228,6 +230,11 @@ impl Operator<'_> {
                 // appends again, so its target loses the election that it has begun.
                 DiskFault::AllSlow if is_handover_due && view.term == term + 2 => {
                     self.world.stats.excuse(Excuse::SlowHandover);
+                    continue;
+                }
+                // Two members may campaign while their first votes wait for their disks.
+                DiskFault::AllSlow if !has_had_successor && view.term == term + 2 => {
+                    self.world.stats.excuse(Excuse::SlowElection);
                     continue;
                 }
                 // The leader cannot know that the first slow operation is slow everywhere.
