@@ -33,6 +33,9 @@ excuses! {
     /// The members that respond have an outdated list, so the status names none of the intact voters. The run
     /// has no liveness phase.
     UnlistedVoters: 1,
+    /// An outage has wiped the last copy of the leader's damaged values, so no follower can catch up. The run
+    /// has no liveness phase.
+    LastCopyWiped: 1,
     /// A forced start has dropped committed entries that no running member had. The oracles that need
     /// the earlier history end.
     Fork: 6,

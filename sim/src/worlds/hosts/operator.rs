@@ -10,7 +10,7 @@ use std::collections::BTreeSet;
 
 use quorate_core::api::diagnosis::ClusterStatus;
 use quorate_core::base::id::MemberId;
-use quorate_core::internal::{NamedMember, QuorumRemedy, quorum_remedy};
+use quorate_core::internal::{NamedMember, QuorumRemedy, first_damaged_value, quorum_remedy};
 
 use super::interface::{FaultEvent, WorldParts};
 use super::liveness::{self, Liveness};
@@ -430,7 +430,11 @@ fn finish_forced_start(world: &mut impl Liveness, ForcedStart { host, last_copy 
 
 /// Ends a run whose cluster does not serve despite the remedies.
 fn give_up(world: &mut impl Liveness, status: &ClusterStatus) {
+    let leader = (0..world.parts().host_states.count()).find(|host| world.is_leader(*host));
+    let leader = leader.and_then(|host| world.view(host));
+    let has_damaged_leader = leader.is_some_and(|view| first_damaged_value(&view.keys).is_some());
     let WorldParts { host_states, oracles, stats, .. } = world.parts();
+    let has_wiped = host_states.all.iter().any(|it| it.permanent_loss == Some(DataLoss::Wiped));
     let voters = host_states.healthy_voters(None, oracles);
     let listed = Vec::from_iter(status.report.members.iter().map(|it| MemberId::parse_hex(&it.id)));
     let is_listed = |host: &usize| listed.contains(&host_states[*host].assigned);
@@ -438,6 +442,8 @@ fn give_up(world: &mut impl Liveness, status: &ClusterStatus) {
         Some(Excuse::UnappliedRemoval)
     } else if voters.is_empty() {
         Some(Excuse::AllDataLost)
+    } else if has_damaged_leader && has_wiped {
+        Some(Excuse::LastCopyWiped)
     } else {
         (!listed.is_empty() && !voters.iter().any(is_listed)).then_some(Excuse::UnlistedVoters)
     };
