@@ -82,7 +82,7 @@ fn swarm_finds_no_violation_and_covers_all_counters() {
         // give up on a lost snapshot. Few runs have values in segments, where they can be damaged.
         // Few runs fill their store, and each process of those has another limit.
         // Fragments need a megabyte of values, which is too costly for many runs.
-        // Few runs end with a forced start. Most have another last phase than the service phase.
+        // Few runs end with a forced start.
         // Few runs add members as learners, or end with a diverged member that recovers.
         let rare = matches!(
             name,
@@ -102,8 +102,6 @@ fn swarm_finds_no_violation_and_covers_all_counters() {
                 | "memory_full"
                 | "deletions_reserved"
                 | "back_in_service"
-                | "service_faults"
-                | "service_requests"
                 | "unopposed_forces"
                 | "forced_recoveries"
                 | "cluster_rollbacks"
