@@ -30,11 +30,8 @@ excuses! {
     UnappliedRemoval: 1,
     /// All logs were damaged, and the newest has lost the commit of its own member's addition. The run ends.
     LostCommitIndex: 1,
-    /// The members that respond have an outdated list, so the status names none of the intact voters. The run
-    /// has no liveness phase.
-    UnlistedVoters: 1,
-    /// An outage has wiped the last copy of the leader's damaged values, so no follower can catch up. The run
-    /// has no liveness phase.
+    /// An outage has wiped the last copy of the leader's damaged values, so no follower can catch up. The status
+    /// says to salvage the data, which the operator cannot do here. The run has no liveness phase.
     LastCopyWiped: 1,
     /// A forced start has dropped committed entries that no running member had. The oracles that need
     /// the earlier history end.

@@ -38,6 +38,9 @@ pub struct Survivor {
     pub unsynced: Vec<NamedMember>,
     /// The members that cannot be forced, but may have newer writes.
     pub may_be_newer: Vec<NamedMember>,
+    /// Whether only learners have listed the members. A learner that has not caught up lacks the voters
+    /// that were added since, and those may have all the data.
+    pub may_omit_voters: bool,
 }
 
 impl fmt::Display for Survivor {
@@ -128,6 +131,12 @@ impl fmt::Display for QuorumRemedy {
                     ),
                 }?;
                 let Some(survivor) = survivor else { return Ok(()) };
+                if survivor.may_omit_voters {
+                    f.write_str(
+                        ". Also start each member that is not listed here, because only a learner \
+                         has listed them, and its list may be outdated",
+                    )?;
+                }
                 write!(f, ". If no majority can return with its data, {survivor}")
             }
             Self::Reconnect(missing) => {

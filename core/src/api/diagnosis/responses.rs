@@ -172,6 +172,8 @@ pub(super) struct FollowerStatus {
     #[serde(rename = "match")]
     matched: Option<u64>,
     behind: Option<u64>,
+    /// How the leader replicates to the member: `log`, `probe` or `snapshot`.
+    fed: String,
     pub(super) healthy: bool,
     pub(super) waits_for: String,
     pub(super) transfer: Option<TransferStatus>,
@@ -182,6 +184,13 @@ impl FollowerStatus {
     /// until the member responds.
     pub(super) fn lag(&self) -> Option<u64> {
         self.behind.filter(|_| self.matched != Some(0))
+    }
+
+    /// Whether the member gets neither the leader's entries, nor a checkpoint.
+    pub(super) fn is_stalled(&self) -> bool {
+        let is_fetching =
+            self.transfer.as_ref().is_some_and(|it| it.index > 0 && it.failure.is_none());
+        matches!(self.fed.as_str(), "probe" | "snapshot") && !is_fetching
     }
 }
 

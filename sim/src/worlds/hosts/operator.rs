@@ -290,8 +290,7 @@ fn undo_forced_start(world: &mut impl Liveness, host: usize) {
 fn apply(world: &mut impl Liveness, remedy: &QuorumRemedy) {
     match remedy {
         QuorumRemedy::StartAll | QuorumRemedy::StartAwaited | QuorumRemedy::StartFounders(_) => {
-            let all = world.parts().host_states.member_hosts();
-            all.into_iter().for_each(|host| start(world, host));
+            start_all(world);
         }
         QuorumRemedy::Reconnect(missing) => start_named(world, missing),
         QuorumRemedy::RestoreVoters { missing, unable, survivor } => {
@@ -309,6 +308,7 @@ fn apply(world: &mut impl Liveness, remedy: &QuorumRemedy) {
             let survivor = survivor.as_ref().filter(|it| it.unsynced.is_empty());
             match survivor.and_then(|it| host_states.host_of_named(&it.member)) {
                 Some(host) if !may_return => force(world, host),
+                _ if survivor.is_some_and(|it| it.may_omit_voters) => start_all(world),
                 _ => start_named(world, missing),
             }
         }
@@ -335,6 +335,11 @@ impl HostStates {
     pub(crate) const fn was_forced(&self) -> bool {
         self.forced_host.is_some()
     }
+}
+
+fn start_all(world: &mut impl Liveness) {
+    let all = world.parts().host_states.member_hosts();
+    all.into_iter().for_each(|host| start(world, host));
 }
 
 fn start_named(world: &mut impl Liveness, members: &[NamedMember]) {
@@ -430,29 +435,35 @@ fn finish_forced_start(world: &mut impl Liveness, ForcedStart { host, last_copy 
 
 /// Ends a run whose cluster does not serve despite the remedies.
 fn give_up(world: &mut impl Liveness, status: &ClusterStatus) {
-    let leader = (0..world.parts().host_states.count()).find(|host| world.is_leader(*host));
-    let leader = leader.and_then(|host| world.view(host));
-    let has_damaged_leader = leader.is_some_and(|view| first_damaged_value(&view.keys).is_some());
+    let first = status.report.findings.first();
+    let needs_salvage = first.is_some_and(|it| it.remedy.contains("quorate salvage on the leader"))
+        && has_lost_last_copy(world);
     let WorldParts { host_states, oracles, stats, .. } = world.parts();
-    let has_wiped = host_states.all.iter().any(|it| it.permanent_loss == Some(DataLoss::Wiped));
-    let voters = host_states.healthy_voters(None, oracles);
-    let listed = Vec::from_iter(status.report.members.iter().map(|it| MemberId::parse_hex(&it.id)));
-    let is_listed = |host: &usize| listed.contains(&host_states[*host].assigned);
     let excuse = if host_states.lacks_quorum_before_removal(oracles) {
         Some(Excuse::UnappliedRemoval)
-    } else if voters.is_empty() {
+    } else if host_states.healthy_voters(None, oracles).is_empty() {
         Some(Excuse::AllDataLost)
-    } else if has_damaged_leader && has_wiped {
-        Some(Excuse::LastCopyWiped)
     } else {
-        (!listed.is_empty() && !voters.iter().any(is_listed)).then_some(Excuse::UnlistedVoters)
+        needs_salvage.then_some(Excuse::LastCopyWiped)
     };
     if let Some(excuse) = excuse {
         stats.excuse(excuse);
         world.abort_requests();
         return liveness::check_histories(world);
     }
-    let first = status.report.findings.first();
     let detail = format!("the operator has followed the status in vain. It still says {first:?}");
     world.check(Err(Violation::liveness(REMEDIES, detail)));
+}
+
+/// Whether a member was wiped, the leader has a damaged value, and all other members lag behind it.
+fn has_lost_last_copy(world: &mut impl Liveness) -> bool {
+    let hosts = world.parts().host_states.member_hosts();
+    let Some(&leader) = hosts.iter().find(|host| world.is_leader(**host)) else { return false };
+    let damaged = world.view(leader).filter(|view| first_damaged_value(&view.keys).is_some());
+    let Some(revision) = damaged.map(|view| view.keys.revision()) else { return false };
+    let states = &world.parts().host_states;
+    let (wiped, others): (Vec<_>, Vec<_>) =
+        hosts.into_iter().partition(|host| states[*host].permanent_loss == Some(DataLoss::Wiped));
+    let lags = |host| world.view(host).is_some_and(|it| it.keys.revision() < revision);
+    !wiped.is_empty() && others.into_iter().filter(|host| *host != leader).all(lags)
 }

@@ -230,5 +230,7 @@ fn survivor(members: &[Respondent<'_>]) -> Option<Survivor> {
         }
     }
     let has_force_flag = best.vars.log.as_ref().is_some_and(|log| log.has_force_flag);
-    Some(Survivor { member: NamedMember::of(member), has_force_flag, unsynced, may_be_newer })
+    let may_omit_voters = !members.iter().any(|(it, own)| it.votes && own.has_log());
+    let member = NamedMember::of(member);
+    Some(Survivor { member, has_force_flag, unsynced, may_be_newer, may_omit_voters })
 }

@@ -113,3 +113,42 @@ fn members_with_the_same_client_url_are_named() {
     let what = "infra1 and infra2 advertise the same client URL, http://10.0.0.1:2379";
     assert!(report.findings.iter().any(|it| it.what == what), "{:?}", report.findings);
 }
+
+/// The status if member 3 is down, and the leader has these problems and this view of member 2.
+fn status_of_two(problems: &[&str], follower: &Value) -> ClusterStatus {
+    let up = |member| {
+        let mut all = match member {
+            1 => with_health(1, json!({"problems": problems})),
+            2 => responses(2, 1, &healthy_condition()),
+            _ => return Err("connection refused".to_string()),
+        };
+        if member == 1 {
+            all[5] = response(200, &json!({"members": [follower]}).to_string());
+        }
+        Ok(all)
+    };
+    crawl(Survey::new(&[url(1)]), up).status(now())
+}
+
+#[test]
+fn cluster_does_not_work_if_its_quorum_waits_for_a_damaged_leader() {
+    for fed in ["probe", "snapshot"] {
+        let status = status_of_two(&["damaged_files"], &json!({"id": "2", "fed": fed}));
+        assert_eq!(status.headline, "The cluster does not work");
+        let first = &status.report.findings[0];
+        assert!(first.what.starts_with("writes wait until infra2 can catch up"), "{first:?}");
+        assert!(first.remedy.contains("quorate salvage"), "{first:?}");
+    }
+}
+
+#[test]
+fn salvage_is_not_suggested_if_the_follower_advances_or_the_leader_is_intact() {
+    let fetching = json!({"id": "2", "fed": "probe", "transfer": {"index": 90, "total": 5}});
+    for status in [
+        status_of_two(&["damaged_files"], &json!({"id": "2", "fed": "log"})),
+        status_of_two(&["damaged_files"], &fetching),
+        status_of_two(&[], &json!({"id": "2", "fed": "probe"})),
+    ] {
+        assert_eq!(status.headline, "The cluster works, but needs attention");
+    }
+}

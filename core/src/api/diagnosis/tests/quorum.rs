@@ -138,3 +138,21 @@ fn firewalls_are_not_blamed_beside_a_certificate_error() {
         assert!(report.findings.iter().all(|it| !it.remedy.contains("firewall")), "{report:?}");
     }
 }
+
+#[test]
+fn remedy_starts_unlisted_members_if_only_a_learner_has_listed_them() {
+    for (learner, is_named) in [("1", true), ("3", false)] {
+        let report = survey(|member| {
+            if member > 1 {
+                return Err("connection refused".to_string());
+            }
+            let mut all = leaderless(1, (6, 100), &[]);
+            let mut vars: Value = serde_json::from_slice(&all[1].body).unwrap();
+            vars["quorate.log"]["learners"] = json!([learner]);
+            all[1] = response(200, &vars.to_string());
+            Ok(all)
+        });
+        let (before_force, _) = report.findings[0].remedy.split_once("If no majority").unwrap();
+        assert_eq!(before_force.contains("member that is not listed"), is_named, "{before_force}");
+    }
+}
