@@ -10,12 +10,11 @@ impl Options {
         self.service_fault = if rng.below(runs) == 0 { rng.between(1, 5) } else { 0 };
     }
 
-    /// In `lockstep`, the other last phases need all members. So the service phase replaces them in a
-    /// third of the runs that have it, unless a theme has set up its clients or data for them.
+    /// In `lockstep`, the other last phases need all members. So the service phase replaces them,
+    /// unless a theme has set up its clients or data for them.
     #[must_use]
-    pub(crate) fn with_one_last_phase(mut self, seed: u64) -> Self {
-        let rng = &mut SimRng::new(seed, RngStream::LastPhase);
-        if self.service_fault > 0 && self.operations + self.divergence == 0 && rng.below(3) == 0 {
+    pub(crate) const fn with_one_last_phase(mut self) -> Self {
+        if self.service_fault > 0 && self.operations + self.divergence == 0 {
             (self.lasting_faults, self.neighbours) = (0, 0);
         } else {
             self.service_fault = 0;

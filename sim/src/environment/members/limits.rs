@@ -68,8 +68,9 @@ fn draw_size_limit(host: &mut HostSize, options: &Options, rng: &mut SimRng) -> 
     let bytes = options.quota_bytes * [2, 2, 3, 4][rng.index(4)] / 2;
     match if options.small_hosts > 0 { rng.below(6) } else { 0 } {
         0 | 1 => return Some(bytes),
-        // The default quota is a quarter of the disk or of the memory.
-        2 => host.disk = Some(4 * bytes),
+        // The default quota is a quarter of the disk or of the memory. This disk is smaller, so that a
+        // process often starts with a store above its quota.
+        2 => host.disk = Some(2 * bytes),
         3 => *host = HostSize { memory: Some(4 * bytes), disk: None },
         // The store may take 40 % of the memory, although the disk has room for much more.
         _ => *host = HostSize { memory: Some(bytes * 5 / 2), disk: Some(1 << 30) },
