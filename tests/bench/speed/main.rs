@@ -19,9 +19,11 @@
 //! | `QUORATE_BENCH_WATCHERS` | open watch streams | 1000 |
 //! | `QUORATE_BENCH_ETCD` | etcd binaries, separated by colons | `etcd` on the path |
 //! | `QUORATE_BENCH_QUORATE` | another `quorate` binary | the one that cargo built |
+//! | `QUORATE_BENCH_CHART` | the SVG file to write the chart to; an absolute path | none |
 //! | `QUORATE_EARLIER` | an earlier `quorate` binary, which gets its own column | none |
 
 mod baseline;
+mod chart;
 mod cleanup;
 mod client;
 mod connection;
@@ -95,6 +97,11 @@ fn run(filters: &[&str]) -> Result<(), Box<dyn Error>> {
     if failures > 0 {
         return Err(format!("{failures} measurements failed, as reported above").into());
     }
+    if let Some(path) = std::env::var_os("QUORATE_BENCH_CHART") {
+        let svg = chart::render(&lines, &contenders)
+            .ok_or("there is no chart, because no headline row was measured beside etcd")?;
+        std::fs::write(&path, svg).map_err(|error| format!("{}: {error}", path.display()))?;
+    }
     Ok(())
 }
 
@@ -106,8 +113,8 @@ fn run_rounds(
     failures: &mut usize,
 ) -> Vec<ResultRow> {
     let rows = &experiment.rows;
-    let mut lines: Vec<ResultRow> =
-        rows.iter().map(|row| ResultRow::new(row.clone(), contenders.len())).collect();
+    let new_line = |row| ResultRow::new(&experiment.name, row, contenders.len());
+    let mut lines: Vec<ResultRow> = rows.iter().cloned().map(new_line).collect();
     let rounds = settings.rounds;
     for round in 1..=rounds {
         for (index, contender) in contenders.iter().enumerate() {

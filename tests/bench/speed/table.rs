@@ -5,6 +5,8 @@ use crate::metric::{Comparison, MetricSpec, format_number};
 
 /// A row with the figures of all contenders.
 pub(crate) struct ResultRow {
+    /// The name of the experiment that yields the row.
+    pub(crate) experiment: String,
     row: MetricSpec,
     /// Rounds and their figures, for each contender.
     figures: Vec<Vec<(usize, f64)>>,
@@ -12,16 +14,20 @@ pub(crate) struct ResultRow {
 
 /// The minimum, median and maximum of a series.
 #[derive(Clone, Copy)]
-struct Spread {
-    min: f64,
-    median: f64,
-    max: f64,
+pub(crate) struct Spread {
+    pub(crate) min: f64,
+    pub(crate) median: f64,
+    pub(crate) max: f64,
 }
 
 impl ResultRow {
     /// A row without figures.
-    pub(crate) fn new(row: MetricSpec, contenders: usize) -> Self {
-        Self { row, figures: vec![Vec::new(); contenders] }
+    pub(crate) fn new(experiment: &str, row: MetricSpec, contenders: usize) -> Self {
+        Self { experiment: experiment.into(), row, figures: vec![Vec::new(); contenders] }
+    }
+
+    pub(crate) fn title(&self) -> &str {
+        &self.row.title
     }
 
     /// Adds a figure for the contender at this index.
@@ -61,6 +67,18 @@ impl ResultRow {
             let (_, theirs) = theirs.iter().find(|(other, _)| other == round)?;
             (*theirs > 0.0).then_some(ours / theirs)
         }))
+    }
+
+    /// Returns how many times better Quorate is than etcd.
+    pub(crate) fn advantage(&self, contenders: &[Contender]) -> Option<Spread> {
+        let ratio @ Spread { min, median, max } = self.ratio(contenders)?;
+        match self.row.comparison {
+            Comparison::HigherIsBetter => Some(ratio),
+            Comparison::LowerIsBetter => {
+                Some(Spread { min: max.recip(), median: median.recip(), max: min.recip() })
+            }
+            Comparison::Baseline | Comparison::None => None,
+        }
     }
 
     fn render(&self, contenders: &[Contender]) -> String {
