@@ -155,6 +155,11 @@ fn data_of_0_9_4_opens() {
     assert_opens("0.9.4");
 }
 
+#[test]
+fn data_of_0_9_5_opens() {
+    assert_opens("0.9.5");
+}
+
 fn assert_opens(release: &str) {
     let mut restarted = Cluster::new(1);
     let files = restarted.dir().to_owned();

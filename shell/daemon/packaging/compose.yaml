@@ -2,7 +2,7 @@
 name: quorate
 
 x-member: &member
-  image: localhost/quorate:0.9.4
+  image: localhost/quorate:0.9.5
   pull_policy: never
   restart: unless-stopped
   read_only: true
