@@ -105,9 +105,6 @@ pub(super) fn findings(
         health::check_waiting(report, results, &mut found);
     }
     health::check(report, members, has_quorum, &mut found);
-    if let Some(leader) = leader.filter(|_| has_quorum) {
-        health::check_damaged_leader(report, leader, &mut found);
-    }
     if let Some((capacity, source)) = store {
         capacity::check(capacity, source, &mut found);
     }

@@ -134,7 +134,8 @@ impl fmt::Display for QuorumRemedy {
                 if survivor.may_omit_voters {
                     f.write_str(
                         ". Also start each member that is not listed here, because only a learner \
-                         has listed them, and its list may be outdated",
+                         has listed them, and its list may be outdated. Then run quorate status again, \
+                         with their client URLs in --endpoints too",
                     )?;
                 }
                 write!(f, ". If no majority can return with its data, {survivor}")

@@ -436,8 +436,8 @@ fn finish_forced_start(world: &mut impl Liveness, ForcedStart { host, last_copy 
 /// Ends a run whose cluster does not serve despite the remedies.
 fn give_up(world: &mut impl Liveness, status: &ClusterStatus) {
     let first = status.report.findings.first();
-    let needs_salvage = first.is_some_and(|it| it.remedy.contains("quorate salvage on the leader"))
-        && has_lost_last_copy(world);
+    let needs_salvage =
+        first.is_some_and(|it| it.remedy.contains("salvage its data")) && has_lost_last_copy(world);
     let WorldParts { host_states, oracles, stats, .. } = world.parts();
     let excuse = if host_states.lacks_quorum_before_removal(oracles) {
         Some(Excuse::UnappliedRemoval)

@@ -6,7 +6,7 @@ use alloc::vec::Vec;
 
 use super::{FindingList, Severity};
 use crate::api::diagnosis::report::{ClusterReport, MemberReport};
-use crate::api::diagnosis::responses::{EndpointResult, FollowerStatus, Responses};
+use crate::api::diagnosis::responses::{EndpointResult, Responses};
 use crate::api::health::HealthProblem;
 
 type Respondent<'a> = (&'a MemberReport, &'a Responses);
@@ -140,31 +140,6 @@ fn check_disk_quorum(report: &ClusterReport, members: &[Respondent<'_>], found: 
             Severity::Error,
             format!("{working} of {voters} voters have a working disk, so writes fail or wait"),
             format!("follow the remedy for {}", faulty.join(" and ")),
-        );
-    }
-}
-
-/// A leader cannot send a snapshot while it has damaged values. A follower that needs one still responds
-/// to heartbeats, so the leader stays and reads may succeed. But that follower does not help to commit.
-pub(super) fn check_damaged_leader(
-    report: &ClusterReport,
-    leader: &Responses,
-    found: &mut FindingList,
-) {
-    let voters = report.members.iter().filter(|member| member.votes);
-    let (waiting, working): (Vec<_>, Vec<_>) = voters
-        .clone()
-        .filter(|member| member.is_reachable())
-        .partition(|it| leader.follower(&it.id).is_some_and(FollowerStatus::is_stalled));
-    if leader.verdict().has(HealthProblem::DamagedFiles) && working.len() <= voters.count() / 2 {
-        let waiting = Vec::from_iter(waiting.into_iter().map(MemberReport::label)).join(" and ");
-        found.cannot_commit = true;
-        found.add(
-            Severity::Error,
-            format!("writes wait until {waiting} can catch up, but the leader has damaged files"),
-            "start each member that is down and has its data, because it may have an intact copy. \
-             If this error stays, stop all members, run quorate salvage on the leader's data \
-             directory, and restore the result; see docs/runbooks/damaged-files.md",
         );
     }
 }

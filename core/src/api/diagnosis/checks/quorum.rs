@@ -7,7 +7,7 @@ use alloc::vec::Vec;
 use super::{FindingList, Severity, has_joiner};
 use crate::api::diagnosis::remedy::{NamedMember, QuorumRemedy, Survivor, endpoint_remedy, labels};
 use crate::api::diagnosis::report::{ClusterReport, MemberReport, MemberRole};
-use crate::api::diagnosis::responses::{EndpointResult, Responses};
+use crate::api::diagnosis::responses::{EndpointResult, FollowerStatus, Responses};
 use crate::api::health::HealthProblem;
 use crate::base::http::call_error::CallErrorKind;
 use crate::base::time::WallTime;
@@ -95,6 +95,7 @@ pub(super) fn check(
             found.add_quorum_loss(problem, remedy);
         }
     }
+    let writes_stop = writes_fail || check_damaged_leader(&voters, members, found);
     for member in report.members.iter().filter(|member| member.role == MemberRole::Silent) {
         let silent = report.silent.iter().find(|silent| silent.url == member.url);
         let cause = match silent {
@@ -128,7 +129,7 @@ pub(super) fn check(
             continue;
         }
         let impact = match present.checked_sub(majority) {
-            _ if writes_fail || !member.votes => String::new(),
+            _ if writes_stop || !member.votes => String::new(),
             None => ". The cluster has a quorum, so it may be running".to_string(),
             Some(0) => ". If one more voter fails, writes stop".to_string(),
             Some(spare) => format!(". If {} more voters fail, writes stop", spare + 1),
@@ -137,7 +138,7 @@ pub(super) fn check(
             "first follow the remedy for the two clusters"
         } else if let Some(remedy) = access_remedy {
             remedy
-        } else if writes_fail {
+        } else if writes_stop {
             // Only a quorum can replace a member.
             "start it, or check its log. If its data is lost, follow the first remedy"
         } else {
@@ -148,6 +149,41 @@ pub(super) fn check(
         found.warn(problem + &impact, remedy);
     }
     !writes_fail && present >= majority
+}
+
+/// Reports a quorum that waits for a leader with damaged files, and returns whether it does.
+///
+/// A leader cannot send a snapshot while it has damaged values. A follower that needs one still responds
+/// to heartbeats, so the leader stays and reads may succeed. But that follower does not help to commit.
+fn check_damaged_leader(
+    voters: &[&MemberReport],
+    members: &[Respondent<'_>],
+    found: &mut FindingList,
+) -> bool {
+    let is_damaged_leader = |(member, own): &&Respondent<'_>| {
+        member.role == MemberRole::Leader && own.verdict().has(HealthProblem::DamagedFiles)
+    };
+    let Some((leader, own)) = members.iter().find(is_damaged_leader) else { return false };
+    let present = voters.iter().filter(|it| it.is_reachable());
+    let stalled =
+        present.clone().filter(|it| own.follower(&it.id).is_some_and(FollowerStatus::is_stalled));
+    let stalled = Vec::from_iter(stalled.map(|member| NamedMember::of(member)));
+    if stalled.is_empty() || present.count() - stalled.len() > voters.len() / 2 {
+        return false;
+    }
+    let (leader, stalled) = (leader.label(), labels(&stalled));
+    let problem = format!(
+        "writes wait until {stalled} can catch up, but the leader {leader} has damaged files"
+    );
+    // The only intact index of a damaged segment may be in the leader's memory.
+    let remedy = format!(
+        "start each member that is down and has its data, because it may have an intact copy. If \
+         this error stays, do not stop {leader} yet: it may serve keys that its files have lost. \
+         Save those, and then salvage its data, as docs/runbooks/damaged-files.md describes"
+    );
+    found.add(Severity::Error, problem, remedy);
+    found.cannot_commit = true;
+    true
 }
 
 /// The voters that another voter knows with an earlier data directory. That record is durable, and

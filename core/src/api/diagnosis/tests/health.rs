@@ -137,7 +137,9 @@ fn cluster_does_not_work_if_its_quorum_waits_for_a_damaged_leader() {
         assert_eq!(status.headline, "The cluster does not work");
         let first = &status.report.findings[0];
         assert!(first.what.starts_with("writes wait until infra2 can catch up"), "{first:?}");
-        assert!(first.remedy.contains("quorate salvage"), "{first:?}");
+        assert!(first.remedy.contains("do not stop infra1 yet"), "{first:?}");
+        let mut findings = status.report.findings.iter();
+        assert!(!findings.any(|it| it.remedy.contains("join -replace")), "{status:?}");
     }
 }
 
