@@ -113,6 +113,8 @@ pub enum RngStream {
     ServiceOptions = 191,
     /// The options for low limit flags, backpressure, and the shape of recoveries.
     LimitOptions = 192,
+    /// Whether the service phase replaces the other last phases.
+    LastPhase = 193,
 }
 
 /// The random streams that a world draws from during a run.

@@ -72,7 +72,7 @@ impl WorldKind {
     /// Draws the options of a seed for this world.
     pub fn options(self, seed: u64) -> Options {
         match self {
-            Self::Lockstep => Options::draw(seed).for_lockstep().with_one_last_phase(),
+            Self::Lockstep => Options::draw(seed).for_lockstep().with_one_last_phase(seed),
             #[cfg(feature = "world")]
             Self::Shell => {
                 Options::draw(seed).for_world().with_v3_transport(seed).with_routines(seed)

@@ -12,7 +12,7 @@ impl Options {
         if rng.below(5) == 0 && self.operations == 0 {
             self.lasting_faults = 0;
         }
-        self.neighbours = u64::from(rng.coin() || !self.has_operations());
+        self.neighbours = u64::from(rng.coin() || !self.has_operations() || self.auto_joins());
         // With the default token, a pod whose list has more than doubled waits for an operator.
         self.default_token = u64::from(self.auto_joins() && self.lists_all_pods + self.srv == 0);
     }

@@ -13,8 +13,10 @@ impl Options {
     /// In `lockstep`, the other last phases need all members. So the service phase replaces them,
     /// unless a theme has set up its clients or data for them.
     #[must_use]
-    pub(crate) const fn with_one_last_phase(mut self) -> Self {
-        if self.service_fault > 0 && self.operations + self.divergence == 0 {
+    pub(crate) fn with_one_last_phase(mut self, seed: u64) -> Self {
+        // Only runs without sick disks have late mounts, so more of those keep their phase.
+        let may_replace = self.lasting_faults > 0 || SimRng::new(seed, RngStream::LastPhase).coin();
+        if self.service_fault > 0 && self.operations + self.divergence == 0 && may_replace {
             (self.lasting_faults, self.neighbours) = (0, 0);
         } else {
             self.service_fault = 0;
