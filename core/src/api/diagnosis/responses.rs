@@ -192,6 +192,10 @@ impl FollowerStatus {
             self.transfer.as_ref().is_some_and(|it| it.index > 0 && it.failure.is_none());
         matches!(self.fed.as_str(), "probe" | "snapshot") && !is_fetching
     }
+
+    pub(super) fn has_failing_transfer(&self) -> bool {
+        self.transfer.as_ref().is_some_and(|it| it.failure.is_some())
+    }
 }
 
 impl Responses {

@@ -32,9 +32,13 @@ pub(super) fn check_logs(
     };
     let voters = report.members.iter().filter(|member| member.votes).count();
     let unable = members.iter().filter(|(it, own)| it.votes && own.cannot_vote()).count();
+    // An intact voter votes for no log that lacks a known commit, unless that contradicts its own.
+    let mut intact = logs().filter(|(it, own, _)| it.votes && !own.cannot_vote());
+    let are_intact_behind =
+        intact.all(|(_, _, log)| log.last < leading.committed && !leading.conflicts_with(log));
     // The members then try to continue with the newest log, and apply the stricter test.
     let needs_newest = report.leader.is_empty()
-        && unable * 2 >= voters
+        && (unable * 2 >= voters || are_intact_behind)
         && logs().filter(|(it, ..)| it.votes).count() == voters;
     let conflicting = Vec::from_iter(logs().filter(|(_, own, log)| {
         !own.is_in_other_cluster_than(its)
@@ -58,7 +62,7 @@ pub(super) fn check_logs(
     };
     let dissenting =
         conflicting.iter().filter(|(it, own, _)| it.votes && !own.cannot_vote()).count();
-    if (unable + dissenting) * 2 >= voters {
+    if needs_newest || (unable + dissenting) * 2 >= voters {
         let remedy = QuorumRemedy::ChooseLog([first, second].map(NamedMember::of));
         found.add_quorum_loss(format!("writes fail, because {}", problem(second, other)), remedy);
         return false;

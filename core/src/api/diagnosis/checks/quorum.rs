@@ -95,7 +95,7 @@ pub(super) fn check(
             found.add_quorum_loss(problem, remedy);
         }
     }
-    let writes_stop = writes_fail || check_damaged_leader(&voters, members, found);
+    let writes_stop = writes_fail || check_stalled_followers(&voters, members, found);
     for member in report.members.iter().filter(|member| member.role == MemberRole::Silent) {
         let silent = report.silent.iter().find(|silent| silent.url == member.url);
         let cause = match silent {
@@ -151,36 +151,42 @@ pub(super) fn check(
     !writes_fail && present >= majority
 }
 
-/// Reports a quorum that waits for a leader with damaged files, and returns whether it does.
+/// Reports a quorum that depends on followers which cannot get a snapshot, and returns whether it does.
 ///
-/// A leader cannot send a snapshot while it has damaged values. A follower that needs one still responds
-/// to heartbeats, so the leader stays and reads may succeed. But that follower does not help to commit.
-fn check_damaged_leader(
+/// Either the transfer fails, or the leader has damaged values and begins none. Such a follower still
+/// responds to heartbeats, so the leader stays and reads may succeed. But it does not help to commit.
+fn check_stalled_followers(
     voters: &[&MemberReport],
     members: &[Respondent<'_>],
     found: &mut FindingList,
 ) -> bool {
-    let is_damaged_leader = |(member, own): &&Respondent<'_>| {
-        member.role == MemberRole::Leader && own.verdict().has(HealthProblem::DamagedFiles)
+    let leader = members.iter().find(|(member, _)| member.role == MemberRole::Leader);
+    let Some((leader, own)) = leader else { return false };
+    let is_damaged = own.verdict().has(HealthProblem::DamagedFiles);
+    let is_stalled = |follower: &FollowerStatus| {
+        follower.is_stalled() && (is_damaged || follower.has_failing_transfer())
     };
-    let Some((leader, own)) = members.iter().find(is_damaged_leader) else { return false };
     let present = voters.iter().filter(|it| it.is_reachable());
-    let stalled =
-        present.clone().filter(|it| own.follower(&it.id).is_some_and(FollowerStatus::is_stalled));
+    let stalled = present.clone().filter(|it| own.follower(&it.id).is_some_and(is_stalled));
     let stalled = Vec::from_iter(stalled.map(|member| NamedMember::of(member)));
     if stalled.is_empty() || present.count() - stalled.len() > voters.len() / 2 {
         return false;
     }
     let (leader, stalled) = (leader.label(), labels(&stalled));
-    let problem = format!(
-        "writes wait until {stalled} can catch up, but the leader {leader} has damaged files"
-    );
-    // The only intact index of a damaged segment may be in the leader's memory.
-    let remedy = format!(
-        "start each member that is down and has its data, because it may have an intact copy. If \
-         this error stays, do not stop {leader} yet: it may serve keys that its files have lost. \
-         Save those, and then salvage its data, as docs/runbooks/damaged-files.md describes"
-    );
+    let (cause, remedy) = if is_damaged {
+        // The only intact index of a damaged segment may be in the leader's memory.
+        let remedy = format!(
+            "start each member that is down and has its data, because it may have an intact copy. If \
+             this error stays, do not stop {leader} yet: it may serve keys that its files have lost. \
+             Save those, and then salvage its data, as docs/runbooks/damaged-files.md describes"
+        );
+        (format!("the leader {leader} has damaged files"), remedy)
+    } else {
+        let remedy = "start each member that is down and has its data, or fix the cause of the \
+                      failed transfer, which is named below";
+        ("the transfer of the leader's snapshot fails".to_string(), remedy.to_string())
+    };
+    let problem = format!("writes wait until {stalled} can catch up, but {cause}");
     found.add(Severity::Error, problem, remedy);
     found.cannot_commit = true;
     true

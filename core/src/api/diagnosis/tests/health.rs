@@ -154,3 +154,14 @@ fn salvage_is_not_suggested_if_the_follower_advances_or_the_leader_is_intact() {
         assert_eq!(status.headline, "The cluster works, but needs attention");
     }
 }
+
+#[test]
+fn cluster_does_not_work_if_its_quorum_waits_for_a_failing_transfer() {
+    let transfer = json!({"index": 90, "total": 5, "failure": "connection refused"});
+    let status = status_of_two(&[], &json!({"id": "2", "fed": "snapshot", "transfer": transfer}));
+    assert_eq!(status.headline, "The cluster does not work");
+    let findings = &status.report.findings;
+    assert!(findings[0].what.starts_with("writes wait until infra2 can catch up"), "{status:?}");
+    assert!(!findings[0].remedy.contains("salvage"), "{status:?}");
+    assert!(findings.iter().any(|it| it.what.contains("connection refused")), "{status:?}");
+}

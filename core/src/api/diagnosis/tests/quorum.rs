@@ -156,3 +156,36 @@ fn remedy_starts_unlisted_members_if_only_a_learner_has_listed_them() {
         assert_eq!(before_force.contains("member that is not listed"), is_named, "{before_force}");
     }
 }
+
+/// The status of members that have restarted in term 3. Each has a log from a first to a last index, and
+/// has committed all of it. Only `infra1` knows that it has lost data.
+fn status_of_copies(logs: [(u64, u64); 3]) -> ClusterReport {
+    survey(|member| {
+        let (first, last) = logs[member - 1];
+        let problems: &[&str] = if member == 1 { &["data_lost"] } else { &[] };
+        let mut all = leaderless(member, (3, last), problems);
+        let mut vars: Value = serde_json::from_slice(&all[1].body).unwrap();
+        let entry = |index| json!({"term": 3, "index": index});
+        vars["quorate.log"]["summary"] = json!({
+            "term": 4, "isLeader": false, "isReady": false, "isDiscarded": false,
+            "last": entry(last), "committed": entry(last), "termStarts": [entry(first)],
+            "hasLostData": member == 1,
+        });
+        all[1] = response(200, &vars.to_string());
+        Ok(all)
+    })
+}
+
+#[test]
+fn operator_must_choose_a_log_if_the_newest_does_not_reach_back_to_an_intact_one() {
+    for logs in [[(900, 1000), (1, 950), (1, 500)], [(900, 1000), (1, 500), (1, 500)]] {
+        let first = &status_of_copies(logs).findings[0];
+        assert!(first.what.starts_with("writes fail, because the logs of infra1 and"), "{first:?}");
+        assert!(first.remedy.contains("start either infra1 or infra"), "{first:?}");
+    }
+    // The members elect a leader by themselves: the newest log has proof, or an intact one has its commits.
+    for logs in [[(400, 1000), (1, 950), (1, 500)], [(900, 1000), (1, 1000), (1, 500)]] {
+        let report = status_of_copies(logs);
+        assert!(report.findings.iter().all(|it| !it.remedy.contains("-force")), "{report:?}");
+    }
+}
