@@ -35,6 +35,8 @@ pub(super) enum History {
     /// The new log has the committed entries up to this index. It may have emptied those that
     /// changed the membership.
     Forked { kept: u64 },
+    /// All members are on older copies, of which the newest has applied the entries up to this index.
+    RolledBack { kept: u64 },
 }
 
 impl Oracles {
@@ -49,11 +51,12 @@ impl Oracles {
     pub(crate) fn on_cluster_rollback(&mut self, kept: u64) {
         self.durability.on_cluster_rollback();
         self.matching = Default::default();
-        self.history = History::Forked { kept };
+        self.history = History::RolledBack { kept };
     }
 
     pub(super) fn on_forced_start<M: Machine>(&mut self, machine: &M) {
-        if self.history != History::MayFork {
+        let is_rolled_back = matches!(self.history, History::RolledBack { .. });
+        if self.history != History::MayFork && !is_rolled_back {
             return;
         }
         // The member may reuse the terms and the uncommitted positions of the removed members.
@@ -65,7 +68,8 @@ impl Oracles {
             let own = machine.entry(index).map(|entry| (entry.term, entry_digest(entry)));
             own.is_some() && log.get(index).is_none_or(|it| own == Some((it.term, it.digest)))
         };
-        let is_complete = (machine.base().index + 1..=log.last_index()).all(is_kept);
+        let is_complete =
+            !is_rolled_back && (machine.base().index + 1..=log.last_index()).all(is_kept);
         // The removals that the start appends can have the term of the entries that it lacks.
         let is_emptied = |index| {
             let own = machine.entry(index).zip(log.get(index));
@@ -88,7 +92,7 @@ impl Oracles {
     /// After a fork: the index up to which the writes of the earlier history are kept.
     pub(crate) const fn kept_index(&self) -> Option<u64> {
         match self.history {
-            History::Forked { kept } => Some(kept),
+            History::Forked { kept } | History::RolledBack { kept } => Some(kept),
             History::Continuous | History::MayFork => None,
         }
     }

@@ -28,6 +28,9 @@ excuses! {
     /// A voter has lost its data before another has applied a removal, so the rest elect no leader. The status
     /// does not recognize that. The run has no liveness phase.
     UnappliedRemoval: 1,
+    /// No healthy member has applied a new peer URL, and they cannot commit without it. The operator makes the
+    /// old URL work again.
+    UnappliedMove: 1,
     /// All logs were damaged, and the newest has lost the commit of its own member's addition. The run ends.
     LostCommitIndex: 1,
     /// An outage has wiped the last copy of the leader's damaged values, so no follower can catch up. The status
@@ -38,6 +41,9 @@ excuses! {
     Fork: 6,
     /// All members have returned from volume snapshots. The same oracles end.
     Rollback: 10,
+    /// After such a rollback, the newest log begins after the end of the oldest, and cannot prove that it
+    /// continues that log. The operator must follow the status.
+    UnprovenRollback: 1,
     /// A last phase has damaged a member or lost the quorum on purpose, so only its own checks continue.
     OraclesEnded: 65,
     /// A member on an older copy of its data has broken a promise, because no peer could tell it of the
@@ -68,7 +74,7 @@ excuses! {
     EarlyTtl: 5,
     /// A lease is overdue, because the leader's log was stuck.
     LateLease: 1,
-    /// All attempts to renew a lease have timed out while all disks were slow.
+    /// While all disks were slow, all attempts to renew a lease have timed out, or were refused by a low limit.
     RenewalsTimedOut: 2,
     /// A leader has stayed despite a slow disk, because the network made its commits slow too.
     SlowLeader: 1,

@@ -149,8 +149,11 @@ fn ignore_checks_in_flight(world: &mut impl Liveness, quorum: &mut [MemberStatus
     if !is_late || !(1..=2 * options.round_trip_ms).contains(&options.corrupt_check_ms) {
         return;
     }
+    // A tiny log retains fewer entries than the checks add during a transfer, so a member may get one
+    // snapshot after the other. The leader polls a transfer once per election timeout.
+    let transfer_ms = if options.catch_up_bytes > 0 { 3 * options.election_ms } else { 0 };
     // A check has one entry that begins it, and one with each member's hash.
-    let checks = options.round_trip_ms.div_ceil(options.corrupt_check_ms) + 1;
+    let checks = (options.round_trip_ms + transfer_ms).div_ceil(options.corrupt_check_ms) + 1;
     let in_flight = checks * (quorum.len() as u64 + 1);
     let last = oracles.committed_log().last_index();
     for status in quorum.iter_mut().filter(|status| status.applied + in_flight >= last) {

@@ -10,6 +10,7 @@ use std::collections::BTreeSet;
 
 use quorate_core::api::diagnosis::ClusterStatus;
 use quorate_core::base::id::MemberId;
+use quorate_core::base::url::Url;
 use quorate_core::internal::{NamedMember, QuorumRemedy, first_damaged_value, quorum_remedy};
 
 use super::interface::{FaultEvent, WorldParts};
@@ -17,6 +18,7 @@ use super::liveness::{self, Liveness};
 use super::status::{self, StatusReading, StatusSource};
 use super::{DataLoss, HostStates, damage, data, rollback, splits};
 use crate::environment::machine::Machine as _;
+use crate::environment::members::has_host_name;
 use crate::options::Outage;
 use crate::oracles::forced_start::REMEDIES;
 use crate::report::Violation;
@@ -110,11 +112,19 @@ pub(crate) fn end_faults(world: &mut impl Liveness) {
 }
 
 /// Handles healthy members that have not converged in time. That is a violation, unless a pending
-/// removal has locked one of them out, or has cost their quorum. Returns whether the run continues.
+/// removal has locked one of them out, or has cost their quorum, or none of them has applied a new peer URL.
+/// Returns whether the run continues.
 pub(crate) fn time_out(world: &mut impl Liveness, healthy: &[usize], why: &str) -> bool {
     if newest_log_lacks_its_vote(world, healthy) {
         world.parts().stats.excuse(Excuse::LostCommitIndex);
         return false;
+    }
+    if let Some(host) = known_only_at_retired_url(world, healthy) {
+        let WorldParts { host_states, stats, .. } = world.parts();
+        stats.excuse(Excuse::UnappliedMove);
+        host_states[host].only_by_name = None;
+        liveness::begin(world, healthy);
+        return true;
     }
     let WorldParts { host_states, oracles, stats, network, .. } = world.parts();
     let configs = oracles.committed_log().configurations();
@@ -141,6 +151,21 @@ pub(crate) fn time_out(world: &mut impl Liveness, healthy: &[usize], why: &str) 
     }
     begin_recovery(world);
     true
+}
+
+/// A healthy host that all healthy members list at its retired URL. The leader cannot send it a snapshot,
+/// and so may be unable to commit the change.
+fn known_only_at_retired_url(world: &mut impl Liveness, healthy: &[usize]) -> Option<usize> {
+    let views: Vec<_> = healthy.iter().map(|host| world.view(*host)).collect::<Option<_>>()?;
+    let WorldParts { host_states, .. } = world.parts();
+    healthy.iter().copied().find(|&host| {
+        let state = &host_states[host];
+        let is_retired = |url: &Url| !state.is_addressable(has_host_name(url));
+        views.iter().all(|view| {
+            let member = view.cluster.iter().find(|it| Some(it.id) == state.assigned);
+            member.is_some_and(|it| it.peer_urls.iter().all(is_retired))
+        })
+    })
 }
 
 /// Whether the cluster waits for the member with the newest log, which cannot campaign: a repair has lost
@@ -202,7 +227,9 @@ pub(crate) fn poll(world: &mut impl StatusSource) -> NextStep {
     let WorldParts { host_states, oracles, .. } = world.parts();
     let (now, has_forked) = (oracles.time(), oracles.has_forked());
     if let Some(rollback) = host_states.rollback {
-        rollback::poll(world, rollback);
+        if rollback::poll(world, rollback) == rollback::Progress::NeedsOperator {
+            begin_recovery(world);
+        }
         return NextStep::Wait;
     }
     let Some(Recovery { next_reading, forced_start, .. }) = host_states.recovery else {

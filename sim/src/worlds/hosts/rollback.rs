@@ -1,7 +1,8 @@
 //! All members return from volume snapshots, which one job has taken at different moments.
 //!
 //! The writes after the last snapshot are gone, so the history forks. The cluster must serve again
-//! without an operator, with all its members, and with every entry that any snapshot had applied.
+//! without an operator, with all its members, and with every entry that any snapshot had applied. Only a
+//! newest log that no longer reaches back to the oldest may need an operator.
 
 use quorate_core::base::id::LogId;
 
@@ -22,7 +23,16 @@ pub(super) struct Rollback {
     /// The host with that entry, until it responds. The others start then: before that, they could
     /// form a quorum, although no running member knows of newer data.
     first: Option<usize>,
+    /// The last applied entry of the oldest snapshot.
+    oldest: LogId,
     deadline: u64,
+}
+
+/// Whether the members are still expected to recover by themselves.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Progress {
+    Automatic,
+    NeedsOperator,
 }
 
 /// Restarts all members on their snapshots. A member without one keeps its files. Returns false if
@@ -68,6 +78,7 @@ pub(super) fn begin(world: &mut impl Liveness) -> bool {
             }
         }
     }
+    let (oldest, _) = ends.iter().copied().min().unwrap_or_default();
     let (newest, first) = ends.into_iter().max().unwrap_or_default();
     world.schedule_start(first, 0);
     let WorldParts { host_states, oracles, options, stats, .. } = world.parts();
@@ -75,13 +86,13 @@ pub(super) fn begin(world: &mut impl Liveness) -> bool {
     stats.excuse(Excuse::Rollback);
     oracles.on_cluster_rollback(newest.index);
     let deadline = oracles.time() + options.liveness_ms * 1_000_000;
-    host_states.rollback = Some(Rollback { newest, first: Some(first), deadline });
+    host_states.rollback = Some(Rollback { newest, first: Some(first), oldest, deadline });
     true
 }
 
 /// Checks the cluster after a rollback. Once all members serve, the liveness phase begins again.
-pub(super) fn poll(world: &mut impl Liveness, rollback: Rollback) {
-    let Rollback { newest, first, deadline } = rollback;
+pub(super) fn poll(world: &mut impl Liveness, rollback: Rollback) -> Progress {
+    let Rollback { newest, first, oldest, deadline } = rollback;
     let hosts = world.parts().host_states.member_hosts();
     if let Some(first) = first.filter(|host| world.view(*host).is_some_and(|view| view.formed)) {
         hosts.iter().filter(|host| **host != first).for_each(|host| world.schedule_start(*host, 0));
@@ -96,16 +107,27 @@ pub(super) fn poll(world: &mut impl Liveness, rollback: Rollback) {
         });
         if is_kept == Some(false) {
             let detail = format!("serves without {newest:?}, which a volume snapshot has");
-            return world.check(Err(Violation::safety(REMEDIES, host, detail).at(newest.index)));
+            world.check(Err(Violation::safety(REMEDIES, host, detail).at(newest.index)));
+            return Progress::Automatic;
         }
     }
-    let WorldParts { host_states, oracles, .. } = world.parts();
+    let lacks_proof = |host: &usize| {
+        let is_unproven = |last: LogId, base: LogId| last >= newest && base.index > oldest.index;
+        world.inspect(*host, |node, _| is_unproven(node.last(), node.base())) == Some(true)
+    };
+    let lacks_proof = waiting.iter().any(lacks_proof);
+    let WorldParts { host_states, oracles, stats, .. } = world.parts();
     if waiting.is_empty() {
         host_states.rollback = None;
         liveness::begin(world, &hosts);
+    } else if oracles.time() > deadline && lacks_proof {
+        stats.excuse(Excuse::UnprovenRollback);
+        host_states.rollback = None;
+        return Progress::NeedsOperator;
     } else if oracles.time() > deadline {
         let detail =
             format!("all members run on their volume snapshots, but {waiting:?} do not serve");
         world.check(Err(Violation::liveness(REMEDIES, detail)));
     }
+    Progress::Automatic
 }

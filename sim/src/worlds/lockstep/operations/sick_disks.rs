@@ -198,6 +198,8 @@ impl Operator<'_> {
         let (start, term) = (self.world.time, self.view(via)?.term);
         let is_handover_due = self.has_preferred_follower();
         let mut has_had_successor = false;
+        let options = &self.world.options;
+        let may_refuse_renewals = options.waiting_requests > 0 && options.dead_url > 0;
         // A leader may try each full member before it finds a successor.
         let (value_bytes, attempts) =
             if fault == DiskFault::Full { (2000, sick.len()) } else { (1, 0) };
@@ -224,8 +226,15 @@ impl Operator<'_> {
             }
             has_had_successor |= view.term == term + 1 && view.leader.is_some();
             let has_sick_leader = sick.iter().any(|host| self.world.is_leader(*host));
+            let has_expired = has_lease && view.keys.lease(LEASE).is_none();
             let problem = match fault {
-                _ if has_lease && view.keys.lease(LEASE).is_none() => "a renewed lease has expired",
+                // A slow renewal times out, and is repeated at the leader's next URL. If that is dead,
+                // the repetitions fill a low limit of waiting requests, which then refuses new renewals.
+                DiskFault::AllSlow if has_expired && may_refuse_renewals => {
+                    self.world.stats.excuse(Excuse::RenewalsTimedOut);
+                    continue;
+                }
+                _ if has_expired => "a renewed lease has expired",
                 // A transfer times out if one sync outlasts the election timeout. The leader then
                 // appends again, so its target loses the election that it has begun.
                 DiskFault::AllSlow if is_handover_due && view.term == term + 2 => {
