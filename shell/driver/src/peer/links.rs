@@ -56,6 +56,9 @@ struct UnknownPeer {
 struct Link {
     slots: Arc<StreamSlots>,
     pipeline: mpsc::Sender<Message>,
+    /// The part of the pipeline's queue that only the proposals after a pause may use. The responses to
+    /// the heartbeats of that pause would fill all of it.
+    reserved: usize,
     snapshots: mpsc::Sender<QueuedSnapshot>,
     urls: WatchSender<Arc<[Url]>>,
 }
@@ -160,9 +163,10 @@ impl Link {
         handle.spawn(dial::dial_loop(handle.clone(), StreamKind::MsgApp));
         handle.spawn(dial::dial_loop(handle.clone(), StreamKind::Message));
 
-        let pipeline = open_pipeline(&handle);
+        let reserved = handle.context.shared.options.queues.stream;
+        let pipeline = open_pipeline(&handle, reserved);
         handle.spawn(snapshot::run_worker(handle.clone(), snapshots_rx));
-        Self { slots: Arc::default(), pipeline, snapshots, urls }
+        Self { slots: Arc::default(), pipeline, reserved, snapshots, urls }
     }
 
     fn send(&self, message: Message) -> Result<(), LinkEvent> {
@@ -180,10 +184,10 @@ impl Link {
         };
         match self.slots.message.send(message) {
             SendResult::Queued => Ok(()),
-            SendResult::Full => Err(LinkEvent::Unreachable),
-            SendResult::Detached(message) => {
+            SendResult::Detached(message) if self.pipeline.capacity() > self.reserved => {
                 self.pipeline.try_send(message).map_err(|_| LinkEvent::Unreachable)
             }
+            SendResult::Detached(_) | SendResult::Full => Err(LinkEvent::Unreachable),
         }
     }
 }
@@ -191,13 +195,14 @@ impl Link {
 impl UnknownPeer {
     fn open<P: Platform>(context: PeerContext<P>, peer: MemberId, urls: Arc<[Url]>) -> Self {
         let (urls, urls_rx) = watch_channel(urls);
-        let pipeline = open_pipeline(&LinkHandle::new(context, peer, urls_rx));
+        let pipeline = open_pipeline(&LinkHandle::new(context, peer, urls_rx), 0);
         Self { pipeline, _urls: urls }
     }
 }
 
-fn open_pipeline<P: Platform>(handle: &LinkHandle<P>) -> mpsc::Sender<Message> {
-    let (pipeline, messages) = mpsc::channel(handle.context.shared.options.queues.pipeline);
+fn open_pipeline<P: Platform>(handle: &LinkHandle<P>, reserved: usize) -> mpsc::Sender<Message> {
+    let capacity = handle.context.shared.options.queues.pipeline + reserved;
+    let (pipeline, messages) = mpsc::channel(capacity);
     let messages = Arc::new(tokio::sync::Mutex::new(messages));
     for _ in 0..PIPELINE_WORKERS {
         handle.spawn(pipeline::run_worker(handle.clone(), Arc::clone(&messages)));
