@@ -333,8 +333,11 @@ fn apply(world: &mut impl Liveness, remedy: &QuorumRemedy) {
                 is_news || host_states.choose_quorum(&plan.liveness, oracles).is_some();
             // The faults of the disks have ended, so unsynced writes become durable by themselves.
             let survivor = survivor.as_ref().filter(|it| it.unsynced.is_empty());
+            let configs = oracles.committed_log().configurations();
             match survivor.and_then(|it| host_states.host_of_named(&it.member)) {
                 Some(host) if !may_return => force(world, host),
+                // Its list names no current voter. `Excuse::OutlivedPeers` counts that limit.
+                Some(host) if host_states.has_outlived_its_peers(host, configs) => start_all(world),
                 _ if survivor.is_some_and(|it| it.may_omit_voters) => start_all(world),
                 _ => start_named(world, missing),
             }
