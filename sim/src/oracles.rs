@@ -196,6 +196,8 @@ impl Oracles {
     pub(crate) fn count_excuses(&self, stats: &mut Stats) {
         let counts = [
             (Excuse::EarlyTtl, self.ttl.excused),
+            (Excuse::RequestOvertaken, self.service.excused),
+            (Excuse::UnnoticedStall, self.health.iter().map(|it| u64::from(it.is_excused)).sum()),
             (Excuse::LateLease, self.v3.late_leases()),
             (Excuse::MissingName, self.replicated.excused),
             (Excuse::DirectoryLost, self.lost_directories.excused),
@@ -306,6 +308,7 @@ impl Oracles {
             Note::SnapshotInstalled { last } => {
                 self.fallback.forget(node);
                 self.ttl.on_start(node);
+                self.service.on_install(node, self.time);
                 self.bootstrap.on_apply(node);
                 self.committed_log.on_install(node, *last)?;
                 self.replicated.on_load(node);

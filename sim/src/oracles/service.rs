@@ -4,6 +4,8 @@
 //! or at a proxy, must succeed promptly. That includes renewals. No lease expires before its TTL, so a
 //! lease that is renewed there stays.
 
+use std::collections::BTreeMap;
+
 use quorate_core::api::v3::RpcRequest;
 use quorate_core::interface::v3::NodeError;
 
@@ -84,6 +86,10 @@ pub(crate) struct Service {
     /// When the most impatient client gives up. That may be before `max_latency`.
     patience: Option<u64>,
     has_low_limits: bool,
+    /// Whether a leader may retain fewer entries than are in flight, so that a healthy follower needs a snapshot.
+    has_tiny_retention: bool,
+    /// When each host has last installed a snapshot.
+    installs: BTreeMap<usize, u64>,
     /// Until when a transfer of leadership that a client has requested may hold up writes.
     transfer_until: u64,
     /// The scans since the fault: the host, when each began, and how long it took.
@@ -92,6 +98,8 @@ pub(crate) struct Service {
     term: u64,
     /// The requests that were checked.
     pub(crate) checked: u64,
+    /// The requests that such a snapshot has overtaken.
+    pub(super) excused: u64,
 }
 
 impl Service {
@@ -118,6 +126,7 @@ impl Service {
         // Some calls have a deadline of three quarters of the timeout, by a clock that may run fast.
         self.patience = Some(options.client_timeout_ms * 7 / 10 * MS).filter(|it| *it > 0);
         self.has_low_limits = options.has_low_limits();
+        self.has_tiny_retention = options.catch_up_bytes + options.mixed_limits > 0;
         self.window = Some((now, now + FAILOVER_TIMEOUTS * self.election_timeout));
     }
 
@@ -165,6 +174,11 @@ impl Service {
         }
     }
 
+    /// Records that a host has installed a snapshot. It cannot respond to the writes in that.
+    pub(super) fn on_install(&mut self, host: usize, now: u64) {
+        self.installs.insert(host, now);
+    }
+
     /// How long a request may take. The time that its member has spent on scans meanwhile is added.
     fn limit(&self, host: usize, called: u64) -> u64 {
         let meanwhile = self.scans.iter().rev().take_while(|(_, began, _)| *began >= called);
@@ -195,6 +209,10 @@ impl Service {
         let has_given_up = self.patience.is_some_and(|patience| now - called >= patience);
         let limit = self.limit(host, called);
         if (is_served || has_given_up) && now - called <= limit {
+            return Ok(());
+        }
+        if self.has_tiny_retention && self.installs.get(&host).is_some_and(|at| *at >= called) {
+            self.excused += 1;
             return Ok(());
         }
         let detail = format!(
@@ -244,6 +262,17 @@ mod tests {
         assert!(passes(service, 0, 6 * SECOND, SECOND, Reply::Served));
         assert!(!passes(service, 1, 6 * SECOND, SECOND, Reply::Served));
         assert!(!passes(service, 0, 7 * SECOND, SECOND, Reply::Served));
+    }
+
+    #[test]
+    fn snapshot_excuses_a_request_that_it_overtakes_only_with_a_tiny_retention() {
+        let service = &mut service();
+        service.on_install(0, 7 * SECOND);
+        assert!(!passes(service, 0, 6 * SECOND, SECOND, Reply::Failed));
+        service.demand(vec![0, 1], &Options { mixed_limits: 1, ..Options::default() }, SECOND);
+        assert!(passes(service, 0, 6 * SECOND, SECOND, Reply::Failed));
+        assert!(!passes(service, 1, 6 * SECOND, SECOND, Reply::Failed));
+        assert!(!passes(service, 0, 8 * SECOND, SECOND, Reply::Failed));
     }
 
     #[test]

@@ -210,7 +210,10 @@ impl TtlOracle {
         for event in events.filter(|event| event.action == Action::Expire) {
             let path = &event.node.path;
             let expiry = event.prev.as_ref().and_then(|prev| prev.expiration);
-            let Some(expiry) = expiry.filter(|expiry| Some(*expiry) <= swept) else {
+            // The last SYNC may have an earlier time than the one that has expired the key.
+            let was_checked =
+                |expiry| replayed.is_some() && self.expired.contains_key(&(path.clone(), expiry));
+            let Some(expiry) = expiry.filter(|it| Some(*it) <= swept || was_checked(*it)) else {
                 let detail = format!(
                     "{path} expired, but its expiry is {expiry:?} and the last sweep {swept:?}"
                 );

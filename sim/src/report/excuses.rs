@@ -66,8 +66,11 @@ excuses! {
     /// A late effect of a fault has restarted a member or changed the term during a last phase. Or a
     /// pending removal has taken effect then, and the removed process may accept a stream from a clone.
     OperationsDisturbed: 1,
-    /// A snapshot has overtaken the operator's request, whose result is therefore unknown.
+    /// A snapshot has overtaken a request, whose result is therefore unknown. That is the operator's request, or
+    /// any while service is due and the leader retains a tiny log.
     RequestOvertaken: 1,
+    /// A member with a damaged log does not report that its disk hangs, because it has no entries to write.
+    UnnoticedStall: 1,
     /// Snapshots have copied or replaced a diverged state.
     DivergenceCopied: 6,
     /// A v2 key has expired early, because a wall clock stepped while the next leader was down.

@@ -124,7 +124,7 @@ pub(crate) struct HostState {
     volume_snapshot: Option<volumes::VolumeSnapshot>,
     /// Whether the member may have lost acknowledged data, and so does not count toward a quorum.
     data_lost: bool,
-    /// Whether the member has ever discarded its log for a repair.
+    /// Whether a repair has ever discarded the log of its present directory.
     was_reset: bool,
     /// Whether the member has ever requested a file of a peer's checkpoint.
     has_downloaded: bool,

@@ -79,6 +79,7 @@ pub(super) fn is_healthy(host_state: &HostState) -> bool {
 pub(super) fn replace(world: &mut impl Hosts, host: usize, data: FileSystem, down_us: u64) {
     restart(world, host, down_us);
     world.files(host).replace(data);
+    world.parts().host_states[host].was_reset = false;
     world.parts().oracles.on_data_replaced(host);
 }
 
