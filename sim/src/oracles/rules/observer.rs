@@ -45,6 +45,8 @@ pub(super) struct Observer {
     has_lost_data: bool,
     /// Whether such a member may still be saving its identity. It drops its messages meanwhile.
     pub(super) may_be_mute: bool,
+    /// Whether it has begun to write that file, and has not renamed it yet. A failed write is retried later.
+    is_saving_identity: bool,
     /// How long the disk has been busy without a break, at most, since the previous wake.
     pub(super) disk_wait: Duration,
     /// The last term in which the member has led while its disk completed nothing for an election
@@ -84,6 +86,7 @@ impl Observer {
             may_be_ineligible: false,
             has_lost_data: false,
             may_be_mute: false,
+            is_saving_identity: false,
             disk_wait: Duration::ZERO,
             stalled_term: None,
             idle_at: Instant::default(),
@@ -187,8 +190,16 @@ impl Observer {
             match output {
                 Output::Disk(op) => {
                     let sync = matches!(op, Op::Sync { .. }).then_some(self.number);
-                    self.may_be_mute |= self.has_lost_data
-                        && matches!(op, Op::Create { path, .. } if path.starts_with(IDENTITY));
+                    match op {
+                        Op::Create { path, .. } if path.starts_with(IDENTITY) => {
+                            self.is_saving_identity = true;
+                            self.may_be_mute |= self.has_lost_data;
+                        }
+                        Op::Rename { to, .. } if **to == *IDENTITY => {
+                            self.is_saving_identity = false
+                        }
+                        _ => {}
+                    }
                     self.disk_ops.extend(disk::ticket(op).map(|ticket| (ticket, sync)));
                 }
                 // Only the view of a running member has boot IDs.
@@ -230,7 +241,7 @@ impl Observer {
             self.may_be_full = self.is_full;
             self.disk_wait = Duration::ZERO;
         }
-        self.may_be_mute &= !self.is_disk_idle();
+        self.may_be_mute &= self.is_saving_identity || !self.is_disk_idle();
         self.state = Some(step.after);
         self.unsent = step.unsent;
     }
