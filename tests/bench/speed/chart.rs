@@ -6,7 +6,7 @@ use crate::contender::Contender;
 use crate::table::{ResultRow, Spread};
 
 /// The experiment, a part of the row's title, and the label in the chart.
-const HEADLINES: [(&str, &str, &str); 14] = [
+const HEADLINES: [(&str, &str, &str); 20] = [
     ("kubernetes", "mutual TLS: requests/s", "Kubernetes workload: throughput"),
     ("isolation", "with no other client", "Kubernetes workload: p99 latency at a fixed rate"),
     ("isolation", "CPU of the members", "Kubernetes workload: CPU per update"),
@@ -21,6 +21,12 @@ const HEADLINES: [(&str, &str, &str); 14] = [
     ("large-store", "memory at a restart", "large store: peak anonymous memory at a restart"),
     ("leader-killed", "longest gap", "killed leader: pause of writes"),
     ("leader-silent", "longest gap", "silent leader: pause of writes"),
+    ("v3-latency-1", "p50 latency", "put of a single writer, one member: p50 latency"),
+    ("lone-write-1", "handoffs", "lone put, one member: handoffs between threads"),
+    ("lone-write-1", "syncs", "lone put, one member: syncs"),
+    ("lone-write-3", "syncs", "lone put at the leader or at a follower: syncs"),
+    ("put-1-256", "bytes written", "v2 put, one member: bytes written to disk"),
+    ("put-3-256", "bytes written", "v2 put: bytes written to disk"),
 ];
 
 /// Below this advantage, etcd counts as level.
