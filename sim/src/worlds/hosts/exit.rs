@@ -55,8 +55,8 @@ pub(crate) struct DirState {
     digest: u64,
     /// How many reads have returned wrong data so far.
     misreads: u64,
-    /// Whether the process has announced a reset of its log, which the `repair` oracle judges.
-    was_reset: bool,
+    /// Whether the process has announced a repair or reset of its log, which the `repair` oracle judges.
+    was_rewritten: bool,
 }
 
 /// A process that has exited without being killed.
@@ -138,7 +138,7 @@ impl DirState {
         suspect.then(|| Self {
             digest: files.digest(),
             misreads: files.misreads(),
-            was_reset: false,
+            was_rewritten: false,
         })
     }
 }
@@ -181,10 +181,11 @@ impl ExitReasons {
 
     /// Records a log event of the process.
     pub(crate) const fn on_note(&mut self, note: &Note) {
-        if let Note::CorruptionCheck(CheckEvent::Repair(RepairEvent::Reset { .. })) = note
+        if let Note::CorruptionCheck(CheckEvent::Repair(event)) = note
+            && matches!(event, RepairEvent::Reset { .. } | RepairEvent::Repaired { .. })
             && let Some(dir_state) = &mut self.dir_state
         {
-            dir_state.was_reset = true;
+            dir_state.was_rewritten = true;
         }
         if matches!(note, Note::BootDecided { .. }) {
             self.booting = false;
@@ -255,8 +256,8 @@ impl ExitReasons {
         let damaged = (files.was_damaged() || misread) && files.may_refuse_start();
         // A process that refuses damaged data leaves it unchanged. A first start may have written some.
         let untouched = self.dir_state.is_some_and(|dir_state| files.digest() == dir_state.digest);
-        // A start reads its new log after a reset, and gives up if the disk misreads that one too.
-        let is_reset_misread = misread && self.dir_state.is_some_and(|it| it.was_reset);
+        // A start reads its files again after it has rewritten its log, and gives up if the disk misreads one.
+        let is_misread_again = misread && self.dir_state.is_some_and(|it| it.was_rewritten);
         let may_resolve = may_be_empty || host_state.nodes.is_waiting();
         // A log that has lost its first write looks like that of an unfinished first start.
         let may_read_list = may_be_empty || files.was_damaged();
@@ -267,7 +268,7 @@ impl ExitReasons {
             (RefusalCause::Join, host_state.join.is_some() && may_be_empty),
             (RefusalCause::WrongList, self.has_wrong_list() && may_read_list),
             (RefusalCause::Dns, self.lookups != Lookups::Correct && may_resolve),
-            (RefusalCause::Corruption, damaged && (untouched || is_reset_misread)),
+            (RefusalCause::Corruption, damaged && (untouched || is_misread_again)),
             (
                 RefusalCause::Corruption,
                 may_be_empty && (files.was_damaged() || files.misreads() > 0),
