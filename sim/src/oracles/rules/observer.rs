@@ -196,7 +196,7 @@ impl Observer {
                             self.may_be_mute |= self.has_lost_data;
                         }
                         Op::Rename { to, .. } if **to == *IDENTITY => {
-                            self.is_saving_identity = false
+                            self.is_saving_identity = false;
                         }
                         _ => {}
                     }
