@@ -73,7 +73,7 @@ fn cluster_lives_with_the_first_url_of_every_member_silent() {
 
     // The leader after this stop must send a snapshot.
     let stopped = cluster.leader();
-    cluster.terminate(stopped);
+    cluster.kill(stopped);
     wait_until("another member leads", || cluster.leader() != stopped);
     let leader = cluster.leader();
     let others = [leader, (0..4).find(|it| ![stopped, leader].contains(it)).expect("a follower")];

@@ -108,7 +108,7 @@ fn status_page_shows_a_full_store_a_transfer_and_a_slow_client() {
     cluster.start_and_await_all();
     wait_until("the cluster serves v3", || put(&cluster, 0, "", b"/ready", 0).status == 200);
     let lagging = cluster.leader();
-    cluster.terminate(lagging);
+    cluster.kill(lagging);
     cluster.await_ready();
     let leader = cluster.leader();
     let follower = 3 - leader - lagging;

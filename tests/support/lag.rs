@@ -19,7 +19,8 @@ pub(crate) fn fill_log(
     send: impl Fn(&Client, &str, usize, usize) -> Result<TestResponse, TransportError> + Sync,
 ) {
     // A leader retains the log for a follower that it has heard within two election timeouts, and a
-    // fast machine fills the log sooner. So the leader must have been elected after the stop.
+    // fast machine fills the log sooner. So the leader must have been elected after the stop. Kill
+    // the old leader for that: after a handover, it may still respond to its successor.
     wait_until("the leader probes the stopped member", || {
         members.iter().any(|member| {
             let report = cluster.get(*member, "/quorate/members").at("/members");
