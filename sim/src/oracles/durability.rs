@@ -304,9 +304,12 @@ impl Durability {
     }
 
     /// Records a forced start, by which the operator accepts the loss of data that was replaced before.
+    /// That includes its votes, whose candidates the start has removed.
     pub(super) fn on_forced(&mut self, node: usize) {
-        if self.members[node].replaced {
-            self.members[node].last_ack = None;
+        let promises = &mut self.members[node];
+        if promises.replaced {
+            promises.last_ack = None;
+            promises.votes.clear();
         }
     }
 

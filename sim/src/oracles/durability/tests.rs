@@ -71,6 +71,22 @@ fn acknowledged_entry_may_be_dropped_only_in_a_later_term() {
 }
 
 #[test]
+fn vote_is_void_only_if_it_was_lost_before_a_forced_start() {
+    for (is_lost, is_forced) in [(false, false), (false, true), (true, false), (true, true)] {
+        let mut oracle = Durability::new(1);
+        assert_eq!(oracle.vote(0, 3, Some(MemberId(2))), Ok(()));
+        if is_lost {
+            oracle.on_replace(0);
+        }
+        if is_forced {
+            oracle.on_forced(0);
+        }
+        let elected = oracle.on_elected(0, 3, &member(&[1]));
+        assert_eq!(elected.is_ok(), is_lost && is_forced, "lost: {is_lost}, forced: {is_forced}");
+    }
+}
+
+#[test]
 fn restored_directory_may_lack_acknowledged_entries() {
     let mut oracle = after_ack(&[1, 2]);
     oracle.on_terminated(0, &CommittedLog::new(1));
