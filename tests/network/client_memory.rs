@@ -18,7 +18,8 @@ use serde_json::json;
 use tokio::task::JoinSet;
 
 use crate::security::v3_users::{enable_auth, log_in};
-use crate::support::cluster::{Cluster, with_ulimits};
+use crate::support::binary;
+use crate::support::cluster::{Cluster, clean_command, with_ulimits};
 use crate::support::grpc::{GrpcCall, GrpcClient, frame};
 use crate::support::raw;
 use crate::support::restart::assert_restart_keeps_data;
@@ -539,4 +540,18 @@ fn log_with_a_huge_transaction_is_replayed_in_little_memory() {
             .await
     });
     assert!(matches!(read, Ok(RpcResponse::Range(read)) if read.count == 1));
+}
+
+/// `isolation::reading_four_times_the_memory` shows the effect, but takes minutes.
+#[test]
+fn allocator_unmaps_free_pages_only_under_a_small_ulimit() {
+    for (limit, retains) in [("-d 4194304", false), ("-v 1000000", false), ("-d 4194305", true)] {
+        let mut command = with_ulimits(clean_command(binary()).arg("-version"), &[limit.into()]);
+        let output = command.env("_RJEM_MALLOC_CONF", "stats_print:true").output();
+        let statistics = String::from_utf8(output.expect("the binary runs").stderr).unwrap();
+        assert!(
+            statistics.contains(&format!("opt.retain: {retains}")),
+            "ulimit {limit}: {statistics}"
+        );
+    }
 }

@@ -5,8 +5,10 @@
 
 use std::ffi::{CStr, c_char};
 use std::ptr;
+use std::sync::atomic::{AtomicPtr, Ordering};
 
 use quorate::internal::memory_limit;
+use rustix::process::{Resource, getrlimit};
 use tikv_jemalloc_sys::mallctl;
 use tikv_jemallocator::Jemalloc;
 
@@ -19,13 +21,39 @@ static ALLOCATOR: Jemalloc = Jemalloc;
 /// - A huge page stays resident while any part of it is used.
 /// - jemalloc would start a second thread later. At the limit of threads, it retries that without a pause.
 /// - A random offset within the page would cost each large value a further page.
-const OPTIONS: &CStr =
-    c"narenas:1,dirty_decay_ms:0,muzzy_decay_ms:0,thp:never,max_background_threads:1,cache_oblivious:false";
+macro_rules! options {
+    ($more:literal) => {
+        concat!(
+            "narenas:1,dirty_decay_ms:0,muzzy_decay_ms:0,thp:never,max_background_threads:1,cache_oblivious:false",
+            $more,
+            "\0"
+        )
+        .as_ptr()
+        .cast_mut()
+        .cast()
+    };
+}
 
-/// jemalloc reads this pointer before the first allocation.
-// SAFETY: a C string has at least its final zero.
+/// jemalloc's constructor reads this C string.
 #[unsafe(export_name = "_rjem_malloc_conf")]
-static MALLOC_CONF: &c_char = unsafe { &*OPTIONS.as_ptr() };
+static MALLOC_CONF: AtomicPtr<c_char> = AtomicPtr::new(options!(""));
+
+/// A constructor with a priority runs before jemalloc's, which has none.
+#[used]
+#[unsafe(link_section = ".init_array.00101")]
+static CONSTRUCTOR: extern "C" fn() = unmap_under_rlimit;
+
+/// Each gap in the heap costs a mapping. After scattered deletions, a larger heap could exceed `vm.max_map_count`.
+const MAX_RLIMIT_FOR_UNMAPPING: u64 = 4 << 30;
+
+/// By default, jemalloc keeps the addresses of free pages mapped. An rlimit counts those, and a bulk load can
+/// leave three times as many as are in use. This function must not allocate.
+extern "C" fn unmap_under_rlimit() {
+    let limits = [Resource::Data, Resource::As].map(|resource| getrlimit(resource).current);
+    if limits.into_iter().flatten().any(|bytes| bytes <= MAX_RLIMIT_FOR_UNMAPPING) {
+        MALLOC_CONF.store(options!(",retain:false"), Ordering::Relaxed);
+    }
+}
 
 /// With less memory, the free pages of one busy second would take too much of what a full store leaves.
 const MIN_MEMORY_FOR_DELAY: u64 = 1 << 30;
