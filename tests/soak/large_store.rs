@@ -209,17 +209,16 @@ fn anonymous_memory(id: u32) -> u64 {
 fn disk_use_and_memory_stay_bounded_under_overwrites_with_compaction() {
     const ROUNDS: usize = 10;
     const COMPACTIONS_PER_ROUND: usize = 10;
-    /// The WAL and the reserves have fixed sizes, which would dominate a small store. So the default
-    /// (small) run counts only the segments as disk use.
+    /// The WAL has a fixed size, which would dominate a small store, so the default (small) run
+    /// does not count it as disk use.
     const WAL_LIMIT: u64 = 320 * MIB;
-    /// The default run does not count the segments that the last two checkpoints replace. Each writes
-    /// 32 MiB of new records, and rewrites up to 64 MiB.
-    const REPLACED_BYTES: u64 = 2 * (32 + 64) * MIB;
+    /// The default run does not count the store segments that the last two checkpoints replaced:
+    /// twice 32 MiB each.
+    const REPLACED_BYTES: u64 = 128 * MIB;
     let live = default_or_full(100 * MB, 1000 * MB);
     let mut cluster = Cluster::started(1);
     let url = cluster.url(0, "");
     let dir = cluster.data_dir(0);
-    let counted = if is_full_size() { dir.clone() } else { member_dir(&dir).join("segments") };
     let id = cluster.process(0).id();
     let mut data = Dataset::new("data", live);
     data.write_all(&url);
@@ -237,8 +236,10 @@ fn disk_use_and_memory_stay_bounded_under_overwrites_with_compaction() {
                 revision = data.write_batch(&url, rng.below(batches));
                 *peak = anonymous_memory(id).max(*peak);
             }
-            wal = wal.max(disk_use(&member_dir(&dir).join("wal")));
-            disk = disk.max(disk_use(&counted).saturating_sub(default_or_full(REPLACED_BYTES, 0)));
+            let log = disk_use(&member_dir(&dir).join("wal"));
+            wal = wal.max(log);
+            disk =
+                disk.max(disk_use(&dir).saturating_sub(default_or_full(log + REPLACED_BYTES, 0)));
             dataset::compact(&url, revision);
         }
     }
