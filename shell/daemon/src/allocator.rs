@@ -38,7 +38,8 @@ macro_rules! options {
 #[unsafe(export_name = "_rjem_malloc_conf")]
 static MALLOC_CONF: AtomicPtr<c_char> = AtomicPtr::new(options!(""));
 
-/// A constructor with a priority runs before jemalloc's, which has none.
+/// The option `retain` is read-only once jemalloc has started, so [`configure`] would be too late. A constructor
+/// with a priority runs before jemalloc's, which has none.
 #[used]
 #[unsafe(link_section = ".init_array.00101")]
 static CONSTRUCTOR: extern "C" fn() = unmap_under_rlimit;
@@ -47,7 +48,8 @@ static CONSTRUCTOR: extern "C" fn() = unmap_under_rlimit;
 const MAX_RLIMIT_FOR_UNMAPPING: u64 = 4 << 30;
 
 /// By default, jemalloc keeps the addresses of free pages mapped. An rlimit counts those, and a bulk load can
-/// leave three times as many as are in use. This function must not allocate.
+/// leave three times as many as are in use. This function must not allocate, so it cannot call
+/// [`memory_limit`].
 extern "C" fn unmap_under_rlimit() {
     let limits = [Resource::Data, Resource::As].map(|resource| getrlimit(resource).current);
     if limits.into_iter().flatten().any(|bytes| bytes <= MAX_RLIMIT_FOR_UNMAPPING) {
