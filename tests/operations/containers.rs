@@ -332,10 +332,22 @@ impl Kubelet<'_> {
             let url = format!("http://127.0.0.1:{port}{}", text(&get["path"]));
             let client = Client::with_timeout(Duration::from_secs(5));
             wait_within(3 * WAIT_TIMEOUT, &url, || {
-                client.get(&url).ok().filter(|it| it.status == 200)
+                let response = client.get(&url).inspect_err(|_| self.restart_if_removed(ordinal));
+                response.ok().filter(|it| it.status == 200)
             });
         }
         replicas
+    }
+
+    /// A pod on an old volume exits if it hears of its removal only after it has started. The kubelet
+    /// would restart it after any exit, but here that would hide a crash.
+    fn restart_if_removed(&self, ordinal: usize) {
+        let format = "--format={{.State.Status}},{{.State.ExitCode}}";
+        if self.podman.run(&format!("container inspect {format} quorate-{ordinal}")).trim()
+            == "exited,0"
+        {
+            self.podman.run(&format!("start quorate-{ordinal}"));
+        }
     }
 }
 

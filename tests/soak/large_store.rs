@@ -193,9 +193,10 @@ fn store_of_four_times_the_heap_limit_is_served_backed_up_and_restarted() {
 }
 
 /// The bytes that are allocated below a path. Files may be deleted meanwhile.
-fn disk_use(path: &Path) -> u64 {
-    let entries = fs::read_dir(path).into_iter().flatten().flatten();
-    let below: u64 = entries.map(|entry| disk_use(&entry.path())).sum();
+fn disk_use(path: &Path, except: Option<&Path>) -> u64 {
+    let entries = fs::read_dir(path).into_iter().flatten().flatten().map(|entry| entry.path());
+    let below: u64 =
+        entries.filter(|it| Some(&**it) != except).map(|it| disk_use(&it, except)).sum();
     below + fs::metadata(path).map_or(0, |metadata| metadata.blocks() * 512)
 }
 
@@ -219,6 +220,7 @@ fn disk_use_and_memory_stay_bounded_under_overwrites_with_compaction() {
     let mut cluster = Cluster::started(1);
     let url = cluster.url(0, "");
     let dir = cluster.data_dir(0);
+    let wal_dir = member_dir(&dir).join("wal");
     let id = cluster.process(0).id();
     let mut data = Dataset::new("data", live);
     data.write_all(&url);
@@ -236,11 +238,14 @@ fn disk_use_and_memory_stay_bounded_under_overwrites_with_compaction() {
                 revision = data.write_batch(&url, rng.below(batches));
                 *peak = anonymous_memory(id).max(*peak);
             }
-            let log = disk_use(&member_dir(&dir).join("wal"));
+            let (log, others) = (disk_use(&wal_dir, None), disk_use(&dir, Some(&wal_dir)));
             wal = wal.max(log);
-            disk =
-                disk.max(disk_use(&dir).saturating_sub(default_or_full(log + REPLACED_BYTES, 0)));
+            disk = disk.max(default_or_full(others.saturating_sub(REPLACED_BYTES), others + log));
             dataset::compact(&url, revision);
+            // Compacted history stays for a second. In that time, a fast machine overwrites the small store twice.
+            if !is_full_size() {
+                dataset::await_freed_history(&url);
+            }
         }
     }
     data.assert_stored(&url);

@@ -76,6 +76,8 @@ fn full_disk_refuses_writes_until_it_has_space() {
     cluster.start(0);
     cluster.await_ready();
     assert_eq!(value_number(&cluster.get_local(0, "/big").ok()), last);
+    // The next log file is allocated in the background. Until that fails, writes use the room in the current one.
+    cluster.await_log(0, "the disk is full");
     let (refused, more) = write_until_refused(&cluster);
     assert_eq!((refused.status, more), (500, 0), "{refused:?}");
     fs::remove_file(&filler).expect("the filler is removed");
