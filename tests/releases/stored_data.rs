@@ -160,6 +160,11 @@ fn data_of_0_9_5_opens() {
     assert_opens("0.9.5");
 }
 
+#[test]
+fn data_of_0_9_6_opens() {
+    assert_opens("0.9.6");
+}
+
 fn assert_opens(release: &str) {
     let mut restarted = Cluster::new(1);
     let files = restarted.dir().to_owned();

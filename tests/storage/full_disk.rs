@@ -97,6 +97,36 @@ fn full_disk_refuses_writes_until_it_has_space() {
     assert_eq!(cluster.get_quorum(0, "/after").ok().at("/node/value"), "1");
 }
 
+/// A start frees its reserve to write its identity. The log, which lacks space too, must not take that first.
+#[test]
+#[ignore = "needs root"]
+fn member_serves_deletions_after_a_start_on_a_disk_without_a_free_block() {
+    if !sandbox::enter(&["--mount"], &["mount"]) {
+        return;
+    }
+    // It is a race, which most starts would lose.
+    for _ in 0..10 {
+        let mut cluster = Cluster::new(1);
+        let (disk, filler) = (cluster.data_dir(0), cluster.data_dir(0).join("filler"));
+        fs::create_dir(&disk).expect("a directory is created");
+        sandbox::sh(&format!("mount -t tmpfs -o size=80m,mode=700 none {}", disk.display()));
+        cluster.start(0);
+        cluster.await_ready();
+        fill_disk(&filler);
+        let (refused, _) = write_until_refused(&cluster);
+        assert!(refused.body.contains("no space"), "{refused:?}");
+
+        cluster.kill(0);
+        fill_disk(&disk.join("second filler"));
+        cluster.start(0);
+        cluster.await_ready();
+        let deleted = cluster.client.delete(&cluster.url(0, "/v2/keys/big"));
+        assert_eq!(deleted.expect("the member responds").status, 200);
+        cluster.kill(0);
+        sandbox::sh(&format!("umount {}", disk.display()));
+    }
+}
+
 /// ext3 cannot preallocate, and btrfs does not write into the space that it has preallocated.
 #[test]
 #[ignore = "needs root"]

@@ -2,7 +2,7 @@
 name: quorate
 
 x-member: &member
-  image: localhost/quorate:0.9.5
+  image: localhost/quorate:0.9.6
   pull_policy: never
   restart: unless-stopped
   read_only: true

@@ -12,8 +12,13 @@ use super::context::Context;
 use crate::base::disk::{AtomicWrite, DiskError, DiskErrorKind, DiskOps, Op, OpResult};
 use crate::base::owner::Owner;
 use crate::base::retry::Retry;
-use crate::base::time::Instant;
+use crate::base::time::{Duration, Instant};
 use crate::storage::disk_state::{OUT_OF_SERVICE, RESERVE};
+
+/// The pauses of a file that gets the space of the reserve. The log and the checkpoints retry their allocations
+/// each second. After the same pause, they would take that space first, again and again.
+pub(crate) const RESERVE_RETRY: Retry =
+    Retry::backoff(Duration::from_millis(10), Duration::from_secs(1));
 
 /// The files that a running member rewrites.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -198,7 +203,6 @@ mod tests {
 
     use super::*;
     use crate::base::disk::{OpOutput, Ticket};
-    use crate::base::time::Duration;
 
     const NOW: Instant = Instant::from_nanos(5);
 

@@ -22,11 +22,10 @@ use serde::{Deserialize, Serialize};
 use crate::base::disk::{DiskOps, OpResult};
 use crate::base::id::MemberId;
 use crate::base::note::Note;
-use crate::base::retry::Retry;
 use crate::base::time::Instant;
 use crate::internal::{DataLossCause, DecisionEvent, Effects};
 use crate::node::replica::context::{Context, Start, TIMER_SLACK};
-use crate::node::replica::durable_file::{DurableFile, DurableFileKind, WriteEvent};
+use crate::node::replica::durable_file::{DurableFile, DurableFileKind, RESERVE_RETRY, WriteEvent};
 use crate::node::replica::membership::peers::ack_of;
 use crate::raft::{Body, Integrity, Message};
 use crate::state::cluster::boots::{AckPosition, BootHistory, PeerHistory};
@@ -79,7 +78,7 @@ impl DataLossDetector {
     ) -> Self {
         // Bootstrap has already written the identity of a new directory.
         let is_saved = start == Start::First;
-        let mut file = DurableFile::new(DurableFileKind::Identity, Retry::default());
+        let mut file = DurableFile::new(DurableFileKind::Identity, RESERVE_RETRY);
         if !is_saved {
             file.mark_dirty();
         }

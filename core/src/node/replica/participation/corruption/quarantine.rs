@@ -10,7 +10,7 @@ use crate::base::owner::Owner;
 use crate::base::retry::Retry;
 use crate::base::time::Instant;
 use crate::node::replica::context::Context;
-use crate::node::replica::durable_file::{DurableFile, DurableFileKind, WriteEvent};
+use crate::node::replica::durable_file::{DurableFile, DurableFileKind, RESERVE_RETRY, WriteEvent};
 use crate::storage::disk_state::OUT_OF_SERVICE as PATH;
 
 /// The longest cause that is read from the file. It goes into every response.
@@ -43,7 +43,7 @@ impl Quarantine {
             cause: None,
             load: if reads_file { LoadState::Unread(first_read) } else { LoadState::Loaded },
             is_on_disk: false,
-            file: DurableFile::new(DurableFileKind::Quarantine, Retry::default()),
+            file: DurableFile::new(DurableFileKind::Quarantine, RESERVE_RETRY),
         }
     }
 
