@@ -44,8 +44,9 @@ static MALLOC_CONF: AtomicPtr<c_char> = AtomicPtr::new(options!(""));
 #[unsafe(link_section = ".init_array.00101")]
 static CONSTRUCTOR: extern "C" fn() = unmap_under_rlimit;
 
-/// Each gap in the heap costs a mapping. After scattered deletions, a larger heap could exceed `vm.max_map_count`.
-const MAX_RLIMIT_FOR_UNMAPPING: u64 = 4 << 30;
+/// Each gap in the heap costs a mapping. Scattered deletions of long keys leave about 20,000 for each GiB of
+/// the limit, and `vm.max_map_count` is 65,530 by default.
+const MAX_RLIMIT_FOR_UNMAPPING: u64 = 2 << 30;
 
 /// By default, jemalloc keeps the addresses of free pages mapped. An rlimit counts those, and a bulk load can
 /// leave three times as many as are in use. This function must not allocate, so it cannot call
