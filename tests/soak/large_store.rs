@@ -242,10 +242,6 @@ fn disk_use_and_memory_stay_bounded_under_overwrites_with_compaction() {
             wal = wal.max(log);
             disk = disk.max(default_or_full(others.saturating_sub(REPLACED_BYTES), others + log));
             dataset::compact(&url, revision);
-            // Compacted history stays for a second. In that time, a fast machine overwrites the small store twice.
-            if !is_full_size() {
-                dataset::await_freed_history(&url);
-            }
         }
     }
     data.assert_stored(&url);

@@ -136,11 +136,6 @@ pub(crate) fn compact(url: &str, revision: u64) {
     post(url, "kv/compaction", &json!({"revision": revision, "physical": true}).to_string());
 }
 
-/// Waits until a member has freed the history that was compacted.
-pub(crate) fn await_freed_history(url: &str) {
-    post(url, "maintenance/defragment", "{}");
-}
-
 /// A member's hash of the history up to a revision, or of all of it for 0.
 pub(crate) fn hash(url: &str, revision: u64) -> Value {
     let hash =

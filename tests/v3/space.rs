@@ -6,7 +6,7 @@ use serde_json::{Value, json};
 
 use crate::support::client::TestResponse;
 use crate::support::cluster::Cluster;
-use crate::support::v3_client::base64;
+use crate::support::v3_client::{base64, number};
 use crate::support::wait::{wait_for, wait_until};
 
 const QUOTA: &[&str] = &["-quota-backend-bytes", "1000000"];
@@ -156,4 +156,19 @@ fn reported_size_falls_after_one_deletion_and_one_compaction() {
     let size = cluster.post_v3(0, "maintenance/status", &json!({})).ok().at("/dbSize");
     let size: u64 = size.as_str().expect("a size").parse().expect("a number");
     assert!(size < 50_000, "{size}");
+}
+
+#[test]
+fn physical_compaction_responds_once_the_history_is_freed() {
+    let cluster = Cluster::started(3);
+    wait_until("the cluster serves the v3 API", || put(&cluster, 0, "/big", "0").status == 200);
+    for member in 0..3 {
+        let revisions =
+            (0..10).map(|_| put(&cluster, member, "/big", "0").ok().at("/header/revision"));
+        let request = json!({"revision": Vec::from_iter(revisions).last(), "physical": true});
+        cluster.post_v3(member, "kv/compaction", &request).ok();
+        let size =
+            cluster.post_v3(member, "maintenance/status", &json!({})).ok().at("/dbSizeInUse");
+        assert!(number(&size) < 150_000, "{size}");
+    }
 }

@@ -58,10 +58,11 @@ impl Reply {
 
     /// Classifies the outcome of a v3 request. `None` for one that may wait for another client, or for a sweep.
     pub(crate) const fn of_v3(op: &V3Op, outcome: &v3::Outcome) -> Option<Self> {
-        use RpcRequest::{Campaign, Defragment, Lock};
+        use RpcRequest::{Campaign, Compact, Defragment, Lock};
         match (op, outcome) {
             (V3Op::Call(request) | V3Op::CallAs(_, request), _)
-                if matches!(request, Lock(_) | Campaign(_) | Defragment(_)) =>
+                if matches!(request, Lock(_) | Campaign(_) | Defragment(_))
+                    || matches!(request, Compact(it) if it.physical) =>
             {
                 None
             }

@@ -1,4 +1,4 @@
-//! When a `Defragment` call may respond.
+//! When a `Defragment` call or a physical compaction may respond.
 
 use crate::base::fitness::Impairment;
 use crate::interface::View;

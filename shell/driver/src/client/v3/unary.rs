@@ -98,16 +98,22 @@ impl<P: Platform> ClientPort<P> {
         }
         metadata.begin()?;
         if request.method() == RpcMethod::Defragment {
-            let compacted = self.with_view(|view| view.keys.compacted())?;
-            let published = &self.shared.published;
-            Box::pin(published.wait_while_in_service(move |view| is_defragmented(view, compacted)))
-                .await;
+            Box::pin(self.await_sweep(self.with_view(|view| view.keys.compacted())?)).await;
         }
+        let physical_compaction = match &request {
+            RpcRequest::Compact(request) if request.physical => Some(request.revision),
+            _ => None,
+        };
         let is_brief = cost::is_brief(&request);
         let mut step = self.with_context(metadata, |context| begin(request, context))?;
         loop {
             step = match step {
-                CallStep::Done(outcome) => return outcome.map(UnaryResponse::Complete),
+                CallStep::Done(outcome) => {
+                    if let (Ok(_), Some(revision)) = (&outcome, physical_compaction) {
+                        Box::pin(self.await_sweep(revision)).await;
+                    }
+                    return outcome.map(UnaryResponse::Complete);
+                }
                 CallStep::List(list) => {
                     trace.stamp(RequestRecord::end_wait);
                     return Ok(UnaryResponse::Sliced(Box::new((*list).into())));
@@ -152,6 +158,11 @@ impl<P: Platform> ClientPort<P> {
                 }
             };
         }
+    }
+
+    /// Waits until this member has freed the history before the revision `compacted`.
+    async fn await_sweep(&self, compacted: i64) {
+        self.shared.published.wait_while_in_service(|view| is_defragmented(view, compacted)).await;
     }
 
     /// Proposes a write of `len` bytes in its turn, unless it visits too many keys.

@@ -161,7 +161,7 @@ impl Requests {
     /// A compaction to `age` revisions before the last known one.
     pub(super) fn compaction(&self, age: u64) -> RpcRequest {
         let revision = (self.revision - age.cast_signed()).max(1);
-        RpcRequest::Compact(CompactionRequest { revision, physical: false })
+        RpcRequest::Compact(CompactionRequest { revision, physical: revision % 4 == 0 })
     }
 
     /// One of the last leases, which may not exist.
