@@ -44,7 +44,7 @@ static MALLOC_CONF: AtomicPtr<c_char> = AtomicPtr::new(options!(""));
 #[unsafe(link_section = ".init_array.00101")]
 static CONSTRUCTOR: extern "C" fn() = unmap_under_rlimit;
 
-/// Each gap in the heap costs a mapping. Scattered deletions of long keys leave about 20,000 for each GiB of
+/// Each gap in the heap costs a mapping. Random deletions of long keys leave up to 24,000 for each GiB of
 /// the limit, and `vm.max_map_count` is 65,530 by default.
 const MAX_RLIMIT_FOR_UNMAPPING: u64 = 2 << 30;
 
