@@ -545,7 +545,7 @@ fn log_with_a_huge_transaction_is_replayed_in_little_memory() {
 /// `isolation::reading_four_times_the_memory` shows the effect, but takes minutes.
 #[test]
 fn allocator_unmaps_free_pages_only_under_a_small_ulimit() {
-    for (limit, retains) in [("-d 4194304", false), ("-v 1000000", false), ("-d 4194305", true)] {
+    for (limit, retains) in [("-d 2097152", false), ("-v 1000000", false), ("-d 2097153", true)] {
         let mut command = with_ulimits(clean_command(binary()).arg("-version"), &[limit.into()]);
         let output = command.env("_RJEM_MALLOC_CONF", "stats_print:true").output();
         let statistics = String::from_utf8(output.expect("the binary runs").stderr).unwrap();
