@@ -159,6 +159,17 @@ fn reported_size_falls_after_one_deletion_and_one_compaction() {
 }
 
 #[test]
+fn compaction_after_a_cleanup_does_not_fill_the_store_again() {
+    let cluster = Cluster::new(1).with_flags(QUOTA).launch();
+    fill(&cluster, 0);
+    free_space(&cluster, 0);
+    wait_until("the alarm is disarmed", || put(&cluster, 0, "/small", "0").status == 200);
+    let revision = put(&cluster, 0, "/small", "0").ok().at("/header/revision");
+    cluster.post_v3(0, "kv/compaction", &json!({"revision": revision})).ok();
+    put(&cluster, 0, "/small", "0").ok();
+}
+
+#[test]
 fn physical_compaction_responds_once_the_history_is_freed() {
     let cluster = Cluster::started(3);
     wait_until("the cluster serves the v3 API", || put(&cluster, 0, "/big", "0").status == 200);

@@ -12,15 +12,31 @@ use crate::proto::kv::{CompactionRequest, CompactionResponse};
 /// The limits ignore them, or a store whose keys were all deleted and compacted would stay full.
 #[derive(Clone, Copy, Default)]
 pub(super) struct Residue {
-    /// The records that these changes have overwritten or deleted.
+    latest: ResidueBytes,
+    /// The residue of earlier compactions, less what the sweep has freed since. If it counted again, a
+    /// compaction could fill the store until its sweep.
+    earlier: ResidueBytes,
+    /// The part of the latest replaced records that can be [purged](Keyspace::purge_deleted).
+    deleted: u64,
+    /// The position at which a purge continues.
+    purge_from: Option<u64>,
+}
+
+#[derive(Clone, Copy, Default)]
+struct ResidueBytes {
+    /// The records that the changes have overwritten or deleted.
     replaced: u64,
     /// The part of `replaced` that is in the index.
     replaced_index: u64,
     tombstones: u64,
-    /// The part of `replaced` that can be [purged](Keyspace::purge_deleted).
-    deleted: u64,
-    /// The position at which a purge continues.
-    purge_from: Option<u64>,
+}
+
+impl ResidueBytes {
+    fn remove_replaced(&mut self, record: &KeyRecord) {
+        let in_index = record.bytes() - record.disk_bytes();
+        self.replaced = self.replaced.saturating_sub(record.bytes());
+        self.replaced_index = self.replaced_index.saturating_sub(in_index);
+    }
 }
 
 impl Residue {
@@ -29,15 +45,24 @@ impl Residue {
         let changes = state.history.since(state.compacted);
         for change in changes.take_while(|change| change.revision() == state.compacted) {
             if let Some(before) = change.before().filter(|before| before.is_live()) {
-                residue.replaced += before.bytes();
-                residue.replaced_index += before.bytes() - before.disk_bytes();
+                residue.latest.replaced += before.bytes();
+                residue.latest.replaced_index += before.bytes() - before.disk_bytes();
             }
             if change.is_deletion() {
-                residue.tombstones += change.after().bytes();
+                residue.latest.tombstones += change.after().bytes();
                 residue.deleted += change.deleted().map_or(0, KeyRecord::bytes);
             }
         }
         residue
+    }
+
+    const fn total(&self) -> ResidueBytes {
+        let Self { latest, earlier, .. } = self;
+        ResidueBytes {
+            replaced: latest.replaced + earlier.replaced,
+            replaced_index: latest.replaced_index + earlier.replaced_index,
+            tombstones: latest.tombstones + earlier.tombstones,
+        }
     }
 }
 
@@ -57,10 +82,12 @@ impl Keyspace {
         if request.revision > self.image.revision() {
             return Err(KeyspaceError::FutureRevision);
         }
+        let before = self.image.quota_bytes();
         let state = self.image.state_mut();
         state.previous_compacted = Some(state.compacted);
         state.compacted = request.revision;
-        state.residue = Residue::of(state);
+        state.residue = Residue { earlier: state.residue.total(), ..Residue::of(state) };
+        debug_assert!(self.image.quota_bytes() <= before, "a compaction makes no store larger");
         Ok(CompactionResponse::default())
     }
 
@@ -87,6 +114,12 @@ impl Keyspace {
             }
             self.image.state_mut().sweep_first(&mut on_drop);
         }
+        let ResidueBytes { replaced, replaced_index, tombstones } =
+            self.image.state().residue.earlier;
+        debug_assert!(
+            self.image.needs_sweep() || replaced + replaced_index + tombstones == 0,
+            "the sweep frees all earlier residue"
+        );
         self.image.has_changes_before(revision)
     }
 
@@ -117,9 +150,7 @@ impl Keyspace {
             if change.deleted().is_some()
                 && let Some(record) = history.take_before(position)
             {
-                let in_index = record.bytes() - record.disk_bytes();
-                residue.replaced = residue.replaced.saturating_sub(record.bytes());
-                residue.replaced_index = residue.replaced_index.saturating_sub(in_index);
+                residue.latest.remove_replaced(&record);
                 size.remove(&record);
                 on_drop(DroppedRecord::of(&record));
             }
@@ -176,20 +207,20 @@ impl KeyspaceImage {
 
     /// Returns the size that counts towards the quota: with the leases, without the [`Residue`].
     pub(crate) fn quota_bytes(&self) -> u64 {
-        let Residue { replaced, tombstones, .. } = self.state().residue;
+        let ResidueBytes { replaced, tombstones, .. } = self.state().residue.total();
         self.bytes().saturating_sub(replaced + tombstones) + self.lease_bytes()
     }
 
     /// Returns the size that counts towards the memory limit.
     pub(crate) fn memory_bytes(&self) -> u64 {
         let KeyspaceState { size, residue, .. } = self.state();
-        size.memory().saturating_sub(residue.replaced_index) + self.lease_bytes()
+        size.memory().saturating_sub(residue.total().replaced_index) + self.lease_bytes()
     }
 
     /// Returns the part of [`memory_bytes`](Self::memory_bytes) that is the tombstones of the
-    /// compacted revision.
+    /// [`Residue`].
     pub(crate) fn compacted_tombstone_bytes(&self) -> u64 {
-        self.state().residue.tombstones
+        self.state().residue.total().tombstones
     }
 
     /// Returns the size of the records that a [purge](Keyspace::purge_deleted) frees, until it ends.
@@ -218,6 +249,7 @@ impl KeyspaceState {
         // size equals that of a keyspace that is loaded from a snapshot.
         if let Some(before) = change.before().filter(|before| before.is_live()) {
             self.size.remove(before);
+            self.residue.earlier.remove_replaced(before);
             on_drop(DroppedRecord::of(before));
         }
         let after = change.after();
@@ -229,6 +261,8 @@ impl KeyspaceState {
             return;
         }
         self.size.remove(after);
+        let ResidueBytes { tombstones, .. } = &mut self.residue.earlier;
+        *tombstones = tombstones.saturating_sub(after.bytes());
         // A tombstone stays in the tree until its change is swept.
         if self.keys.get(change.raw_key()).is_some_and(is_latest) {
             self.keys.remove(change.raw_key());

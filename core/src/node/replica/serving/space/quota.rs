@@ -467,4 +467,34 @@ mod tests {
         quota.observe_heap(keys.memory_bytes(), keys.compacted_tombstone_bytes(), memory);
         assert!(quota.has_room(0));
     }
+
+    #[test]
+    fn records_of_a_compacted_deletion_do_not_count_again_at_the_next_compactions() {
+        let put = |key: u8| PutRequest { key: alloc::vec![key].into(), ..PutRequest::default() };
+        let compact = |keys: &mut Keyspace| {
+            let revision = keys.as_image().revision();
+            keys.compact(&CompactionRequest { revision, physical: false }).unwrap();
+        };
+        let sizes = |keys: &Keyspace| {
+            let keys = keys.as_image();
+            (keys.quota_bytes(), keys.memory_bytes() - keys.compacted_tombstone_bytes())
+        };
+        let (mut keys, mut never_full) = (Keyspace::new(), Keyspace::new());
+        (1..=100).for_each(|key| drop(keys.put(&put(key)).unwrap()));
+        let (key, range_end) = ("\0".into(), "\0".into());
+        keys.delete_range(&DeleteRangeRequest { key, range_end, ..DeleteRangeRequest::default() });
+        compact(&mut keys);
+        while keys.sweep(100) {}
+        for key in [201, 202] {
+            for keys in [&mut keys, &mut never_full] {
+                keys.put(&put(key)).unwrap();
+                compact(keys);
+            }
+            assert_eq!(sizes(&keys), sizes(&never_full));
+        }
+        while keys.sweep(1) {
+            assert_eq!(sizes(&keys), sizes(&never_full));
+        }
+        assert_eq!(keys.as_image().bytes(), never_full.as_image().bytes());
+    }
 }
