@@ -98,6 +98,8 @@ pub struct RequestRecord {
     waiting_since: Option<Instant>,
     /// The longest wait for the node. Few requests have more than one.
     pub(super) wait: Option<Interval>,
+    /// Whether the request waits for the sweep of compacted history, which is delayed on purpose.
+    awaits_sweep: bool,
     /// When the member began to send a response in chunks, at the pace of the client.
     pub sending_since: Option<Instant>,
     pub(super) finished: Instant,
@@ -119,6 +121,7 @@ impl RequestRecord {
             throttled: Duration::ZERO,
             waiting_since: None,
             wait: None,
+            awaits_sweep: false,
             sending_since: None,
             finished: started,
         }
@@ -149,6 +152,8 @@ impl RequestRecord {
         if self.request_bytes == 0 {
             self.request_bytes = request.encoded_len() as u64;
         }
+        self.awaits_sweep = matches!(request, RpcRequest::Defragment(_))
+            || matches!(request, RpcRequest::Compact(compaction) if compaction.physical);
         let (key, range_end): (&[u8], &[u8]) = match request {
             RpcRequest::Range(range) | RpcRequest::RangeStream(range) => {
                 (&range.key, &range.range_end)
@@ -212,7 +217,7 @@ impl RequestRecord {
         match self.method {
             RecordedMethod::V3(RpcMethod::LeaseKeepAlive) | RecordedMethod::V2(_) => true,
             RecordedMethod::V3(method) => {
-                matches!(method.streams(), Streaming::None) && !method.waits()
+                matches!(method.streams(), Streaming::None) && !method.waits() && !self.awaits_sweep
             }
             RecordedMethod::V2Watch => false,
         }

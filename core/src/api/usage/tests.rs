@@ -12,7 +12,7 @@ use crate::api::v2::keys::KeyTarget;
 use crate::api::v3::{GrpcCode, RpcMethod, RpcRequest};
 use crate::base::time::{Duration, Instant, WallTime};
 use crate::config::Monitoring;
-use crate::proto::kv::{PutRequest, RangeRequest};
+use crate::proto::kv::{CompactionRequest, PutRequest, RangeRequest};
 
 fn ms(ms: u64) -> Instant {
     Instant::from_nanos(ms * 1_000_000)
@@ -108,6 +108,12 @@ fn request_is_slow_by_either_threshold_unless_it_waits_on_purpose() {
         record.received = Some(ms(0));
         record.finish(ms(took));
         assert_eq!(record.is_slow(&settings, never), is_slow, "{method:?}");
+    }
+    for physical in [false, true] {
+        let mut record = RequestRecord::v3(RpcMethod::Compact, None, ms(0));
+        record.set_request(&RpcRequest::Compact(CompactionRequest { revision: 5, physical }));
+        record.finish(ms(1010));
+        assert_eq!(record.is_slow(&settings, never), !physical);
     }
 }
 
