@@ -8,6 +8,7 @@ use std::path::Path;
 
 use crate::support::client::TestResponse;
 use crate::support::cluster::Cluster;
+use crate::support::layout::member_dir;
 use crate::support::wait::{wait_for, wait_until};
 use crate::support::{membership, sandbox};
 
@@ -125,6 +126,65 @@ fn member_serves_deletions_after_a_start_on_a_disk_without_a_free_block() {
         cluster.kill(0);
         sandbox::sh(&format!("umount {}", disk.display()));
     }
+}
+
+#[test]
+#[ignore = "needs root"]
+fn start_without_its_reserve_names_the_full_disk_and_later_gets_a_new_reserve() {
+    if !sandbox::enter(&["--mount"], &["mount"]) {
+        return;
+    }
+    let mut cluster = Cluster::new(1);
+    let disk = cluster.data_dir(0);
+    let (filler, gap) = (disk.join("filler"), disk.join("gap"));
+    let reserve = member_dir(&disk).join("reserve");
+    let has_reserve = || fs::metadata(&reserve).is_ok_and(|it| it.len() > 0);
+    fs::create_dir(&disk).expect("a directory is created");
+    sandbox::sh(&format!("mount -t tmpfs -o size=80m,mode=700 none {}", disk.display()));
+    cluster.start(0);
+    cluster.await_ready();
+    wait_until("there is a reserve", has_reserve);
+    cluster.kill(0);
+
+    fs::remove_file(&reserve).expect("the reserve is removed");
+    // The identity fits into this gap, but the reserve does not.
+    fs::write(&gap, [0; 32 << 10]).expect("a file is written");
+    fill_disk(&filler);
+    cluster.start(0);
+    cluster.await_log(0, "cannot serve until it has written its identity");
+    fs::remove_file(&gap).expect("the gap is freed");
+    cluster.await_ready();
+    fs::remove_file(&filler).expect("the filler is removed");
+    wait_until("there is a reserve again", has_reserve);
+
+    cluster.kill(0);
+    fs::write(&reserve, []).expect("the reserve is as after an interrupted creation");
+    cluster.start(0);
+    wait_until("the empty reserve is replaced", has_reserve);
+}
+
+#[test]
+#[ignore = "needs root"]
+fn failing_snapshots_are_all_counted_but_logged_rarely() {
+    if !sandbox::enter(&["--mount"], &["mount"]) {
+        return;
+    }
+    let mut cluster = Cluster::new(1).with_flags(&["-snapshot-count", "20"]);
+    let disk = cluster.data_dir(0);
+    fs::create_dir(&disk).expect("a directory is created");
+    sandbox::sh(&format!("mount -t tmpfs -o size=80m,mode=700 none {}", disk.display()));
+    cluster.start(0);
+    cluster.await_ready();
+    let reserve = member_dir(&disk).join("reserve");
+    wait_until("there is a reserve", || fs::metadata(&reserve).is_ok_and(|it| it.len() > 0));
+    fill_disk(&disk.join("filler"));
+    wait_until("three snapshots have failed", || {
+        cluster.client.put(&cluster.url(0, "/v2/keys/a"), "value=1").expect("the member responds");
+        let metrics = cluster.get(0, "/metrics").body;
+        let failed = metrics.split_once("quorate_snapshots_total{outcome=\"failed\"} ");
+        failed.and_then(|(_, rest)| rest.lines().next()?.parse().ok()) >= Some(3_u32)
+    });
+    assert_eq!(cluster.process(0).log().matches("could not save a snapshot").count(), 1);
 }
 
 /// ext3 cannot preallocate, and btrfs does not write into the space that it has preallocated.

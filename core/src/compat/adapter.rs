@@ -220,7 +220,11 @@ impl Notice {
     /// The released note that comes closest, if there is one.
     pub fn into_note(self) -> Option<Note> {
         Some(match self {
-            Self::ReplayingLog { .. } | Self::ProxyMemberUsurped { .. } | Self::ProxyClusterChanged { .. } | Self::ProxyListUnsaved { .. } => return None,
+            Self::ReplayingLog { .. }
+            | Self::ProxyMemberUsurped { .. }
+            | Self::ProxyClusterChanged { .. }
+            | Self::ProxyListUnsaved { .. }
+            | Self::IdentityUnsaved { .. } => return None,
             Self::FoundersMissing { missing, .. } | Self::FormingBlocked { missing } => Note::WaitingToForm { missing },
             Self::NewestLogWins { warning } => Note::PeerRefused { peer: None, cause: warning },
             Self::ForceDeclined { data_dir, .. } => {

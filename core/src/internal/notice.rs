@@ -76,6 +76,11 @@ pub enum Notice {
         /// The error.
         cause: String,
     },
+    /// The disk has no resources for the identity of this start, so the member cannot serve yet.
+    IdentityUnsaved {
+        /// The error of the disk.
+        cause: String,
+    },
     /// `-root-password-file` has no effect, because root is set up already and auth is disabled.
     AuthLeftOff,
     /// The store has reached the memory limit, so writes that would grow it are refused.
@@ -112,6 +117,7 @@ impl Notice {
             | Self::ProxyMemberUsurped { .. }
             | Self::ProxyClusterChanged { .. }
             | Self::ProxyListUnsaved { .. }
+            | Self::IdentityUnsaved { .. }
             | Self::AuthLeftOff
             | Self::MemoryFull { .. }
             | Self::MemoryFilling { .. } => None,

@@ -444,7 +444,7 @@ impl Replica {
         // On a full disk, the identity is written into the space of the reserve file. So the
         // reserve is created only once the identity is durable.
         if self.data_loss.durable_boots().is_some() {
-            self.start_files.ensure_reserve(fx.ops);
+            self.start_files.ensure_reserve(cx.now, fx.ops);
         }
     }
 

@@ -303,7 +303,7 @@ impl Replica {
             Some(Owner::Origin) => self.origin.handle_disk(cx, done, fx.ops),
             Some(Owner::DataLoss) => {
                 // Peers learn of new boot IDs only in the handshake.
-                if self.data_loss.handle_disk(cx, done, fx.ops) {
+                if self.data_loss.handle_disk(cx, done, fx) {
                     self.reconnect(fx);
                 }
             }

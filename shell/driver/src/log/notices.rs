@@ -73,6 +73,13 @@ pub(crate) fn log_notice(notice: &Notice) {
             "proxy: cannot save the member list in {path}: {cause}. The proxy keeps serving, but \
              its next start would begin with the earlier list"
         ),
+        Notice::IdentityUnsaved { cause } => warn!(
+            event = "identity_unsaved",
+            cause,
+            "this member cannot serve until it has written its identity file, and keeps trying: \
+             {cause}. If the disk is full, stop the program that fills it, and free some space \
+             outside the data directory"
+        ),
         Notice::AuthLeftOff => warn!(
             event = "flag_ignored",
             flag = "root-password-file",

@@ -8,7 +8,7 @@ use quorate_core::base::dns::DnsQuery;
 use quorate_core::base::http::Call;
 use quorate_core::base::id::CallId;
 use quorate_core::base::note::Note;
-use quorate_core::base::time::Now;
+use quorate_core::base::time::{Duration, Instant, Now};
 use quorate_core::base::url::Url;
 use quorate_core::interface::{LinkEvent, View};
 use quorate_core::internal::{AuditClass, Exit, Input, Notice, Output, Threshold, Thresholds};
@@ -32,6 +32,8 @@ use crate::platform::{Disk as _, Platform};
 use crate::shared::Shared;
 use crate::shutdown::TaskGroup;
 
+const SNAPSHOT_FAILURE_LOG_INTERVAL: Duration = Duration::from_secs(60);
+
 /// The resources that the node's outputs act on.
 pub(super) struct Effects<P: Platform> {
     platform: P,
@@ -47,6 +49,8 @@ pub(super) struct Effects<P: Platform> {
     readiness: ReadinessReporter,
     /// Whether the log has said that the peer port is a way around auth.
     has_reported_peer_access: bool,
+    /// When a failed snapshot was last logged.
+    snapshot_failure_logged_at: Option<Instant>,
 }
 
 impl<P: Platform> Effects<P> {
@@ -77,6 +81,7 @@ impl<P: Platform> Effects<P> {
             feedback,
             readiness,
             has_reported_peer_access: false,
+            snapshot_failure_logged_at: None,
         }
     }
 
@@ -208,7 +213,7 @@ impl<P: Platform> Effects<P> {
             Output::Note(note) => {
                 self.shared.metrics.record_note(now, &note);
                 self.shared.metrics.capacity.record_note(&note, &self.shared.published);
-                log::note_with_names(&note, MemberNames::new(&self.shared));
+                self.log_note(now.mono, &note);
                 if let Note::Applied { .. } = note {
                     self.shared.metrics.record_apply(now.mono, self.platform.mono());
                 }
@@ -255,6 +260,20 @@ impl<P: Platform> Effects<P> {
             self.has_reported_peer_access = true;
             log::open_peer_port(&opening);
         }
+    }
+
+    /// A member with a full disk retries its snapshot each second, which would flood the log.
+    fn log_note(&mut self, now: Instant, note: &Note) {
+        let logged_at = &mut self.snapshot_failure_logged_at;
+        if let Note::SnapshotFailed { .. } = note {
+            if logged_at.is_some_and(|at| now.since(at) < SNAPSHOT_FAILURE_LOG_INTERVAL) {
+                return;
+            }
+            *logged_at = Some(now);
+        } else if let Note::SnapshotSaved { .. } = note {
+            *logged_at = None;
+        }
+        log::note_with_names(note, MemberNames::new(&self.shared));
     }
 
     fn publish(&self, view: Arc<View>) {

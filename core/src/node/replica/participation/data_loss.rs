@@ -23,7 +23,7 @@ use crate::base::disk::{DiskOps, OpResult};
 use crate::base::id::MemberId;
 use crate::base::note::Note;
 use crate::base::time::Instant;
-use crate::internal::{DataLossCause, DecisionEvent, Effects};
+use crate::internal::{DataLossCause, DecisionEvent, Effects, Notice, Output};
 use crate::node::replica::context::{Context, Start, TIMER_SLACK};
 use crate::node::replica::durable_file::{DurableFile, DurableFileKind, RESERVE_RETRY, WriteEvent};
 use crate::node::replica::membership::peers::ack_of;
@@ -66,6 +66,8 @@ pub(crate) struct DataLossDetector {
     durable_boots: Option<BootHistory>,
     /// Whether peers could connect before that, and so have a handshake without boot IDs.
     has_early_handshakes: bool,
+    /// The writes of the file that have failed in this process.
+    failed_writes: u32,
 }
 
 impl DataLossDetector {
@@ -93,6 +95,7 @@ impl DataLossDetector {
             is_marked_migrating,
             durable_boots: is_saved.then_some(identity.boots),
             has_early_handshakes: false,
+            failed_writes: 0,
         }
     }
 
@@ -316,9 +319,17 @@ impl DataLossDetector {
         &mut self,
         cx: &mut Context,
         done: &OpResult,
-        ops: &mut DiskOps,
+        fx: &mut Effects<'_>,
     ) -> bool {
-        let event = self.file.handle_disk(cx, done, ops);
+        let event = self.file.handle_disk(cx, done, fx.ops);
+        if let (WriteEvent::Failed, Err(error)) = (event, &done.result) {
+            self.failed_writes = self.failed_writes.saturating_add(1);
+            // The first failure only frees the reserve.
+            if self.failed_writes == 2 && self.durable_boots.is_none() {
+                let cause = error.message.clone();
+                fx.out.push(Output::Notice(Notice::IdentityUnsaved { cause }));
+            }
+        }
         // If the identity has changed during the write, the file lacks its boot IDs, and peers must
         // wait for the next write.
         if event != WriteEvent::Durable || !self.file.is_saved() {
