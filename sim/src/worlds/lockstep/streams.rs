@@ -124,14 +124,18 @@ impl World {
     }
 
     /// The driver keeps dialing its streams, and so learns of a removal. This world relies on refused
-    /// messages for that, but a learner sends them only to the last leader that it knows.
+    /// messages for that, but a learner sends them only to the last leader that it knows. So does a new
+    /// member that has not yet applied its own addition.
     fn refuse_removed_learners(&mut self) {
         for host in 0..self.hosts.len() {
             let Some((process, view)) = self.process_on(host).zip(self.hosts[host].view()) else {
                 continue;
             };
-            let own = view.member.and_then(|id| view.cluster.members.get(&id));
-            let Some(own) = own.filter(|own| own.learner).map(|own| own.id) else {
+            let is_learner = |id: &MemberId| match view.cluster.members.get(id) {
+                Some(member) => member.learner,
+                None => !view.cluster.removed.contains(id),
+            };
+            let Some(own) = view.member.filter(is_learner) else {
                 continue;
             };
             let mut links = self.hosts[host].running.iter().flat_map(|it| &it.peers);
