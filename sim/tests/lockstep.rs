@@ -141,7 +141,7 @@ fn swarm_finds_no_violation_and_covers_all_counters() {
          branches in too few runs: {untested:?}\n\
          paths of thresholds in too few runs: {untaken:?}"
     );
-    // About one run in 500 needs this excuse, so the search continues with the next seeds.
+    // Few runs need this excuse, so the search continues with the next seeds.
     let later = (RUNS..3 * RUNS).map(scenario).filter(|it| it.options.old_copy_mean_ms > 0);
     let mut later = later.map(|scenario| WorldKind::Lockstep.run(&scenario, false));
     assert!(

@@ -91,6 +91,32 @@ fn pod_that_is_locked_out_need_not_converge() {
     }
 }
 
+/// Only the leader knows that the restored member once had newer data.
+const UNWITNESSED_ROLLBACK: &str = "
+    members leader copied absent
+    wait leader note BecameLeader
+    settle
+    kill absent
+    copy copied
+    put leader count=5
+    settle leader copied
+    kill leader
+    restore copied
+    start absent
+    sleep 10s
+    start leader
+";
+
+#[test]
+fn older_copy_that_no_peer_can_detect_ends_the_run_without_a_verdict() {
+    let script = Script::parse(UNWITNESSED_ROLLBACK).expect("a valid script");
+    for seed in 0..REGRESSION_SEEDS {
+        let report = script.run(seed, false);
+        assert_eq!(report.violation, None, "seed {seed}");
+        assert!(report.stats.has_excuse(Excuse::UndetectedLoss), "seed {seed}");
+    }
+}
+
 /// Checks that the member with the highest priority gets no handover between `fault` and `repair`,
 /// and gets one afterwards.
 fn assert_handover_waits(fault: &str, repair: &str) {

@@ -1,6 +1,6 @@
 //! Faults whose effect needs an exact moment, or an otherwise quiet cluster.
 
-use super::{Fault, Plan, TimedFault, WrongList};
+use super::{Crash, Fault, Moment, Plan, TimedFault, WrongList};
 use crate::environment::disk::damage::{Damage, ValueDamage, ValuePart};
 use crate::environment::dns::DnsFault;
 use crate::options::Options;
@@ -35,6 +35,31 @@ impl Plan {
             self.faults.extend(faults.map(|fault| TimedFault { at_us, fault }));
             self.faults.sort_by_key(|timed| timed.at_us);
         }
+    }
+
+    /// Gives a few runs an older copy that no peer can detect: the only witness of its lost writes is down, and
+    /// the third member has missed them. Random faults coincide like this in less than one run in 1,000.
+    pub(crate) fn add_unwitnessed_rollback(&mut self, options: &Options, seed: u64) {
+        if options.old_copy_mean_ms == 0 || options.members != 3 || seed % 13 != 5 {
+            return;
+        }
+        let (absent, copied, witness) = (0, 1, 2);
+        let tenth_us = options.safety_ms * 100;
+        let kill = |host, tenths| Fault::Crash {
+            host,
+            by: Crash::Kill,
+            moment: Moment::Now,
+            down_us: tenths * tenth_us,
+        };
+        let faults = [
+            (2, kill(absent, 4)),
+            (2, Fault::Copy { host: copied }),
+            (5, kill(witness, 5)),
+            (5, Fault::Restore { host: copied, down_us: 0 }),
+        ];
+        self.faults
+            .extend(faults.map(|(tenths, fault)| TimedFault { at_us: tenths * tenth_us, fault }));
+        self.faults.sort_by_key(|timed| timed.at_us);
     }
 
     /// Damages the mapped values of all members, so that their tasks wait until they restart. Any
