@@ -5,8 +5,9 @@ use std::path::Path;
 
 use fuzz_bodies::TARGETS;
 
-/// Mutations of each input, unless `FUZZ_COPIES` overrides the number.
-const MUTATIONS: u64 = 300;
+/// Mutations of each input, unless `FUZZ_COPIES` overrides the number. The gate's optimized build takes a
+/// minute for 300, but `cargo test --workspace` would take over ten.
+const MUTATIONS: u64 = if cfg!(debug_assertions) { 5 } else { 300 };
 
 /// One test for all targets, because allocations are counted for the whole process.
 /// `FUZZ_TARGET` selects targets, separated by commas.
