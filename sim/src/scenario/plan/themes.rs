@@ -38,7 +38,8 @@ impl Plan {
     }
 
     /// Gives a few runs an older copy that no peer can detect: the only witness of its lost writes is down, and
-    /// the third member has missed them. Random faults coincide like this in less than one run in 1,000.
+    /// the third member has missed them. Random faults hardly ever coincide like this, and they would keep the
+    /// cluster from committing meanwhile. So these runs have no others.
     pub(crate) fn add_unwitnessed_rollback(&mut self, options: &Options, seed: u64) {
         if options.old_copy_mean_ms == 0 || options.members != 3 || seed % 13 != 5 {
             return;
@@ -57,9 +58,8 @@ impl Plan {
             (5, kill(witness, 5)),
             (5, Fault::Restore { host: copied, down_us: 0 }),
         ];
-        self.faults
-            .extend(faults.map(|(tenths, fault)| TimedFault { at_us: tenths * tenth_us, fault }));
-        self.faults.sort_by_key(|timed| timed.at_us);
+        self.faults =
+            faults.map(|(tenths, fault)| TimedFault { at_us: tenths * tenth_us, fault }).into();
     }
 
     /// Damages the mapped values of all members, so that their tasks wait until they restart. Any
