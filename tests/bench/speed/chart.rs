@@ -6,7 +6,7 @@ use crate::contender::Contender;
 use crate::table::{ResultRow, Spread};
 
 /// The experiment, a part of the row's title, and the label in the chart.
-const HEADLINES: [(&str, &str, &str); 20] = [
+const HEADLINES: [(&str, &str, &str); 21] = [
     ("kubernetes", "mutual TLS: requests/s", "Kubernetes workload: throughput"),
     ("isolation", "with no other client", "Kubernetes workload: p99 latency at a fixed rate"),
     ("isolation", "CPU of the members", "Kubernetes workload: CPU per update"),
@@ -27,6 +27,7 @@ const HEADLINES: [(&str, &str, &str); 20] = [
     ("lone-write-3", "syncs", "lone put at the leader or at a follower: syncs"),
     ("put-1-256", "bytes written", "v2 put, one member: bytes written to disk"),
     ("put-3-256", "bytes written", "v2 put: bytes written to disk"),
+    ("put-3-256", "start to first write", "new cluster: time to the first v2 write"),
 ];
 
 /// Below this advantage, etcd counts as level.
