@@ -238,10 +238,10 @@ pub(crate) fn poll(world: &mut impl StatusSource) -> NextStep {
         return if is_done { NextStep::EndRun } else { NextStep::CheckConvergence };
     };
     let truth = status::truth(world);
-    // A member stops once it notices that its log is gone.
-    let quorum = truth.working_quorum();
-    let quorum =
-        quorum.filter(|it| !it.hosts.iter().any(|host| world.files(*host).lacks_last_log()));
+    // A member that was asked to stop, or whose log is gone, may need the operator at its next start.
+    let may_leave =
+        |host: &usize| world.has_pending_change(*host) || world.files(*host).lacks_last_log();
+    let quorum = truth.working_quorum().filter(|it| !it.hosts.iter().any(may_leave));
     if let Some(forced) = forced_start {
         if truth.processes[forced.host].as_ref().is_some_and(|it| it.serves_alone()) {
             finish_forced_start(world, forced);
