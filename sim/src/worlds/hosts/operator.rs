@@ -238,7 +238,7 @@ pub(crate) fn poll(world: &mut impl StatusSource) -> NextStep {
         return if is_done { NextStep::EndRun } else { NextStep::CheckConvergence };
     };
     let truth = status::truth(world);
-    // A member that was asked to stop, or whose log is gone, may need the operator at its next start.
+    // A pending stop or membership change, or a missing log, may yet take a member out of the quorum.
     let may_leave =
         |host: &usize| world.has_pending_change(*host) || world.files(*host).lacks_last_log();
     let quorum = truth.working_quorum().filter(|it| !it.hosts.iter().any(may_leave));
