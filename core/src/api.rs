@@ -28,6 +28,7 @@ pub mod usage;
 pub mod v2;
 pub mod v3;
 pub mod versions;
+pub mod watch_guard;
 
 mod corruption;
 pub(crate) mod not_serving;

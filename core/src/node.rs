@@ -43,6 +43,7 @@ use crate::base::time::Now;
 use crate::config::Config;
 use crate::node::proxy::Proxy;
 use crate::node::replica::Replica;
+use crate::state::machine::State;
 use early_requests::EarlyRequests;
 use failed_tasks::FailedTasks;
 
@@ -94,6 +95,18 @@ impl Node {
             NodePhase::Running(replica) => Some(replica.cx.owner),
             _ => None,
         }
+    }
+
+    /// The state of a running member once its whole log is applied. The commit index on disk lags, so
+    /// the applied state may lack the latest changes. `None` if the log is empty or malformed.
+    pub(crate) fn state_at_log_end(&self) -> Option<State> {
+        let NodePhase::Running(replica) = &self.phase else { return None };
+        let (raft, mut state) = (&replica.cx.raft, replica.cx.state.clone());
+        let last = raft.log().last().index;
+        for index in raft.applied_index() + 1..=last {
+            state.apply(raft.log().get(index)?.clone(), |_, _, _| false).ok()?;
+        }
+        (last > 0).then_some(state)
     }
 
     /// Why a booting node has not started yet.

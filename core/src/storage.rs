@@ -21,7 +21,6 @@ pub mod layout;
 pub(crate) mod origin;
 pub(crate) mod path_mapper;
 pub mod peers;
-pub mod provenance;
 pub(crate) mod roster;
 pub(crate) mod saved_flags;
 pub mod snap;

@@ -5,6 +5,7 @@ use std::path::Path;
 use std::process::Command;
 use std::thread;
 
+use crate::security::v3_users::enable_auth;
 use crate::support::QUORATE;
 use crate::support::address::unique_address;
 use crate::support::cluster::copy_dir;
@@ -246,4 +247,48 @@ fn explain_uses_the_flags_that_a_waiting_founder_remembers() {
     assert_eq!(report["peers"][0]["url"], cluster.peer_url(1), "{report:#}");
     assert!(report["settings"].to_string().contains(&cluster.peer_url(1)), "{report:#}");
     assert_eq!(dir_contents(&cluster.data_dir(0)), before);
+}
+
+/// The names of the stricter rules in a report. One that is unknown ends in `?`.
+fn stricter_rules(report: &serde_json::Value) -> Vec<String> {
+    let rules = report["stricter"].as_array().unwrap_or_else(|| panic!("{report:#}"));
+    let name = |rule: &serde_json::Value| {
+        let doubt = if rule["isCertain"] == true { "" } else { "?" };
+        format!("{}{doubt}", rule["name"].as_str().expect("a name"))
+    };
+    rules.iter().map(name).collect()
+}
+
+#[test]
+fn explain_predicts_the_next_start_of_a_running_member() {
+    let cluster = Cluster::new(2).with_cheap_passwords().launch();
+    let explain = |flags: &[&str]| {
+        run_explain(cluster.command(0).args(flags)).expect("explain prints a report")
+    };
+    let report = explain(&[]);
+    assert_eq!(report["decision"], "restart", "{report:#}");
+    assert_eq!(stricter_rules(&report), ["local-browsers"]);
+    assert_eq!(explain(&["-listen-client-urls", "http://192.0.2.1:2379"])["decision"], "refuse");
+
+    cluster.put(0, "/k", "v");
+    enable_auth(&cluster);
+    assert_eq!(
+        stricter_rules(&explain(&["-host-whitelist=*"])),
+        ["v2-keys-need-root", "passwords"]
+    );
+    assert_eq!(stricter_rules(&explain(&["-host-whitelist=*", "-enable-v2"])), ["passwords"]);
+    // This refusal precedes the reading of the data.
+    let report = explain(&["-host-whitelist=*", "-ca-file=ca.pem"]);
+    assert_eq!(report["decision"], "refuse", "{report:#}");
+    assert_eq!(stricter_rules(&report), ["v2-keys-need-root?", "guest-recursion?", "passwords?"]);
+}
+
+#[test]
+fn explain_lists_the_certificates_that_a_trusted_ca_requires() {
+    let cluster = Cluster::new(1).with_tls().launch();
+    let ca = format!("-trusted-ca-file={}", cluster.dir().join("ca.pem").display());
+    let mut command = cluster.command(0);
+    command.args([&ca, "-client-cert-auth=false", "-peer-client-cert-auth=false"]);
+    let report = run_explain(&command).expect("explain prints a report");
+    assert_eq!(stricter_rules(&report), ["client-certificates", "peer-certificates"]);
 }

@@ -39,7 +39,7 @@ fn ctl_warns_when_it_has_probably_chosen_the_wrong_api() {
         ("get /a --prefix", "", "only the v2 API has this key"),
         ("-3 get /a --prefix", "", ""),
         ("user add root:pw", "User root created\n", ""),
-        ("auth enable", "Authentication Enabled\n", "The v3 keys stay open"),
+        ("auth enable", "Authentication Enabled\n", "only the\npermissions of the v2 role guest"),
     ] {
         assert_eq!(sh(&cluster, &format!("ctl {line} 2>stderr")), output, "{line}");
         let stderr = sh(&cluster, "cat stderr");
@@ -52,6 +52,13 @@ fn ctl_warns_when_it_has_probably_chosen_the_wrong_api() {
         quorate user add root:pw --endpoints $url; quorate auth enable --endpoints $url
         quorate get /a 2>/dev/null || echo refused";
     assert_eq!(sh(&cluster, remedy), "User root created\nAuthentication Enabled\nrefused\n");
+}
+
+#[test]
+fn v3_auth_enable_says_that_it_closes_the_v2_keys() {
+    let cluster = started(Cluster::new(1));
+    let output = sh(&cluster, "ctl set /a 1; quorate user add root:pw; quorate auth enable 2>&1");
+    assert!(output.contains("the v2 keys now need root's password"), "{output}");
 }
 
 #[test]

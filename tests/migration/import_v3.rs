@@ -9,7 +9,6 @@ use crate::migration::import::{import_ok, start_on_dir};
 use crate::storage::backup::restore_ok;
 use crate::support::cluster::{Cluster, clean_command};
 use crate::support::etcd;
-use crate::support::layout::member_dir;
 
 /// The v3 requests that populate etcd. Keys and values are in base64.
 const WRITES: &[(&str, &str)] = &[
@@ -133,8 +132,6 @@ fn check_v3_import(members: usize, shutdown: Shutdown) {
     for (member, to) in all.iter().zip(&dirs) {
         let stdout = import_ok(&cluster.data_dir(*member), to);
         assert!(stdout.contains("for the v3 API, it has"), "{stdout}");
-        // The marker selects etcd 3's default: a trusted CA makes client certificates mandatory.
-        assert!(member_dir(to).join("from-etcd3").exists(), "the import writes the etcd 3 marker");
     }
 
     cluster.start_and_await_all();
@@ -196,7 +193,6 @@ fn etcd_snapshot_is_restored_with_higher_revisions() {
     for member in 0..3 {
         let stdout = restore_ok(&ours, member, &file);
         assert!(stdout.contains("of etcd: log index"), "{stdout}");
-        assert!(ours.member_file(member, "from-etcd3").exists());
     }
     ours.start_and_await_all();
     for member in 0..3 {

@@ -239,3 +239,19 @@ fn log_contains_no_passwords() {
         assert!(!log.contains(secret), "{secret} in {log}");
     }
 }
+
+#[test]
+fn ttl_that_would_overflow_means_no_ttl() {
+    let cluster = Cluster::started(1);
+    for ttl in [1 << 32, 10_000_000_000, 1 << 53, i64::MAX.cast_unsigned(), u64::MAX] {
+        for form in [format!("value=v&ttl={ttl}"), format!("refresh=true&ttl={ttl}")] {
+            let put = cluster.client.put(&cluster.url(0, "/v2/keys/k"), &form);
+            let put = put.expect("the server responds");
+            assert!(
+                put.status < 300 && put.json()["node"]["expiration"].is_null(),
+                "{form}: {put:?}"
+            );
+            assert_eq!(cluster.get_quorum(0, "/k").at("/node/value"), "v", "{form}");
+        }
+    }
+}

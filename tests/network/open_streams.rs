@@ -58,10 +58,10 @@ fn quiet_watch_survives_a_compaction_while_its_stream_is_stalled() {
 }
 
 #[test]
-fn streams_outlast_a_password_but_not_their_user() {
+fn streams_outlast_only_a_password_that_is_set_again() {
     let cluster = Cluster::new(1).with_flags(&["-bcrypt-cost", "4"]).launch();
     enable_auth(&cluster);
-    let [root, user] = ["root", "u0"].map(|name| log_in(&cluster, 0, name));
+    let [root, user, other_user] = ["root", "u0", "u1"].map(|name| log_in(&cluster, 0, name));
     let as_root = |path, body| drop(cluster.post_v3_as(0, &root, path, &body).ok());
     as_root("lease/grant", json!({"ID": 1, "TTL": 600}));
     block_on(async {
@@ -72,7 +72,7 @@ fn streams_outlast_a_password_but_not_their_user() {
         let mut renewals = client.start(&renewal).await.unwrap();
         renewals.next().await.unwrap();
 
-        as_root("auth/user/changepw", json!({"name": "u0", "password": "new"}));
+        as_root("auth/user/changepw", json!({"name": "u0", "password": "u0"}));
         as_root("kv/put", json!({"key": base64("k"), "lease": 1}));
         assert_eq!(next_message(&mut watches).await.events.len(), 1);
         renewals.send(&renewal);
@@ -86,5 +86,13 @@ fn streams_outlast_a_password_but_not_their_user() {
         assert!(next_message(&mut watches).await.canceled);
         renewals.send(&renewal);
         renewals.next().await.unwrap_err();
+
+        let client = GrpcClient::connect(&cluster.url(0, ""), &other_user).await.unwrap();
+        let mut watches = client.open(RpcMethod::Watch).await.unwrap();
+        assert!(!create_watch(&mut watches, "k").await.canceled);
+        as_root("auth/user/changepw", json!({"name": "u1", "password": "new"}));
+        as_root("kv/put", json!({"key": base64("k")}));
+        let message = next_message(&mut watches).await;
+        assert!(message.canceled && message.events.is_empty(), "{message:?}");
     });
 }

@@ -421,7 +421,9 @@ fn package_keeps_data_until_it_is_purged() {
     assert!(is_enabled("multi-user.target.wants/quorate.service"));
     assert!(!is_enabled("timers.target.wants/quorate-backup.timer"));
     assert!(!is_enabled("multi-user.target.wants/quorate-backup-follow.service"));
-    assert_eq!(fs::metadata(BACKUP_SETTINGS).expect("it is installed").mode() & 0o777, 0o600);
+    for file in [SETTINGS, BACKUP_SETTINGS] {
+        assert_eq!(fs::metadata(file).expect("it is installed").mode() & 0o777, 0o600, "{file}");
+    }
     with_member(&|| {
         await_write(&client, "localhost");
         let unit = SystemdUnit::read(Path::new("/usr/lib/systemd/system/quorate-backup.service"));

@@ -9,12 +9,12 @@ use crate::security::v2_users::{ROOT, reset_root, v2_request};
 use crate::support::QUORATE;
 use crate::support::client::TestResponse;
 use crate::support::cluster::{Cluster, clean_command};
-use crate::support::transcript::spawn_reader;
+use crate::support::transcript::{OPEN_GUEST, spawn_reader};
 use crate::support::wait::{WAIT_TIMEOUT, wait_until};
 
 const WRONG_PASSWORD: &str = "Basic cm9vdDpiYWQ="; // root:bad
 
-/// Starts a cluster with v2 auth enabled, the user `root` and the default role `guest`.
+/// Starts a cluster with v2 auth enabled, the user `root` and a role `guest` with all permissions.
 fn v2_auth_cluster(size: usize) -> Cluster {
     let cluster = Cluster::new(size).with_cheap_passwords().launch();
     wait_until("the cluster serves both APIs", || {
@@ -23,7 +23,11 @@ fn v2_auth_cluster(size: usize) -> Cluster {
             && !version.contains("not_decided")
     });
     let root = r#"{"user":"root","password":"pw"}"#;
-    for (path, body) in [("/v2/auth/users/root", root), ("/v2/auth/enable", "")] {
+    for (path, body) in [
+        ("/v2/auth/users/root", root),
+        ("/v2/auth/roles/guest", OPEN_GUEST),
+        ("/v2/auth/enable", ""),
+    ] {
         let response = v2_request(&cluster, 0, None, ("PUT", path, body));
         assert!(matches!(response.status, 200 | 201), "{response:?}");
     }

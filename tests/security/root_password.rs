@@ -1,6 +1,8 @@
-//! Tests `-root-password-file`.
+//! Tests `-root-password-file` and `ETCD_ROOT_PASSWORD`.
 
 use std::fs;
+
+use serde_json::json;
 
 use crate::support::binary;
 use crate::support::cluster::{Cluster, clean_command};
@@ -55,7 +57,7 @@ fn cluster_with_a_root_password_is_never_open() {
 }
 
 #[test]
-fn root_password_closes_an_open_cluster_and_undoes_no_later_change() {
+fn root_password_closes_an_open_cluster_and_is_refused_after_auth_disable() {
     let mut cluster = Cluster::started(1);
     put(&cluster, "k", "v");
     cluster.kill(0);
@@ -68,9 +70,58 @@ fn root_password_closes_an_open_cluster_and_undoes_no_later_change() {
     assert_prints(&cluster, "get k --command-timeout 60s", 1, "user name is empty");
     run(&cluster, "auth disable --user root:secret", 0);
     cluster.kill(0);
-    start_with_password(&mut cluster, 0);
-    cluster.await_log(0, "auth stays disabled");
-    assert_eq!(run(&cluster, "get k", 0), "k\nv\n");
+    assert_password_is_refused(&cluster, "the user root exists already");
+}
+
+/// Checks that the stopped member refuses to start with a password, and that `explain` predicts that.
+#[track_caller]
+fn assert_password_is_refused(cluster: &Cluster, cause: &str) {
+    let file = cluster.dir().join("password");
+    fs::write(&file, "secret").expect("a file is written");
+    let mut member = cluster.command(0);
+    member.arg("-root-password-file").arg(file);
+    let exit = refusal::run(member);
+    exit.assert_refused(1, &format!("-root-password-file is set, but auth is off, and {cause}"));
+}
+
+#[test]
+fn root_password_is_refused_if_a_client_has_created_root() {
+    let mut cluster = Cluster::new(1).with_cheap_passwords().launch();
+    run(&cluster, "user add root:other", 0);
+    cluster.kill(0);
+    assert_password_is_refused(&cluster, "the user root exists already");
+}
+
+#[test]
+fn root_password_is_refused_while_an_alarm_blocks_the_setup() {
+    let mut cluster = Cluster::started(1);
+    let alarm = json!({"action": "ACTIVATE", "memberID": "1", "alarm": "CORRUPT"});
+    cluster.post_v3(0, "maintenance/alarm", &alarm).ok();
+    cluster.kill(0);
+    assert_password_is_refused(&cluster, "the alarm CORRUPT prevents enabling it");
+}
+
+#[test]
+fn password_variable_enables_auth_only_in_a_new_cluster() {
+    let start_with_variable = |cluster: &mut Cluster| {
+        let mut member = cluster.command(0);
+        member.env("ETCD_ROOT_PASSWORD", "secret");
+        cluster.start_with(0, member);
+    };
+    let mut new = Cluster::new(1).with_cheap_passwords();
+    for _ in 0..2 {
+        start_with_variable(&mut new);
+        assert_prints(&new, "get k --command-timeout 60s", 1, "user name is empty");
+        run(&new, "put k v --user root:secret", 0);
+        new.kill(0);
+    }
+    let mut used = Cluster::started(1);
+    put(&used, "k", "v");
+    used.kill(0);
+    start_with_variable(&mut used);
+    assert_eq!(used.process(0).wait().code(), Some(1));
+    assert!(used.process(0).log().contains("ETCD_ROOT_PASSWORD is set, but auth is off"));
+    used.mark_exited(0);
 }
 
 #[test]
@@ -92,11 +143,8 @@ fn root_password_file_may_be_missing_only_while_auth_is_enabled() {
     assert_prints(&cluster, "get k --command-timeout 60s", 1, "user name is empty");
     run(&cluster, "auth disable --user root:secret --command-timeout 60s", 0);
     cluster.kill(0);
-    // Only a member that has caught up knows that auth is off, so `explain` cannot predict this.
-    cluster.start_with(0, without_file(&cluster));
-    assert_eq!(cluster.process(0).wait().code(), Some(1));
-    assert!(cluster.process(0).log().contains("cannot use -root-password-file"));
-    cluster.mark_exited(0);
+    let exit = refusal::run(without_file(&cluster));
+    assert!(exit.status == Some(1) && exit.output.contains("cannot use -root-password-file"));
 }
 
 #[test]

@@ -202,7 +202,7 @@ fn proxy_certificate_names_no_user() {
         let mut tls = TlsCluster::new(1);
         let mut command = tls.command(0);
         // The proxy's certificate names no host.
-        command.arg("-peer-client-cert-auth=false");
+        command.arg("-peer-skip-client-san-verification");
         tls.cluster.start_with(0, command);
         let TlsCluster { cluster, ca } = &mut tls;
         cluster.await_ready();

@@ -57,6 +57,59 @@ fn auth_cluster() -> Cluster {
     cluster
 }
 
+/// Starts one member, and enables auth after these further requests.
+fn member_with_auth(setup: &[(&str, &str)]) -> Cluster {
+    let cluster = Cluster::started(1);
+    let root = [("/v2/auth/users/root", r#"{"user":"root","password":"pw"}"#)];
+    for (path, body) in [&root, setup, &[("/v2/auth/enable", "")]].concat() {
+        wait_until(path, || v2_request(&cluster, 0, None, ("PUT", path, body)).status < 300);
+    }
+    cluster
+}
+
+#[test]
+fn guests_have_no_permission_after_auth_is_enabled() {
+    let cluster = member_with_auth(&[("/v2/keys/k", "value=v")]);
+    assert_eq!(v2_request(&cluster, 0, None, ("GET", "/v2/keys/k", "")).status, 401);
+    assert_eq!(cluster.post_v3(0, "kv/range", &serde_json::json!({"key": "aw=="})).status, 403);
+}
+
+#[test]
+fn guest_permission_for_a_directory_covers_no_recursive_request() {
+    let guest = r#"{"role":"guest","permissions":{"kv":{"read":["/app"],"write":["/app"]}}}"#;
+    let cluster = member_with_auth(&[("/v2/keys/app/a/b", ""), ("/v2/auth/roles/guest", guest)]);
+    let status = |method, path| v2_request(&cluster, 0, None, (method, path, "")).status;
+    assert_eq!(status("GET", "/v2/keys/app"), 200);
+    assert_eq!(["GET", "DELETE"].map(|it| status(it, "/v2/keys/app?recursive=true")), [401; 2]);
+}
+
+#[test]
+fn v2_watch_is_aborted_once_its_client_may_no_longer_read() {
+    let cluster = member_with_auth(&[
+        ("/v2/auth/roles/bob", r#"{"role":"bob","permissions":{"kv":{"read":["/k"]}}}"#),
+        ("/v2/auth/users/bob", r#"{"user":"bob","password":"pw","roles":["bob"]}"#),
+    ]);
+    let as_root = |path, body| {
+        let response = v2_request(&cluster, 0, Some(ROOT), ("PUT", path, body));
+        assert!(response.status < 300, "{response:?}");
+    };
+    for (change, continues) in [
+        (r#"{"user":"bob","password":"pw"}"#, true),
+        (r#"{"user":"bob","password":"new"}"#, false),
+        (r#"{"user":"bob","revoke":["bob"]}"#, false),
+    ] {
+        as_root("/v2/auth/users/bob", r#"{"user":"bob","password":"pw"}"#);
+        let url = cluster.url(0, "/v2/keys/k?wait=true&stream=true");
+        let login = BTreeMap::from([("Authorization".to_owned(), BOB.to_owned())]);
+        let mut watch = cluster.client.open_stream("GET", &url, &login).expect("it responds");
+        as_root("/v2/keys/k", "value=before");
+        assert!(watch.try_next_event().is_some(), "{change}");
+        as_root("/v2/auth/users/bob", change);
+        as_root("/v2/keys/k", "value=after");
+        assert_eq!(watch.try_next_event().is_some(), continues, "{change}");
+    }
+}
+
 #[test]
 #[ignore = "slow"]
 fn every_member_enforces_auth() {

@@ -29,8 +29,10 @@ pub(crate) fn run(mut command: Command) -> ProcessExit {
     let mut process = Process::start(command, &dir.path().join("output"));
     let status = process.wait().code();
     let exit = ProcessExit { status, output: process.log() };
-    // A dry run assumes that etcd will be stopped.
-    let explanation = explanation.filter(|_| !exit.output.contains("etcd is still running"));
+    // A dry run assumes that the etcd or the member on its data directory will be stopped.
+    let explanation = explanation
+        .filter(|_| !exit.output.contains("etcd is still running"))
+        .map(|explanation| explanation.filter(|it| it["isRunning"] != true));
     // A decision to wait predicts nothing, because peers may respond later. A malformed command
     // line has no explanation.
     if let Some(explanation) =

@@ -22,6 +22,10 @@ const TRANSCRIPTS: &str = include_str!("../data/v2-transcripts.jsonl");
 /// listed in `docs/generated/differences.md`, or the order depends on random IDs.
 const OVERRIDES: &str = include_str!("../data/v2-wanted.jsonl");
 
+/// The v2 role `guest` with all permissions, as etcd creates it.
+pub(crate) const OPEN_GUEST: &str =
+    r#"{"role":"guest","permissions":{"kv":{"read":["/*"],"write":["/*"]}}}"#;
+
 /// The delay between two requests of a polling step.
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
 
@@ -165,6 +169,12 @@ impl V2Replayer {
 
     /// Replays a step. If the response differs, the error says how and where.
     pub(crate) fn step(&mut self, step: &V2Step) -> Result<(), String> {
+        // This scenario writes as a guest, and etcd's `enable` gives guests all permissions. Creating
+        // that role takes the index that `enable` would have used, so all recorded indexes stay valid.
+        if (&*step.scenario, step.step) == ("auth-enforcement", 4) {
+            let url = format!("{}/v2/auth/roles/guest", self.base_url);
+            self.client.put_json(&url, OPEN_GUEST).map_err(|error| error.to_string())?.ok();
+        }
         let result = self.execute(step);
         result.map_err(|error| {
             let V2Step { scenario, step: number, op, method, path, .. } = step;

@@ -211,7 +211,9 @@ mod tests {
         assert!(queue.begin().is_none(), "the client joins the running job");
         assert_eq!(queue.end(job_id), ["a", "b", "c"]);
         assert!(queue.end(job_id).is_empty() && queue.begin().is_none());
-        let hash = || Task::HashPassword { password: "pw".to_string(), salt: [1; 16] };
+        let new =
+            crate::state::v2::auth::password::NewPassword { password: "pw".into(), current: None };
+        let hash = || Task::HashPassword { cost: 4, password: new.clone(), salt: [1; 16] };
         queue.add(source(1, "root"), hash(), "a");
         queue.add(source(1, "root"), hash(), "b");
         assert_eq!((run_next(&mut queue), run_next(&mut queue)), (["a"].into(), ["b"].into()));

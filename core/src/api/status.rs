@@ -62,7 +62,7 @@ pub fn all_variables(
     variables_with_openings(view, process, condition, &[])
 }
 
-/// Like [`all_variables`], with any [unprotected access](crate::config::Exposure::openings).
+/// Like [`all_variables`], with any [unprotected access](OpenAccess).
 pub fn variables_with_openings(
     view: &View,
     process: ProcessInfo<'_>,

@@ -15,7 +15,6 @@
 //! | send etcd a snapshot | an order in the view |
 //! | the newest log wins | the note for a refusal, without a peer |
 //! | a forced start has found a quorum | the note for an ignored flag |
-//! | auth stays off despite `-root-password-file` | the note for a failed reset of root's password |
 //! | the memory limit is reached | the note for the quota, with another limit |
 //! | a call failed because of a certificate, or was refused | a word in its message |
 //! | which error a gRPC status is | its text, as in etcd's protocol |
@@ -236,9 +235,6 @@ impl Notice {
             Self::BootstrapResumed { .. } => {
                 let cause = "it resumes with the bootstrap flags of an earlier start";
                 Note::WaitingToForm { missing: [("this member".into(), cause.into())].into() }
-            }
-            Self::AuthLeftOff => {
-                Note::RootUnchanged { cause: "root exists, and auth is disabled".into() }
             }
             Self::MemoryFull { bytes, limit } => Note::StoreFull { bytes, limit },
             Self::MemoryFilling { bytes, limit, largest } => {

@@ -8,15 +8,18 @@ use alloc::vec::Vec;
 
 use once_cell::race::OnceBox;
 
+use super::restrictions::would_restrict;
 use super::{
     Flag, GivenValue, Scope, Settings, ValueSource, closest, flags, sanitize, variable_name,
 };
+use crate::base::error::Refusal;
+use crate::base::secret::Secret;
 pub use crate::compat::config::environment::*;
 
 /// The only etcd variable without a flag. etcd needs it to start on some CPU architectures.
 const ARCH_VARIABLE: &str = "ETCD_UNSUPPORTED_ARCH";
 
-/// With this variable, the start script of Bitnami's image enables auth. etcd itself ignores it.
+/// With this variable, the start script of Bitnami's image enables auth.
 pub(crate) const PASSWORD_VARIABLE: &str = "ETCD_ROOT_PASSWORD";
 
 /// The variables that were not used.
@@ -26,6 +29,29 @@ pub struct UnusedVariables {
     pub shadowed: Vec<&'static str>,
     /// The `ETCD_…` variables that match no flag, each with a suggestion if there is one.
     pub unknown: Vec<String>,
+    /// The unknown variables that resemble a restriction of access, each with its flag.
+    restricting: Vec<(String, &'static str)>,
+}
+
+impl UnusedVariables {
+    /// Checks the unknown variables against the final `settings`.
+    ///
+    /// # Errors
+    /// A variable seems to restrict access, but is misspelt, and no other setting takes its place.
+    pub fn check(&self, settings: &Settings) -> Result<(), Refusal> {
+        // Start scripts have variables of their own with such names, and pass them on as flags.
+        let is_set = |flag: &str| {
+            let successor = flag.strip_suffix("ca-file").map(|it| format!("{it}trusted-ca-file"));
+            settings.iter().any(|(name, _)| name == flag || Some(name) == successor.as_deref())
+        };
+        let Some((name, flag)) = self.restricting.iter().find(|(_, flag)| !is_set(flag)) else {
+            return Ok(());
+        };
+        let meant = variable_name(flag);
+        Err(Refusal::new(format!("the variable {name} is unknown"))
+            .hint(format!("it resembles {meant}, which restricts access, so it is not ignored"))
+            .hint(format!("rename it to {meant}, or else remove it")))
+    }
 }
 
 impl Settings {
@@ -43,12 +69,25 @@ impl Settings {
         variables.sort();
         let mut unused = UnusedVariables::default();
         for (name, text) in variables {
-            self.host.has_password_variable |= name == PASSWORD_VARIABLE && !text.is_empty();
+            if name == PASSWORD_VARIABLE {
+                let is_used = accepts("root-password-file") && !text.is_empty();
+                self.host.password_variable = is_used.then(|| Secret::new(text));
+                continue;
+            }
             match flag_of(&name) {
-                None => unused.unknown.push(match suggest_variable(&name) {
-                    Some(suggestion) => format!("{name} (perhaps {suggestion})"),
-                    None => name,
-                }),
+                None => match similar_flag(&name) {
+                    None => unused.unknown.push(name),
+                    Some(flag) => {
+                        unused
+                            .unknown
+                            .push(format!("{name} (perhaps {})", variable_name(flag.name)));
+                        let mut meant = Self::new().flag(flag.name, text);
+                        meant.sanitize();
+                        if accepts(flag.name) && would_restrict(flag, &meant.value(flag.name)) {
+                            unused.restricting.push((name, flag.name));
+                        }
+                    }
+                },
                 Some(flag) if !accepts(flag.name) || text.is_empty() => {}
                 Some(flag) if self.given_as(flag.name).is_some() => unused.shadowed.push(flag.name),
                 Some(flag) => {
@@ -80,7 +119,7 @@ fn clean_assignment(name: &str, text: String) -> (String, String) {
     (plain, text)
 }
 
-fn suggest_variable(name: &str) -> Option<String> {
+fn similar_flag(name: &str) -> Option<&'static Flag> {
     let names = flags::all().filter(|flag| flag.scope != Scope::Program).map(|flag| flag.name);
-    closest(name.strip_prefix("ETCD_")?, names).map(variable_name)
+    closest(name.strip_prefix("ETCD_")?, names).map(flags::get)
 }

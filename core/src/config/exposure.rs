@@ -5,8 +5,7 @@ use alloc::string::String;
 use alloc::vec::Vec;
 
 use super::refusals::flag_error;
-use super::security::CertSource;
-use super::{Config, ProxyMode, Settings};
+use super::{Config, Settings};
 use crate::base::error::Refusal;
 use crate::base::url::Url;
 
@@ -16,11 +15,8 @@ use crate::base::url::Url;
 pub struct Exposure {
     pub(crate) v2_keys: V2Keys,
     pub(crate) gateway: bool,
-    pub(crate) optional_certificates: Vec<&'static str>,
     /// The address that a proxy lists in place of the members.
     pub(crate) proxy_address: Option<String>,
-    /// Whether the operator has set a root password that has no effect.
-    pub(crate) has_password_variable: bool,
     certificates_name_users: bool,
     http_urls: Vec<Url>,
 }
@@ -29,7 +25,7 @@ pub struct Exposure {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
 pub(crate) enum V2Keys {
     Off,
-    /// No flag is set. The keys are served unless that would expose a cluster with only v3 users.
+    /// No flag is set. While only v3 has auth on, the keys are served only to root.
     Default,
     On,
 }
@@ -39,12 +35,6 @@ impl Exposure {
     /// `-client-cert-auth`. Under the other flags that require a certificate, it names no user.
     pub const fn certificates_name_users(&self) -> bool {
         self.certificates_name_users
-    }
-
-    /// The flag prefix (`peer-` or empty) of each port that has a trusted CA, but does not require
-    /// a certificate.
-    pub fn optional_certificates(&self) -> &[&'static str] {
-        &self.optional_certificates
     }
 
     /// `-listen-client-http-urls`. If there are any, they serve all HTTP requests, and the client
@@ -62,9 +52,7 @@ impl Exposure {
         Self {
             v2_keys,
             gateway: settings.is_on("enable-grpc-gateway"),
-            optional_certificates: Vec::new(),
             proxy_address: None,
-            has_password_variable: false,
             http_urls: super::network::http_urls(settings),
             certificates_name_users: settings.is_on("client-cert-auth")
                 || !settings.value("ca-file").is_empty(),
@@ -81,17 +69,8 @@ impl Default for Exposure {
 impl Config {
     /// The APIs that the client port serves, and to which clients.
     pub fn exposure(&self) -> Exposure {
-        // A proxy has no peer port.
-        let peer = (self.proxying.mode == ProxyMode::Off).then_some((&self.security.peer, "peer-"));
-        let ports = [(&self.security.client, "")].into_iter().chain(peer);
-        let optional = ports.filter_map(|(tls, prefix)| {
-            (tls.own != CertSource::Nothing && tls.authorities.is_some() && !tls.demand)
-                .then_some(prefix)
-        });
         Exposure {
-            optional_certificates: optional.collect(),
             proxy_address: self.first_start.flags.proxy_address.clone(),
-            has_password_variable: self.first_start.host.has_password_variable,
             ..self.parsed().exposure.clone()
         }
     }

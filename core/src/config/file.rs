@@ -1,10 +1,11 @@
 //! Parses the configuration file (`-config-file`), which is YAML as in etcd.
 //!
 //! The keys are the flag names. The TLS flags are nested under `client-transport-security` and
-//! `peer-transport-security`, without their `peer-` prefix. As in etcd, a file replaces all flags
-//! and environment variables.
+//! `peer-transport-security`, without their `peer-` prefix. As in etcd, a file replaces the flags
+//! and environment variables. But it never drops [a restriction](restrictions).
 
 mod discovery;
+mod restrictions;
 
 use alloc::borrow::{Cow, ToOwned as _};
 use alloc::format;
@@ -16,7 +17,7 @@ use saphyr_parser::{Event, Marker, ScalarStyle};
 use super::grammar::Grammar;
 use super::settings::display_name;
 use super::yaml::Events;
-use super::{Flag, GivenValue, Scope, Settings, ValueSource, closest, flags};
+use super::{Config, Flag, GivenValue, Scope, Settings, ValueSource, closest, flags};
 use crate::base::error::Refusal;
 use crate::base::secret::{REDACTED, redact};
 
@@ -27,7 +28,7 @@ const SECTIONS: [(&str, &str); 3] = [
     ("socket-options", "socket-"),
 ];
 
-/// The one setting that counts beside a file, so that etcd's file can stay as it is.
+/// This setting counts beside a file, so that etcd's file can stay as it is.
 const TAKEOVER_FLAG: &str = "migrate-from-etcd";
 
 /// The keys that etcd spells differently from their flags.
@@ -81,16 +82,23 @@ impl Settings {
     /// the file replaces, and the file's unknown keys.
     ///
     /// # Errors
-    /// The file is not YAML, or a value is invalid for its key. The refusal names the line.
+    /// The file is not YAML, or a value is invalid for its key. The refusal names the line. Or a
+    /// setting that restricts access would be ignored.
     pub fn from_file(&self, path: &str, bytes: &[u8]) -> Result<(Self, Vec<String>), Refusal> {
         let text = decode(bytes).ok_or_else(|| {
             read_error(path, "the encoding is neither UTF-8 nor UTF-16").hint("save it as UTF-8")
         })?;
         let read = entries(&text).and_then(|entries| ConfigFile::from_entries(&entries));
         let mut contents = read.map_err(|error| error.into_refusal(path, &text))?;
+        if let Some((key, line, meant)) = &contents.misspelt {
+            return Err(read_error(path, &format!("line {line}: the key {key} is unknown"))
+                .hint(format!("it resembles {meant}, which restricts access, so it is not ignored"))
+                .hint("correct its name and its section, or else remove the line"));
+        }
+        let kept = restrictions::keep(self, &mut contents.settings, path)?;
         let mut notices = Vec::new();
         let is_setting = |name| flags::find(name).is_some_and(|flag| flag.scope != Scope::Program);
-        let is_used = |name| ["config-file", TAKEOVER_FLAG].contains(&name);
+        let is_used = |name| ["config-file", TAKEOVER_FLAG].contains(&name) || kept.contains(&name);
         let ignored = self.iter().filter(|(name, _)| !is_used(*name) && is_setting(name));
         let ignored: Vec<String> =
             ignored.map(|(name, given)| display_name(name, given.source)).collect();
@@ -108,8 +116,27 @@ impl Settings {
         if let Some(given) = self.given(TAKEOVER_FLAG) {
             contents.settings.set(TAKEOVER_FLAG, given.clone());
         }
-        contents.settings.host.has_password_variable = self.host.has_password_variable;
+        let dropped =
+            self.given("data-dir").filter(|_| contents.settings.given("data-dir").is_none());
+        let host = &mut contents.settings.host;
+        host.dropped_dir = dropped.map(|it| (display_name("data-dir", it.source), it.text.clone()));
+        host.password_variable.clone_from(&self.host.password_variable);
         Ok((contents.settings, notices))
+    }
+}
+
+impl Config {
+    /// Checks the first start of a member. One that has run with the file keeps its default directory.
+    ///
+    /// # Errors
+    /// The file has replaced a data directory by the default, so the member would ignore the data there.
+    pub(crate) fn check_first_data_dir(&self) -> Result<(), Refusal> {
+        let default = &self.data_dir;
+        let dropped = self.first_start.host.dropped_dir.as_ref().filter(|(_, dir)| dir != default);
+        let Some((setting, dir)) = dropped else { return Ok(()) };
+        Err(Refusal::new(format!("{setting} is set, but the configuration file replaces it"))
+            .hint(format!("the file lacks data-dir, so this member would start empty in {default}"))
+            .hint(format!("put this line into the file: data-dir: {dir:?}")))
     }
 }
 
@@ -117,6 +144,8 @@ impl Settings {
 struct ConfigFile {
     settings: Settings,
     unknown: Vec<String>,
+    /// The first unknown key that may be meant to restrict access, its line, and the similar key.
+    misspelt: Option<(String, usize, &'static str)>,
 }
 
 impl ConfigFile {
@@ -151,6 +180,9 @@ impl ConfigFile {
             let names = names.chain(SECTIONS.iter().map(|(name, _)| *name));
             let suggestion = closest(key, names).map(|name| format!(", perhaps {name}"));
             self.unknown.push(format!("{key} (line {line}{})", suggestion.unwrap_or_default()));
+            let meant =
+                restrictions::meant_by(entry).map(|meant| (String::from(&**key), *line, meant));
+            self.misspelt = self.misspelt.take().or(meant);
             return Ok(());
         };
         let text = match &entry.value {

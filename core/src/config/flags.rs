@@ -74,7 +74,7 @@ const KEPT_FLAGS: &str = "\
     client-cert-file client-key-file peer-client-cert-file peer-client-key-file \
     raft-read-timeout raft-write-timeout peer-skip-client-san-verification \
     max-client-memory-bytes max-concurrent-streams max-watchers max-request-bytes max-body-bytes \
-    send-timeout grpc-keepalive-interval grpc-keepalive-timeout quota-backend-bytes";
+    send-timeout grpc-keepalive-interval grpc-keepalive-timeout quota-backend-bytes audit-log";
 
 /// Whether `Config::first_start` must keep a flag.
 pub(super) fn is_kept(flag: &str) -> bool {

@@ -6,7 +6,6 @@ use alloc::vec::Vec;
 use crate::base::disk::{DirEntry, DiskError};
 use crate::config::Settings;
 use crate::storage::layout::DirLayout;
-use crate::storage::provenance::Provenance;
 
 /// The size of a file system, in bytes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -41,7 +40,7 @@ pub trait HostSyscalls {
     fn disk_space(&self, dir: &str) -> Option<DiskSpace>;
 }
 
-/// Adds all facts: where the data is, the memory and disk size, and what created the directory.
+/// Adds all facts: where the data is, and the memory and disk size.
 pub fn probe_host(settings: &mut Settings, host: &impl HostSyscalls) {
     // This may choose another directory, on another disk, so it comes first.
     locate_data(settings, host);
@@ -60,7 +59,6 @@ pub fn probe_host(settings: &mut Settings, host: &impl HostSyscalls) {
     if let Some(disk) = settings.non_empty("wal-dir").and_then(|dir| host.disk_space(dir)) {
         settings.wal_disk_found(disk.size);
     }
-    detect_provenance(settings, host);
     // The data directory as it was typed, before typographic quotes and the like were removed.
     // Earlier releases did not remove them, and may have stored the data there.
     if let Some(dir) = settings.literal_dir().filter(|dir| host.is_dir(dir)) {
@@ -76,15 +74,6 @@ pub fn locate_data(settings: &mut Settings, host: &impl HostSyscalls) {
     }
     let dir = settings.data_dir();
     settings.layout_found(DirLayout::detect(|path| host.list(&dir, path)));
-}
-
-/// Records what created the data directory. The start itself reports any read error.
-fn detect_provenance(settings: &mut Settings, host: &impl HostSyscalls) {
-    let dir = settings.data_dir();
-    let list = lister(&dir, host);
-    if let Some(provenance) = Provenance::detect(|path| list(path).ok()) {
-        settings.provenance_found(provenance);
-    }
 }
 
 /// Returns a function that lists the paths of disk operations in `dir`.

@@ -98,6 +98,24 @@ impl NetworkConfig {
     }
 }
 
+impl Config {
+    /// The listen URLs of the client port, for gRPC and for HTTP.
+    pub(crate) fn client_listeners(&self) -> Vec<Url> {
+        [&self.listen_client_urls[..], &self.parsed().network.http_urls].concat()
+    }
+
+    /// Checks the TLS settings against the listeners. `peer` is empty if there is no peer port.
+    ///
+    /// # Errors
+    /// An https URL has no certificate, or a demand for certificates cannot be enforced.
+    pub fn check_listeners(&self, peer: &[Url]) -> Result<(), Refusal> {
+        let client = self.client_listeners();
+        let presents = self.parsed().network.client_certificate(TlsRole::Peer).is_some();
+        self.security.check_listeners(peer, &client)?;
+        self.security.check_demands(peer, &client, presents)
+    }
+}
+
 pub(super) fn http_urls(settings: &Settings) -> Vec<Url> {
     urls(settings, HTTP_URLS)
 }

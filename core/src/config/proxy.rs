@@ -1,6 +1,9 @@
 //! The settings of proxy mode.
 
-use super::Settings;
+use alloc::format;
+
+use super::{Config, Settings};
+use crate::base::error::Refusal;
 use crate::base::time::Duration;
 
 /// `-proxy` and the flags that begin with it.
@@ -57,5 +60,29 @@ impl ProxyConfig {
             write_timeout: time("proxy-write-timeout"),
             read_timeout: Some(time("proxy-read-timeout")).filter(|time| !time.is_zero()),
         }
+    }
+}
+
+impl Config {
+    /// Checks the settings against the role that the data directory or a discovery service has decided.
+    ///
+    /// # Errors
+    /// That role would ignore a setting on which the operator relies.
+    pub(crate) fn check_role(&self, is_proxy: bool) -> Result<(), Refusal> {
+        if is_proxy && self.first_start.non_empty("audit-log").is_some() {
+            let setting = self.first_start.location("audit-log");
+            return Err(Refusal::new(format!("{setting} is set, but a proxy writes no audit log"))
+                .hint("set it on the members, which log each forwarded request")
+                .hint(format!("then remove {setting} from this proxy")));
+        }
+        if !is_proxy && self.proxying.mode == ProxyMode::Readonly {
+            let dir = &self.data_dir;
+            return Err(Refusal::new(format!(
+                "-proxy readonly is set, but the data directory {dir} belongs to a member"
+            ))
+            .hint("to run a read-only proxy, use another -data-dir")
+            .hint("to run the member, which accepts writes, remove -proxy"));
+        }
+        Ok(())
     }
 }

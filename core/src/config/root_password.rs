@@ -1,12 +1,39 @@
-//! Reads `-root-password-file`. The node gets only the hash of the password.
+//! Reads `-root-password-file` or `ETCD_ROOT_PASSWORD`. The node gets only the hash of the password.
 
 use alloc::format;
 use alloc::string::String;
 use alloc::vec::Vec;
 
+use serde::{Deserialize, Serialize};
+
+use super::environment::PASSWORD_VARIABLE;
 use crate::base::error::Refusal;
 use crate::config::{Config, Settings};
-use crate::state::v2::auth::password::hash_with_cost;
+use crate::state::v2::auth::password::{check_length, hash_configured};
+
+/// The password that the operator has configured for root.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct RootPassword {
+    /// The hash, which a recording redacts like any other, or why the password is unusable. That
+    /// matters only while auth is off: an operator may delete the file after the setup.
+    pub(crate) hash: Result<String, String>,
+    /// Whether it is from `ETCD_ROOT_PASSWORD`, which may be a leftover from another image.
+    pub(crate) is_variable: bool,
+}
+
+impl RootPassword {
+    /// The name of the setting, for messages.
+    pub(crate) const fn setting(&self) -> &'static str {
+        if self.is_variable { PASSWORD_VARIABLE } else { "-root-password-file" }
+    }
+
+    /// The refusal if auth is off, and the password is unusable for this `cause`.
+    pub(crate) fn unusable(&self, cause: &str) -> Refusal {
+        Refusal::new(cause)
+            .hint("auth is off, so this member needs root's password: one line of at most 72 bytes")
+            .hint(format!("to serve clients without auth, remove {}", self.setting()))
+    }
+}
 
 /// Adds the password that `settings` name, if any, to their `config`. `read` returns the content of
 /// a file, and `entropy` is random bytes.
@@ -19,28 +46,36 @@ pub fn load_root_password(
     read: impl FnOnce(&str) -> Result<Vec<u8>, String>,
     entropy: [u8; 32],
 ) -> Result<(), Refusal> {
-    let Some(path) = settings.non_empty("root-password-file") else { return Ok(()) };
-    let refuse = |cause: &str| {
-        Refusal::new(format!("cannot use -root-password-file {path}: {cause}"))
-            .hint("name a readable file that has root's password as its only line, in UTF-8")
+    let variable = config.first_start.host.password_variable.take();
+    let hash = |password: &str| -> Result<String, String> {
+        check_length(password)?;
+        Ok(hash_configured(config.v3.password_cost, password, entropy))
     };
-    let content = match read(path) {
-        Ok(content) => content,
-        // An operator may delete the file after the setup. Only the node can know if that is over.
-        Err(cause) => {
-            config.first_start.host.root_password_error = Some(refuse(&cause).message);
-            return Ok(());
-        }
+    let (hash, is_variable) = if let Some(path) = settings.non_empty("root-password-file") {
+        let describe = |cause: &str| format!("cannot use -root-password-file {path}: {cause}");
+        let refuse = |cause| {
+            Refusal::new(describe(cause))
+                .hint("name a readable file that has root's password as its only line, in UTF-8")
+        };
+        let hash = match read(path) {
+            Ok(content) => hash(parse(&content).map_err(refuse)?),
+            Err(cause) => Err(cause),
+        };
+        (hash.map_err(|cause| describe(&cause)), false)
+    } else if let Some(variable) = variable {
+        let hash = parse(variable.expose().as_bytes()).map_err(String::from).and_then(hash);
+        (hash.map_err(|cause| format!("cannot use {PASSWORD_VARIABLE}: {cause}")), true)
+    } else {
+        return Ok(());
     };
-    let (password, salt) =
-        (parse(&content).map_err(refuse)?, core::array::from_fn(|at| entropy[at]));
-    set_root_hash(config, hash_with_cost(config.v3.password_cost, password, salt));
+    config.first_start.host.root_password = Some(RootPassword { hash, is_variable });
     Ok(())
 }
 
-/// Lets a member enable auth, with this hash of root's password.
+/// Lets a member enable auth as with `-root-password-file`. `hash` is from [`hash_configured`].
 pub fn set_root_hash(config: &mut Config, hash: String) {
-    config.first_start.host.root_hash = Some(hash);
+    config.first_start.host.root_password =
+        Some(RootPassword { hash: Ok(hash), is_variable: false });
 }
 
 /// Drops what editors add to a file with a password. Spaces and quotation marks stay, because a

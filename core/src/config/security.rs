@@ -1,9 +1,8 @@
 //! The TLS settings: which certificates are used, and whether clients and peers must present one.
 //!
-//! In etcd 2.0, `-ca-file` alone requires client certificates. In 2.1 to 2.3 that takes
-//! `-trusted-ca-file` and `-client-cert-auth`; in etcd 3 the former is enough. The flags that
-//! exclude some certificates also require one. A requirement that no client could meet, or that
-//! would admit any client, is refused.
+//! A trusted CA beside a port's certificate makes its TLS listeners require certificates, as in
+//! etcd 3. A CA alone only verifies outgoing connections, as behind a TLS proxy. A requirement that
+//! no client could meet, or that would admit any client, is refused.
 
 use alloc::format;
 use alloc::string::String;
@@ -38,6 +37,8 @@ pub struct TlsConfig {
     pub authorities: Option<String>,
     /// Whether a connecting client or peer must present a certificate from one of these CAs.
     pub demand: bool,
+    /// The setting that asks for certificates, as it was written. `None` if only the CA implies it.
+    pub demanded_by: Option<String>,
     /// The file with the certificate revocation lists (CRLs) of these CAs.
     pub revoked: Option<String>,
     /// The certificates that are accepted, on incoming connections and outgoing peer connections.
@@ -124,9 +125,33 @@ impl Security {
     ///
     /// # Errors
     /// An https URL has no certificate. The message is that of etcd 2.0.13.
-    pub fn check_listeners(&self, peer: &[Url], client: &[Url]) -> Result<(), Refusal> {
+    pub(super) fn check_listeners(&self, peer: &[Url], client: &[Url]) -> Result<(), Refusal> {
         self.peer.check_listeners(&PEER, peer)?;
         self.client.check_listeners(&CLIENT, client)
+    }
+
+    /// Checks that each port can enforce its demand for certificates. A port without URLs is closed.
+    /// `has_peer_client_certificate` says whether `-peer-client-cert-file` is set.
+    ///
+    /// # Errors
+    /// A port would serve all callers without a certificate, or could serve no member.
+    pub(super) fn check_demands(
+        &self,
+        peer: &[Url],
+        client: &[Url],
+        has_peer_client_certificate: bool,
+    ) -> Result<(), Refusal> {
+        self.peer.check_demand(&PEER, peer)?;
+        self.client.check_demand(&CLIENT, client)?;
+        let is_self_signed =
+            self.peer.own == CertSource::SelfSigned && !has_peer_client_certificate;
+        if is_self_signed && self.peer.is_demand_implied(peer) {
+            return Err(flag_error("-peer-trusted-ca-file cannot be enforced with -peer-auto-tls")
+                .hint("members must present a certificate from that CA, but theirs are self-signed")
+                .hint("set -peer-cert-file and -peer-key-file to a certificate from that CA")
+                .hint("to accept any caller at the peer port, remove -peer-trusted-ca-file"));
+        }
+        Ok(())
     }
 
     /// The plaintext listen URLs whose port has a certificate, each with that certificate's flag.
@@ -146,7 +171,31 @@ impl Security {
     }
 }
 
+fn has_tls(urls: &[Url]) -> bool {
+    urls.iter().any(|url| url.scheme() == Scheme::Https)
+}
+
 impl TlsConfig {
+    /// Whether a listener among `urls` requires certificates only because of the trusted CA.
+    pub(crate) fn is_demand_implied(&self, urls: &[Url]) -> bool {
+        self.demand && self.demanded_by.is_none() && has_tls(urls)
+    }
+
+    fn check_demand(&self, names: &TlsFlags, urls: &[Url]) -> Result<(), Refusal> {
+        let (Some(setting), Some(url), false) = (&self.demanded_by, urls.first(), has_tls(urls))
+        else {
+            return Ok(());
+        };
+        let TlsFlags { certificate, key, ca, listen, .. } = names;
+        Err(flag_error(&format!("{setting} needs an https URL in -{listen}"))
+            .hint(format!("without TLS, {url} would serve callers that have no certificate"))
+            .hint(format!("use https:// in -{listen}, with -{certificate} and -{key}"))
+            .hint(format!(
+                "to serve this port without certificates, as behind a TLS proxy, remove {setting}; \
+                 -{ca} alone still verifies outgoing connections"
+            )))
+    }
+
     fn check_listeners(&self, names: &TlsFlags, urls: &[Url]) -> Result<(), Refusal> {
         let https = urls.iter().find(|url| url.scheme() == Scheme::Https);
         let (Some(url), CertSource::Nothing) = (https, &self.own) else { return Ok(()) };
@@ -224,10 +273,8 @@ impl TlsFlags {
             AllowedCerts::Host(_) => Some(self.allowed_host),
         });
         let required_by = settings.is_on(self.cert_auth).then_some(self.cert_auth).or(restriction);
-        // With a self-signed certificate, etcd ignores the CA.
-        let is_implied =
-            new.is_some() && matches!(own, CertSource::Files { .. }) && settings.follows_etcd_3();
-        let demand = required_by.is_some() || old.is_some() || is_implied;
+        let demanded_by = required_by.or_else(|| old.map(|_| self.legacy_ca));
+        let demand = demanded_by.is_some() || new.is_some() && own != CertSource::Nothing;
         let authorities = new.or(old).map(String::from);
         if let (Some(demand), None) = (required_by, &authorities) {
             let authorities = self.ca;
@@ -240,7 +287,9 @@ impl TlsFlags {
                     "set -{authorities} to a file with the CAs that sign the certificates"
                 )));
         }
-        Ok(TlsConfig { own, authorities, demand, revoked: revoked.map(String::from), allowed })
+        let demanded_by = demanded_by.map(|flag| settings.location(flag));
+        let revoked = revoked.map(String::from);
+        Ok(TlsConfig { own, authorities, demand, demanded_by, revoked, allowed })
     }
 
     /// Reads which certificates from the trusted CAs are accepted.
@@ -271,7 +320,6 @@ pub(super) fn incomplete_pair(settings: &Settings, present: &str, missing: &str)
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::storage::provenance::Provenance;
 
     fn read(flags: &[(&str, &str)]) -> Result<Security, Refusal> {
         let settings =
@@ -307,7 +355,9 @@ mod tests {
         let client = TlsConfig { own: files("c", "k"), ..TlsConfig::default() };
         let authorities = Some("pa".into());
         let own = files("pc", "pk");
-        let peer = TlsConfig { own, authorities, demand: true, ..TlsConfig::default() };
+        let demanded_by = Some("-peer-client-cert-auth".into());
+        let peer =
+            TlsConfig { own, authorities, demand: true, demanded_by, ..TlsConfig::default() };
         let expected = Security { client: client.clone(), peer, ..Security::default() };
         assert_eq!(security, expected);
         assert_eq!(security.of(TlsRole::Client), client);
@@ -409,24 +459,44 @@ mod tests {
     }
 
     #[test]
-    fn trusted_ca_demands_certificates_with_settings_or_data_of_etcd_3() {
-        let base = [("cert-file", "c"), ("key-file", "k"), ("trusted-ca-file", "a")];
-        for (provenance, other, demands) in [
-            (Provenance::Current, "name", false),
-            (Provenance::Current, "record", false),
-            (Provenance::Current, "auth-token", true),
-            (Provenance::Current, "log-outputs", true),
-            (Provenance::Etcd3, "name", true),
-            (Provenance::EarlierRelease, "auth-token", false),
+    fn trusted_ca_beside_a_certificate_always_demands_certificates() {
+        let ca = ("trusted-ca-file", "a");
+        let (certificate, key) = (("cert-file", "c"), ("key-file", "k"));
+        for (flags, demands) in [
+            (&[ca, certificate, key][..], true),
+            (&[ca, certificate, key, ("client-cert-auth", "false")], true),
+            (&[ca, ("auto-tls", "true")], true),
+            (&[ca], false),
+            (&[certificate, key], false),
         ] {
-            let settings = base.iter().fold(Settings::new(), |all, (flag, v)| all.flag(flag, *v));
-            let mut settings = settings.flag(other, "x");
-            settings.provenance_found(provenance);
-            let security = Security::read(&settings).unwrap();
-            assert_eq!(security.client.demand, demands, "{provenance:?} {other}");
+            assert_eq!(read(flags).unwrap().client.demand, demands, "{flags:?}");
         }
-        let own = read(&[("peer-auto-tls", "true"), ("peer-trusted-ca-file", "a")]).unwrap();
-        assert!(!own.peer.demand, "no peer could meet the requirement");
+    }
+
+    #[test]
+    fn explicit_demand_needs_a_tls_listener() {
+        let (plain, mixed) = (urls("http://a:1,unix:///a"), urls("http://a:1,https://b:2"));
+        for (names, is_peer) in [(&CLIENT, false), (&PEER, true)] {
+            let check = |flag, urls: &[Url]| {
+                let flags = [names.certificate, names.key, names.ca, flag].map(|it| (it, "true"));
+                let (peer, client) = if is_peer { (urls, &plain[..]) } else { (&plain[..], urls) };
+                read(&flags).unwrap().check_demands(peer, client, false)
+            };
+            let TlsFlags { cert_auth, legacy_ca, crl, allowed_host, allowed_name, .. } = *names;
+            for flag in [cert_auth, legacy_ca, crl, allowed_host, allowed_name] {
+                let message = check(flag, &plain).unwrap_err().message;
+                assert!(message.contains(&format!("-{flag} needs an https URL")), "{message}");
+                assert_eq!((check(flag, &mixed), check(flag, &[])), (Ok(()), Ok(())), "{flag}");
+            }
+            assert_eq!(check(names.ca, &plain), Ok(()), "TLS may end in front of the member");
+        }
+    }
+
+    #[test]
+    fn peer_ca_is_refused_if_members_can_present_only_self_signed_certificates() {
+        let security = read(&[("peer-auto-tls", "true"), ("peer-trusted-ca-file", "a")]).unwrap();
+        assert!(security.check_demands(&urls("https://a:1"), &[], false).is_err());
+        assert_eq!(security.check_demands(&urls("https://a:1"), &[], true), Ok(()));
     }
 
     #[test]

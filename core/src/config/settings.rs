@@ -13,6 +13,7 @@ use once_cell::race::OnceBox;
 use serde::{Deserialize, Serialize};
 
 use self::stored::StoredSettings;
+use super::root_password::RootPassword;
 use super::{Flag, ParsedFlags, RejoinCause, feature_gates, flags};
 use crate::base::disk::{DirEntry, DiskError};
 use crate::base::secret::{REDACTED, Secret, redact};
@@ -20,7 +21,6 @@ use crate::base::thresholds::Thresholds;
 use crate::state::entry::redactor::Redactor;
 use crate::storage::disk_state::{DiskState, classify_dir, is_vacant};
 use crate::storage::layout::DirLayout;
-use crate::storage::provenance::Provenance;
 
 /// The flag values as text, and where each was given. It matters whether a value was given at all:
 /// an explicit `-listen-client-urls` requires an explicit `-advertise-client-urls`, even if it
@@ -58,21 +58,20 @@ pub(super) struct GivenFlags {
 pub(crate) struct HostFacts {
     pub(super) etcd_dir: Option<String>,
     pub(super) literal_dir: Option<String>,
+    /// The setting and its data directory, if a configuration file without one has replaced it.
+    pub(super) dropped_dir: Option<(String, String)>,
     memory: Option<u64>,
     disk: Option<u64>,
     free_disk: Option<u64>,
     /// The size of the file system with `-wal-dir`.
     wal_disk: Option<u64>,
-    provenance: Option<Provenance>,
     pub(super) layout: DirLayout,
     /// Whether the default data directory is etcd's.
     uses_etcd_dir: bool,
-    /// The hash of the password in `-root-password-file`. A recording redacts it like any other.
-    pub(crate) root_hash: Option<String>,
-    /// Why that file is unreadable. The member then serves only if auth is already enabled.
-    pub(crate) root_password_error: Option<String>,
-    /// Whether the environment has the root password of Bitnami's image, which has no effect.
-    pub(super) has_password_variable: bool,
+    /// Root's configured password, once it is loaded.
+    pub(crate) root_password: Option<RootPassword>,
+    /// `ETCD_ROOT_PASSWORD`, until it is loaded.
+    pub(super) password_variable: Option<Secret>,
 }
 
 /// What a node passes to its successor in the same process.
@@ -139,16 +138,15 @@ impl Settings {
             host: HostFacts {
                 etcd_dir: None,
                 literal_dir: None,
+                dropped_dir: None,
                 memory: None,
                 disk: None,
                 free_disk: None,
                 wal_disk: None,
-                provenance: None,
                 layout: DirLayout::Legacy,
                 uses_etcd_dir: false,
-                root_hash: None,
-                root_password_error: None,
-                has_password_variable: false,
+                root_password: None,
+                password_variable: None,
             },
             restart: RestartState { rejoin_cause: None },
             thresholds: Thresholds::DEFAULT,
@@ -348,15 +346,6 @@ impl Settings {
 
     pub(crate) const fn free_disk(&self) -> Option<u64> {
         self.host.free_disk
-    }
-
-    /// Records which software created the data directory. A first start persists this.
-    pub const fn provenance_found(&mut self, provenance: Provenance) {
-        self.host.provenance = Some(provenance);
-    }
-
-    pub(crate) const fn provenance(&self) -> Option<Provenance> {
-        self.host.provenance
     }
 
     /// The data directory that the unsanitized values name; `None` if sanitizing did not change it.

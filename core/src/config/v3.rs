@@ -2,9 +2,12 @@
 
 use serde::{Deserialize, Serialize};
 
+use super::refusals::flag_error;
 use super::{Settings, grammar};
+use crate::base::error::Refusal;
 use crate::base::time::Duration;
 use crate::state::v2::auth::password::{COST_MAX, COST_MIN, DEFAULT_COST};
+use alloc::format;
 
 /// etcd's default for [`V3Config::request_bytes`].
 const DEFAULT_REQUEST_BYTES: usize = 3 << 19;
@@ -71,6 +74,18 @@ impl V3Config {
             ),
         }
     }
+}
+
+/// Refuses a cost that this member cannot use. A lower one in its place would weaken the hashes.
+pub(super) fn check_password_cost(settings: &Settings) -> Result<(), Refusal> {
+    let cost = settings.number("bcrypt-cost");
+    if cost <= COST_MAX.into() {
+        return Ok(());
+    }
+    let setting = settings.location("bcrypt-cost");
+    Err(flag_error(&format!("{setting} is {cost}, but the highest cost is {COST_MAX}"))
+        .hint(format!("set it to at most {COST_MAX}; each step doubles the time of a login"))
+        .hint(format!("to use the default of {DEFAULT_COST}, remove {setting}")))
 }
 
 impl Default for V3Config {
@@ -148,7 +163,7 @@ mod tests {
             (default.request_bytes, default.session_ttl),
             (DEFAULT_REQUEST_BYTES, DEFAULT_SESSION_TTL)
         );
-        for (given, cost) in [("3", DEFAULT_COST), ("4", 4), ("16", 16), ("17", DEFAULT_COST)] {
+        for (given, cost) in [("3", DEFAULT_COST), ("4", 4), ("16", 16)] {
             assert_eq!(
                 V3Config::read(&Settings::new().flag("bcrypt-cost", given)).password_cost,
                 cost

@@ -22,6 +22,14 @@ use crate::base::url::Url;
 const MAX_ELECTION_MS: u64 = 50_000;
 const DEFAULT_SNAPSHOT_COUNT: u64 = 10_000;
 
+/// The flags with the URLs under which clients know this member.
+const OWN_URL_FLAGS: [&str; 4] = [
+    "advertise-client-urls",
+    "listen-client-urls",
+    "listen-client-http-urls",
+    "listen-metrics-urls",
+];
+
 impl Config {
     /// Validates the settings and fills in the defaults. `entropy` is random bytes from the
     /// platform. The bootstrap flags are stored unchecked for [`Config::bootstrap`].
@@ -46,6 +54,7 @@ impl Config {
         require_advertised(&settings)?;
         check_supported(&settings)?;
         exposure::check(&settings)?;
+        super::v3::check_password_cost(&settings)?;
         settings.log_rotation()?;
         let security = Security::read(&settings)?;
         let listen_peer_urls = urls(&settings, "listen-peer-urls");
@@ -84,6 +93,11 @@ impl Config {
             gate: OriginPolicy {
                 origins: texts(&settings, "cors"),
                 hosts: texts(&settings, "host-whitelist"),
+                own_hosts: OWN_URL_FLAGS
+                    .iter()
+                    .flat_map(|flag| urls(&settings, flag))
+                    .map(|url| url.host().into())
+                    .collect(),
             },
             heartbeat_interval: Duration::from_millis(heartbeat_ms),
             election_timeout: Duration::from_millis(election_ms),

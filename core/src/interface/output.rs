@@ -96,19 +96,12 @@ pub enum Task {
         /// The approximate size of the chunk.
         bytes: usize,
     },
-    /// Hash a password with the default cost. Shorthand for [`Task::HashPasswordAt`].
+    /// Hash a password with the given cost: [`password::NewPassword::hash`].
     HashPassword {
-        /// The password.
-        password: String,
-        /// Random bytes.
-        salt: [u8; 16],
-    },
-    /// Hash a password with the given cost: [`password::hash_with_cost`].
-    HashPasswordAt {
         /// The bcrypt cost.
         cost: u32,
         /// The password.
-        password: String,
+        password: password::NewPassword,
         /// Random bytes.
         salt: [u8; 16],
     },
@@ -146,11 +139,8 @@ impl Task {
             Self::Encode(state) => TaskResult::Encoded(state.encode()),
             Self::Decode(bytes) => TaskResult::Decoded(StateSnapshot::decode(&bytes)),
             Self::EncodePiece { rest, bytes } => TaskResult::Piece(rest.encode(bytes)),
-            Self::HashPassword { password, salt } => {
-                Self::HashPasswordAt { cost: password::DEFAULT_COST, password, salt }.run()
-            }
-            Self::HashPasswordAt { cost, password, salt } => {
-                TaskResult::Hashed(password::hash_with_cost(cost, &password, salt))
+            Self::HashPassword { cost, password, salt } => {
+                TaskResult::Hashed(password.hash(cost, salt))
             }
             Self::VerifyPassword { password, hash } => {
                 TaskResult::Verified(password::verify(&password, &hash))

@@ -81,8 +81,6 @@ pub enum Notice {
         /// The error of the disk.
         cause: String,
     },
-    /// `-root-password-file` has no effect, because root is set up already and auth is disabled.
-    AuthLeftOff,
     /// The store has reached the memory limit, so writes that would grow it are refused.
     MemoryFull {
         /// The approximate size of the part of the store that stays in memory, in bytes.
@@ -118,7 +116,6 @@ impl Notice {
             | Self::ProxyClusterChanged { .. }
             | Self::ProxyListUnsaved { .. }
             | Self::IdentityUnsaved { .. }
-            | Self::AuthLeftOff
             | Self::MemoryFull { .. }
             | Self::MemoryFilling { .. } => None,
         }

@@ -83,6 +83,7 @@ use membership::versions::Versions;
 use membership::{migration, promote};
 use participation::corruption::CorruptionDetector;
 use participation::data_loss::DataLossDetector;
+pub(crate) use participation::lifecycle::AuthSetup;
 use participation::lifecycle::Lifecycle;
 use participation::lifecycle::swapped_directory::refuse_swapped_directory;
 use participation::log_comparison::{self, LogComparison};
@@ -260,7 +261,7 @@ impl Replica {
             self.propose_requests(now, fx);
         }
         // After applying, so that each entry of the setup follows the last one at once.
-        self.lifecycle.auth_setup.advance(&mut self.cx, fx);
+        self.lifecycle.auth_setup.advance(&mut self.cx);
         // Before the state is sent to a client or a peer.
         self.check_corruption(now, fx);
         // After applying, so that snapshots and reads see the newest state.

@@ -12,7 +12,6 @@ use alloc::vec::Vec;
 
 use super::disk_state::ROOT;
 use super::dump::StateSnapshot;
-use super::provenance::Provenance;
 use super::snap::{self, SaveEvent, SnapshotEncoder, SnapshotWriter};
 use super::sync_dirs;
 use super::wal::{self, Wal, WalBatch, location};
@@ -52,7 +51,6 @@ pub struct DataDirWriter {
     wal_dir: Option<String>,
     /// The state to encode in place of the snapshot's data.
     state: Option<StateSnapshot>,
-    provenance: Option<Provenance>,
     stage: DataDirStage,
 }
 
@@ -91,15 +89,7 @@ impl DataDirWriter {
         segment_bytes: u64,
     ) -> Self {
         let stage = DataDirStage::Preparing(ticket);
-        Self {
-            content,
-            entropy,
-            segment_bytes,
-            wal_dir: None,
-            state: None,
-            provenance: None,
-            stage,
-        }
+        Self { content, entropy, segment_bytes, wal_dir: None, state: None, stage }
     }
 
     /// Records that the log is in `wal_dir`. The platform must write it there.
@@ -117,13 +107,6 @@ impl DataDirWriter {
         self
     }
 
-    /// Records where the data comes from.
-    #[must_use]
-    pub const fn with_provenance(mut self, provenance: Provenance) -> Self {
-        self.provenance = Some(provenance);
-        self
-    }
-
     /// Handles the result of a disk operation. Returns true once everything is durable.
     ///
     /// # Errors
@@ -133,9 +116,6 @@ impl DataDirWriter {
         self.stage = match stage {
             DataDirStage::Preparing(ticket) if ticket == done.ticket => {
                 check_result(done)?;
-                if let Some(provenance) = self.provenance {
-                    provenance.write_marker(ops);
-                }
                 DataDirStage::Identity(Identity::first(&self.entropy).write(ops))
             }
             DataDirStage::Identity(mut file) => {

@@ -12,9 +12,13 @@
 //!
 //! The driver must not open a port for [`Output::Listen`], or take the lock for [`Op::Lock`]. It
 //! only reports whether it could.
+//!
+//! Before an upgrade, the dry run works beside the running member, and predicts its next start. It
+//! also lists the [rules](StricterRule) that may lock out clients which that member serves.
 
 mod findings;
 mod progress;
+mod stricter;
 mod survey;
 #[cfg(test)]
 mod tests;
@@ -37,7 +41,9 @@ use crate::config::Config;
 use crate::interface::{ListenError, View};
 use crate::internal::{DecisionEvent, Exit, Input, Output, StopCause, Timer};
 use crate::node::Node;
+use crate::node::replica::AuthSetup;
 use crate::peer::headers::STREAM_PREFIX;
+use crate::peer::members::OWN_URL_QUERY;
 use crate::proto::call::GrpcCall;
 use crate::state::cluster::Cluster;
 use crate::storage::{disk_state, etcd_files};
@@ -46,6 +52,7 @@ use progress::DryRunProgress;
 use survey::DryRunSurvey;
 
 pub use findings::{DnsLookup, Findings, PeerReport, StartDecision};
+pub use stricter::StricterRule;
 
 /// A dry run of a start. It is driven like a [`Node`], and halts once its findings are complete.
 #[derive(Debug)]
@@ -96,6 +103,21 @@ impl Explainer {
         self.findings.observed.is_beside_etcd = self.findings.observed.migrates;
     }
 
+    /// Explains the next start of the member that holds the lock of the directory.
+    pub fn assume_member_stops(&mut self) {
+        self.findings.is_running = true;
+        self.findings.status_url = self.status_url();
+    }
+
+    /// Whether the driver must report an address that is in use as free.
+    pub const fn ignores_busy_ports(&self) -> bool {
+        self.findings.observed.is_beside_etcd || self.findings.is_running
+    }
+
+    fn status_url(&self) -> Option<String> {
+        self.config.advertise_client_urls.first().map(Url::without_userinfo)
+    }
+
     /// The findings so far. They are complete after [`Output::Halt`].
     pub const fn findings(&self) -> &Findings {
         &self.findings
@@ -117,9 +139,7 @@ impl Explainer {
             survey.handle(input, &mut self.findings.peers);
         } else {
             self.observe(&input);
-            if self.findings.observed.is_beside_etcd {
-                self.disregard_etcd(&mut input);
-            }
+            self.disregard_lock(&mut input);
             self.progress.record_input(now.mono, &input);
             let before = out.len();
             self.step_node(now, input, out);
@@ -137,6 +157,7 @@ impl Explainer {
                 }
             }
             if self.findings.decision.is_some() {
+                self.judge_data();
                 self.survey = Some(self.start_survey(now.mono, out));
             }
         }
@@ -172,21 +193,39 @@ impl Explainer {
         self.progress.waiting_at()
     }
 
-    fn disregard_etcd(&mut self, input: &mut Input) {
-        match input {
-            Input::Listening { result: Err(ListenError::Address(_)) } => {
-                *input = Input::Listening { result: Ok(()) };
-            }
-            Input::Disk(OpResult { result: Err(error), .. })
-                if error.kind == DiskErrorKind::Locked =>
-            {
-                self.findings.mark_takeover(
-                    "its settings are valid, and its data directory is etcd's. The data is too large \
-                     or too busy to be checked while etcd runs: use quorate migrate check".into(),
-                );
-            }
-            _ => {}
+    /// Handles a lock of the process that will have stopped before the start.
+    fn disregard_lock(&mut self, input: &mut Input) {
+        let Input::Disk(OpResult { result, .. }) = input else { return };
+        if !result.as_ref().is_err_and(|error| error.kind == DiskErrorKind::Locked) {
+            return;
         }
+        if self.findings.is_running {
+            *result = Ok(OpOutput::Nothing);
+        } else if self.findings.observed.is_beside_etcd {
+            self.findings.mark_takeover(
+                "its settings are valid, and its data directory is etcd's. The data is too large \
+                 or too busy to be checked while etcd runs: use quorate migrate check"
+                    .into(),
+            );
+        }
+    }
+
+    /// Adds the findings that depend on the data, once the node has decided.
+    fn judge_data(&mut self) {
+        let Self { findings, config, node, .. } = self;
+        let observed = findings.observed;
+        if findings.is_running && observed.has_unusable_file {
+            findings.mark_data_unknown();
+        }
+        let state = node.state_at_log_end().filter(|_| !observed.has_unusable_file);
+        let password = config.first_start.host.root_password.as_ref();
+        if let Some(refusal) =
+            password.zip(state.as_ref()).and_then(|(it, state)| AuthSetup::predict(it, state))
+        {
+            findings.refuse(refusal);
+            findings.reason = "auth is off as of the last entry in this member's log".into();
+        }
+        findings.stricter = stricter::rules(config, observed.earlier_role, state.as_ref());
     }
 
     /// Passes an input to the node, followed by the faked results of the outputs that it causes.
@@ -217,6 +256,12 @@ impl Explainer {
             }
             // An empty founder remembers a dial, and then forms no cluster. No decision needs the response.
             Output::Http { ref request, .. } if request.url.contains(STREAM_PREFIX) => {}
+            // The running member would respond there, and so look like the original of a clone.
+            Output::Http { call, ref request }
+                if self.findings.is_running && request.url.ends_with(OWN_URL_QUERY) =>
+            {
+                return Some(Input::Http { call, result: Err("the member has stopped".into()) });
+            }
             Output::Decision(event) => {
                 let observed = &mut self.findings.observed;
                 match event {
@@ -256,9 +301,11 @@ impl Explainer {
             {
                 self.findings.mark_damaged(refusal);
             }
-            Output::Halt(Exit::Refused(refusal, _) | Exit::Fault(refusal)) => {
+            Output::Halt(Exit::Refused(refusal, cause)) => {
+                self.findings.observed.has_unusable_file |= cause.needs_replacement;
                 self.findings.refuse(refusal);
             }
+            Output::Halt(Exit::Fault(refusal)) => self.findings.refuse(refusal),
             Output::Halt(Exit::Stopped(cause)) => {
                 self.findings.refuse(Refusal::new(cause.log_lines().join("; ")));
             }
@@ -315,10 +362,9 @@ impl Explainer {
                 }
             }
             Input::Listening { result: Err(ListenError::Address(_)) }
-                if !self.findings.observed.is_beside_etcd =>
+                if !self.ignores_busy_ports() =>
             {
-                self.findings.status_url =
-                    self.config.advertise_client_urls.first().map(Url::without_userinfo);
+                self.findings.status_url = self.status_url();
             }
             Input::Dns { call, answer } => {
                 if let Some(query) = self.lookups.remove(call) {

@@ -18,8 +18,9 @@ use crate::settings::{Api, Format, Settings};
 use crate::store::KeysClient;
 use crate::{ProgramName, health, members, password, users, v3};
 
-const V3_STAYS_OPEN: &str = "\
-this enabled auth for the v2 API. The v3 keys stay open without a password. To protect them, run:
+const V3_FOLLOWS_V2: &str = "\
+this enabled auth for the v2 API. v3 clients cannot send a v2 password, so they now have only the
+permissions of the v2 role guest. To give the v3 API its own users, run:
   PROGRAM user add root --endpoints URL
   PROGRAM auth enable --endpoints URL
 URL is a client URL with the password of the v2 root, such as http://root:PASSWORD@127.0.0.1:2379";
@@ -106,9 +107,11 @@ impl CommandRun<'_> {
             }
             ("member", _) => members::update(&cluster, console, first, second).await,
             ("auth", name) => {
+                let is_v3_open =
+                    name == "enable" && self.count_v3_key(&cluster, "/").await.is_some();
                 users::auth(&cluster, console, name).await?;
-                if name == "enable" && self.count_v3_key(&cluster, "/").await.is_some() {
-                    console.warn(V3_STAYS_OPEN.replace("PROGRAM", self.program.with_v3()));
+                if is_v3_open {
+                    console.warn(V3_FOLLOWS_V2.replace("PROGRAM", self.program.with_v3()));
                 }
                 Ok(())
             }

@@ -64,6 +64,7 @@ pub(crate) fn run(cli: &CommandLine) -> Result<ExitCode, Refusal> {
     // This member stays the only one of its cluster, so it needs no peer port.
     config.listen_peer_urls.clear();
     let service_config = service_config(cli, &config)?;
+    config.gate.add_own_url(&service_config.public_url);
     let public_url = redact(&service_config.public_url).to_string();
     let runtime = runtime()?;
     start_log(cli)?;
@@ -85,7 +86,7 @@ pub(crate) fn run(cli: &CommandLine) -> Result<ExitCode, Refusal> {
                 event = "discovery_service_starting",
                 "starting a discovery service at {public_url} with its tokens in {backend}"
             );
-            config.security.check_listeners(&[], &config.listen_client_urls)?;
+            config.check_listeners(&[])?;
             let platform = TokioPlatform::new(runtime.handle().clone(), &config, None);
             let resources = Resources::of(&config);
             let options = DriverOptions::of(&config);

@@ -47,15 +47,19 @@ pub(crate) fn run(mut cli: CommandLine) -> ExitCode {
 /// # Errors
 /// The settings are invalid.
 fn dry_run(cli: &mut CommandLine) -> Result<Findings, Refusal> {
+    cli.settings_refusal.take().map_or(Ok(()), Err)?;
     let config = serve::config(cli)?;
     let runtime = threads::runtime()?;
     let add_signer = serve::load_signer(&config)?;
-    let platform = TokioPlatform::new(runtime.handle().clone(), &config, None).dry_run();
+    let platform = TokioPlatform::new(runtime.handle().clone(), &config, None);
     let mut explainer = Explainer::new(config.clone(), TokioPlatform::random(), platform.now());
     let database = File::open(Path::new(&config.data_dir).join("member/snap/db"));
     if database.is_ok_and(|file| matches!(file.try_lock_shared(), Err(TryLockError::WouldBlock))) {
         explainer.assume_etcd_stops();
+    } else if platform.is_data_dir_locked() {
+        explainer.assume_member_stops();
     }
+    let platform = platform.dry_run(explainer.ignores_busy_ports());
     let shared =
         SharedExplainer(Arc::new(Mutex::new(DryRun { explainer, resumed_flags: Vec::new() })));
     let driver = NodeDriver::from_config(platform.clone(), shared.clone(), &config, add_signer);

@@ -35,13 +35,15 @@ use operands::GivenFlags;
 const SHORT_HELP: &str = include_str!("flags/short_help.txt");
 
 /// A parsed command line.
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub(crate) struct CommandLine {
     pub(crate) command: Command,
     /// Warnings for the log, once it has started.
     pub(crate) notices: Vec<String>,
     /// The values of the member flags.
     pub(crate) settings: Settings,
+    /// Why the environment or the configuration file is unusable. Only `explain` continues with that.
+    pub(crate) settings_refusal: Option<Refusal>,
     /// The name of the subcommand, if the daemon parses its flags.
     subcommand: Option<&'static str>,
     /// The values of the subcommand's own flags.
@@ -49,7 +51,7 @@ pub(crate) struct CommandLine {
 }
 
 /// The action that a command line selects.
-#[derive(Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum Command {
     /// Print this text.
     Print(String),
@@ -123,6 +125,7 @@ impl CommandLine {
         Self {
             command,
             notices: Vec::new(),
+            settings_refusal: None,
             settings: Settings::new(),
             subcommand: None,
             subcommand_flags: Vec::new(),
@@ -226,6 +229,14 @@ pub(crate) fn parse(
     if parsed.command == Command::Join {
         check_join(&parsed.settings)?;
         return merge_settings(parsed, environment, command::join_inherits);
+    }
+    if parsed.command == Command::Explain {
+        // The report has this refusal like any other, in the format that was asked for.
+        let mut unmerged = parsed.clone();
+        return merge_settings(parsed, environment, subcommand.accepts).or_else(|refusal| {
+            unmerged.settings_refusal = Some(refusal);
+            Ok(unmerged)
+        });
     }
     merge_settings(parsed, environment, subcommand.accepts)
 }
@@ -340,7 +351,7 @@ fn merge_settings(
     let variables =
         environment.into_iter().map(|(name, value)| (lossy_string(name), lossy_string(value)));
     let ignored = parsed.settings.take_environment(variables, accepts);
-    for name in ignored.shadowed {
+    for name in &ignored.shadowed {
         let variable = variable_name(name);
         parsed.notices.push(format!("{variable} is ignored: the flag -{name} is given"));
     }
@@ -357,6 +368,7 @@ fn merge_settings(
         parsed.settings = settings.only(accepts);
         parsed.notices.extend(notices);
     }
+    ignored.check(&parsed.settings)?;
     // Remove copy-and-paste artifacts, such as typographic quotes.
     parsed.notices.extend(parsed.settings.sanitize());
     parsed.notices.extend(parsed.settings.notices());

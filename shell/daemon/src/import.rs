@@ -6,7 +6,6 @@ mod etcd_dir;
 mod quorate_dir;
 
 use quorate_core::base::error::Refusal;
-use quorate_core::storage::provenance::Provenance;
 use quorate_core::tools::import::{
     ImportComparison, ImportedMember, V3ImportSummary, compare_with_state,
 };
@@ -38,8 +37,7 @@ pub(crate) fn run(cli: &CommandLine) -> Result<Vec<String>, Refusal> {
     let new_dir = DataDirBuilder::new(to, wal_dir.as_deref(), "importing")?;
     let (imported, state) = etcd.read()?;
     let lines = describe(&imported, to);
-    let provenance = if etcd.has_database() { Provenance::Etcd3 } else { Provenance::Current };
-    new_dir.create(imported.into(), state, provenance)?;
+    new_dir.create(imported.into(), state)?;
     Ok(lines)
 }
 

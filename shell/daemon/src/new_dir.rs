@@ -19,7 +19,6 @@ use quorate_core::storage::directory::{DataDirContent, DataDirWriter};
 use quorate_core::storage::disk_state::{LOCK, ROOT, is_vacant};
 use quorate_core::storage::dump::StateSnapshot;
 use quorate_core::storage::layout::DirLayout;
-use quorate_core::storage::provenance::Provenance;
 use quorate_ctl::progress::{Progress, Unit};
 use quorate_shell::{DiskExecutor, FileOps as _};
 
@@ -77,11 +76,10 @@ impl<'a> DataDirBuilder<'a> {
         self,
         content: DataDirContent,
         state: Option<StateSnapshot>,
-        provenance: Provenance,
     ) -> Result<(), Refusal> {
         self.create_staging()?;
         let result = self
-            .write(content, state, provenance)
+            .write(content, state)
             .and_then(|()| self.move_into_place().map_err(|error| create_error(self.dir, &error)));
         if result.is_err() {
             // The first error is the one to report.
@@ -101,12 +99,7 @@ impl<'a> DataDirBuilder<'a> {
         })
     }
 
-    fn write(
-        &self,
-        content: DataDirContent,
-        state: Option<StateSnapshot>,
-        provenance: Provenance,
-    ) -> Result<(), Refusal> {
+    fn write(&self, content: DataDirContent, state: Option<StateSnapshot>) -> Result<(), Refusal> {
         let mut estimate = state.as_ref().map_or(0, StateSnapshot::encoded_len);
         // A log below the member's own directory moves into place with it.
         let inner = self.wal_dir.and_then(|wal_dir| relative_to(self.dir, wal_dir));
@@ -121,7 +114,6 @@ impl<'a> DataDirBuilder<'a> {
         let mut writer =
             DataDirWriter::begin(content, TokioPlatform::random(), segment_bytes, &mut pending)
                 .with_log_in(self.wal_dir)
-                .with_provenance(provenance)
                 .with_state(state);
         let mut finished = false;
         let bar = progress_bar("writing", estimate);
@@ -260,14 +252,14 @@ mod tests {
             // Another process creates the directory in the meantime.
             let foreign = dir.join("member").join("theirs");
             fs::create_dir_all(&foreign).unwrap();
-            let refusal = new.create(content(), None, Provenance::Current).unwrap_err();
+            let refusal = new.create(content(), None).unwrap_err();
             assert!(
                 refusal.message.starts_with("cannot create the data directory "),
                 "{refusal:?}"
             );
             assert!(foreign.exists());
             fs::remove_dir_all(dir.join("member")).unwrap();
-            builder().unwrap().create(content(), None, Provenance::Current).unwrap();
+            builder().unwrap().create(content(), None).unwrap();
             assert!(dir.join("member").exists());
             for path in [parent.path(), dir.as_path()] {
                 assert_eq!(fs::read_dir(path).unwrap().count(), 1, "a staging directory is left");
@@ -291,7 +283,7 @@ mod tests {
                 fs::create_dir_all(&wal_dir).unwrap();
             }
             let new = DataDirBuilder::new(dir.to_str().unwrap(), wal_dir.to_str(), "importing");
-            new.unwrap().create(content(), None, Provenance::Current).unwrap();
+            new.unwrap().create(content(), None).unwrap();
             assert!(dir.join("member/identity").exists(), "{inner}");
             assert!(wal_dir.join("0000000000000000-0000000000000002.wal").exists(), "{inner}");
         }
@@ -310,7 +302,7 @@ mod tests {
         let state = StateSnapshot { v3: Some(v3), ..StateSnapshot::default() };
         let dir = tempfile::tempdir().unwrap();
         let new = DataDirBuilder::new(dir.path().to_str().unwrap(), None, "restoring").unwrap();
-        new.create(content(), Some(state.clone()), Provenance::Current).unwrap();
+        new.create(content(), Some(state.clone())).unwrap();
         let file =
             fs::read_dir(dir.path().join("member/snapshots")).unwrap().next().unwrap().unwrap();
         let (_, snapshot) = snap::decode(&fs::read(file.path()).unwrap().into()).unwrap();

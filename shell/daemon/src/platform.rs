@@ -35,6 +35,7 @@ use std::sync::{Arc, LazyLock};
 use std::time::{Duration, Instant as StdInstant, SystemTime};
 
 use quorate_core::Config;
+use quorate_core::base::disk::DiskErrorKind;
 use quorate_core::base::dns::{self, DnsQuery};
 use quorate_core::base::time::{Instant, Now, WallTime};
 use quorate_core::base::tls::TlsRole;
@@ -47,6 +48,7 @@ use quorate_core::internal::{
     Necessity, NodeTask, NodeTaskResult, PanicCause, RestartCause, TaskFailure, TaskRemedy,
 };
 use quorate_core::storage::layout::DirLayout;
+use quorate_shell::FileOps as _;
 use quorate_shell::timer::with_timeout;
 use quorate_shell::{Dialer, DiskReporter, Endpoint, Platform, ProcessStats};
 use tokio::net::UnixStream;
@@ -136,9 +138,18 @@ impl TokioPlatform {
         Self { runtime, ..self }
     }
 
-    /// Makes the platform only check whether it could bind ports and lock directories.
-    pub(crate) fn dry_run(self) -> Self {
-        Self { listeners: ListenerSet::dry_run(), is_dry_run: true, ..self }
+    /// Makes the platform only check whether it could bind ports and lock directories. With
+    /// `ignores_busy_ports`, an address that is in use counts as free.
+    pub(crate) fn dry_run(self, ignores_busy_ports: bool) -> Self {
+        Self { listeners: ListenerSet::dry_run(ignores_busy_ports), is_dry_run: true, ..self }
+    }
+
+    /// Whether a process holds the lock of the data directory.
+    pub(crate) fn is_data_dir_locked(&self) -> bool {
+        // A shared `-wal-dir` is a conflict with another member, so its lock does not count.
+        let mut dir =
+            DataDir::with_layout(self.layout, self.data_dir.as_path().into()).dry_run(true);
+        dir.lock().is_err_and(|error| error.kind == DiskErrorKind::Locked)
     }
 
     /// Describes the certificate of the member at a peer URL. Returns `None` if the member has none

@@ -20,7 +20,6 @@ use quorate_core::config::{MemberSource, Settings};
 use quorate_core::proto::bbolt::read::Database;
 use quorate_core::state::cluster::list::InitialCluster;
 use quorate_core::storage::dump::StateSnapshot;
-use quorate_core::storage::provenance::Provenance;
 use quorate_core::tools::backup::continuous::RestorePoint;
 use quorate_core::tools::backup::continuous::internal::restore;
 use quorate_core::tools::backup::internal::BackupSource;
@@ -130,8 +129,7 @@ fn restore_from(
     };
     let list = InitialCluster::parse(&list)?;
     let revision = bump.describe(&state);
-    let provenance = if way_back.is_some() { Provenance::Etcd3 } else { Provenance::Current };
-    dir.create(content, Some(state), provenance)?;
+    dir.create(content, Some(state))?;
     let dir = &config.data_dir;
     let mut lines = vec![
         format!("{from} is {header}"),

@@ -492,7 +492,7 @@ pub(crate) fn admit_request(
     head: &RequestHead,
     caller: &ConnectInfo,
 ) -> Result<CorsGrant, Reply> {
-    let cors = options.gate.admit(head, caller.secure)?;
+    let cors = options.gate.admit(head, caller.secure, caller.address)?;
     let url = head.path.len() + head.query.len();
     let limit = options.limits.url_bytes;
     if url > limit {

@@ -20,7 +20,7 @@ use quorate_core::config::{Bounds, Settings};
 use quorate_core::internal::{probe_host, set_root_hash};
 use quorate_core::raft::RaftLimits;
 use quorate_core::state::cluster::list::InitialCluster;
-use quorate_core::state::v2::auth::password::{COST_MIN, hash_with_cost};
+use quorate_core::state::v2::auth::password::{COST_MIN, hash_configured};
 use serde::{Deserialize, Serialize};
 
 use super::disk::{FileSystem, WAL_DIR};
@@ -237,7 +237,7 @@ pub(crate) fn flags(
 
 /// The hash for `-root-password-file`. It is a real one, because the driver in `world` verifies it.
 pub(crate) static ROOT_HASH: LazyLock<String> =
-    LazyLock::new(|| hash_with_cost(COST_MIN, PASSWORDS[0], [1; 16]));
+    LazyLock::new(|| hash_configured(COST_MIN, PASSWORDS[0], [1; 32]));
 
 /// Configures a process as the daemon does: it probes the host `at`, whose data directory is
 /// `files`, and validates the flags. Only then are the limits lowered that no flag sets.

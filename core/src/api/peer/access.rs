@@ -147,7 +147,8 @@ mod tests {
             ("trusted-ca-file=copy", true, "of clients"),
             ("trusted-ca-file=other", false, "none"),
             ("peer-cert-allowed-cn=member", true, "none"),
-            ("peer-client-cert-auth=false", false, "without a certificate"),
+            ("peer-client-cert-auth=false", false, "of clients"),
+            ("peer-client-cert-auth=false peer-trusted-ca-file=", false, "without a certificate"),
             ("listen-peer-urls=http://192.0.2.1:1", false, "without a certificate"),
             ("peer-client-cert-auth=false listen-peer-urls=http://127.0.0.1:1", false, "none"),
         ] {

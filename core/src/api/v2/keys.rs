@@ -21,6 +21,10 @@ use crate::state::v2::store::{Command, Expiry, Verb, Watch};
 /// recursively, so a deeper key could overflow the stack.
 pub const DEPTH_LIMIT: usize = 512;
 
+/// The longest TTL in seconds, about 136 years. A longer one means "never": the log has expiry times
+/// in signed nanoseconds, and an overflow would make every member delete the key at once.
+const MAX_TTL: u64 = u32::MAX as u64;
+
 /// The key that a request addresses.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct KeyTarget {
@@ -162,6 +166,10 @@ fn parse_action(head: &RequestHead, target: &KeyTarget, body: &[u8]) -> Result<K
             return Err(V2Error::new(V2Code::RefreshWithoutTtl, "No TTL value set"));
         }
     }
+    let expiry = match expiry {
+        Expiry::After(seconds) if seconds > MAX_TTL => Expiry::Never,
+        expiry => expiry,
+    };
     let path = target.path()?;
     let verb = match head.method {
         Method::Put => Verb::Put,

@@ -45,6 +45,7 @@ use crate::proto::lock::{CampaignRequest, LockRequest};
 use crate::proto::log::Proposal;
 use crate::proto::maintenance::{HeaderResponse, SnapshotResponse};
 pub use crate::state::v2::auth::PasswordClaim;
+use crate::state::v2::auth::password::NewPassword;
 use crate::state::v3::auth::AuthError;
 use cluster::AwaitedChange;
 use concurrency::{Contender, ContenderKind, ContenderStage};
@@ -86,7 +87,7 @@ pub enum CallStep {
     /// Sign this JWT header and payload, then call [`Continuation::signed`].
     Sign(String, Continuation),
     /// Hash this password through the password queue, then call [`Continuation::hashed`].
-    Hash(String, Continuation),
+    Hash(NewPassword, Continuation),
     /// Call [`Continuation::changed`] now and after each change of this key. If the client cancels,
     /// send [`Continuation::abandoned`] to the node.
     Wait(Bytes, Continuation),

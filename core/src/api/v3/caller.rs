@@ -37,7 +37,7 @@ pub struct Credentials<'a> {
     pub v2: V2Credentials<'a>,
 }
 
-/// The identity of a client. Open streams outlast its token and its password.
+/// The identity of a client. Open streams outlast its token, but not its password.
 #[derive(Clone, Debug)]
 pub struct Caller {
     user: Result<RequestHeader, AuthError>,
@@ -127,7 +127,7 @@ impl Credentials<'_> {
             return Identification { is_early, ..identified(Ok(RequestHeader::ANONYMOUS)) };
         }
         if let Some(claims) = self.signed {
-            let user = view.users.identify_jwt(claims, view.clock.read(now));
+            let user = view.users.identify_jwt(claims, now.wall);
             return Identification { is_early, ..identified(user) };
         }
         let now = view.users.session_time(token, view.clock, now);
@@ -166,14 +166,14 @@ impl Caller {
         Self { pulls: true, ..self.with_scans(prefetch) }
     }
 
-    /// Authorizes the caller by its user's permissions alone from now on. As in etcd, a new password
-    /// ends no open stream. Call this before each check of such a stream.
+    /// Lets the caller outlast a password that is set again to the same value, as provisioning jobs
+    /// do. Call this before each check of an open stream.
     #[doc(hidden)]
     pub fn continue_stream(&mut self, view: &View) {
         self.is_streaming = true;
-        // After a snapshot, the member knows only that the user is as old as its password.
+        // After a snapshot, the member knows only that the hash is as old as the last change.
         if let Ok(header) = &mut self.user
-            && view.users.is_same_user(header)
+            && view.users.has_same_hash(header)
         {
             header.auth_revision = header.auth_revision.max(view.users.revision());
         }
@@ -259,8 +259,7 @@ impl Caller {
     ) -> Result<UserPermissions<'a>, AuthError> {
         let is_by_v2 = view.auth.enabled && !view.users.enabled();
         match (is_by_v2, self.is_streaming) {
-            (true, false) => self.v2_identity.v3_permissions(&view.auth),
-            (true, true) => self.v2_identity.stream_permissions(&view.auth),
+            (true, _) => self.v2_identity.v3_permissions(&view.auth),
             (false, false) => view.users.permissions_of(self.header(&view.users)?),
             (false, true) => view.users.stream_permissions_of(self.header(&view.users)?),
         }
@@ -344,7 +343,7 @@ impl StreamGuard {
         match &self.caller.token {
             None => Ok(None),
             Some(CallerToken::Signed(claims, _)) => {
-                Ok(users.identify_jwt(claims, view.clock.read(now)).map(|_| None)?)
+                Ok(users.identify_jwt(claims, now.wall).map(|_| None)?)
             }
             Some(CallerToken::Session(token)) => {
                 let now = users.session_time(token.expose(), view.clock, now);

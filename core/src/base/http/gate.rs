@@ -1,16 +1,19 @@
 //! Checks the `Origin` and `Host` of a request, before it is routed.
 //!
-//! Any web page can make a browser send requests. Three rules protect a server that trusts its
+//! Any web page can make a browser send requests. Four rules protect a server that trusts its
 //! network:
 //!
 //! 1. Only pages from the origins in `-cors` may read responses.
 //! 2. Other pages may not write, unless this server has served them.
 //! 3. If `-host-whitelist` is set, other host names are refused, which defeats DNS rebinding.
+//! 4. Otherwise a browser on this machine must use an address, or a name of this server. A page
+//!    could else point its own name at the loopback address, and would count as served by it.
 
 use alloc::borrow::ToOwned as _;
 use alloc::format;
 use alloc::string::String;
 use alloc::vec::Vec;
+use core::net::IpAddr;
 
 use super::{Reply, RequestHead, reply, websocket};
 
@@ -22,8 +25,11 @@ const WILDCARD: &str = "*";
 pub struct OriginPolicy {
     /// `-cors`: the origins whose pages are admitted, in the form that browsers send.
     pub origins: Vec<String>,
-    /// `-host-whitelist`: the host names that are served without TLS. An empty list allows all.
+    /// `-host-whitelist`: the host names that are served without TLS. If there are none, only the
+    /// requests of local browsers are checked.
     pub hosts: Vec<String>,
+    /// The hosts of this server's own URLs, which a local browser may use.
+    pub own_hosts: Vec<String>,
 }
 
 /// The CORS permission for one response.
@@ -46,11 +52,17 @@ impl CorsGrant {
 
 impl OriginPolicy {
     /// Checks a request. `secure` says whether it came over TLS. In that case the host is not
-    /// checked, because the client has verified it against the certificate.
+    /// checked, because the client has verified it against the certificate. `from` is the client's
+    /// address.
     ///
     /// # Errors
     /// The reply that rejects the request: 421 for an unlisted host, 403 for a cross-origin write.
-    pub fn admit(&self, head: &RequestHead, secure: bool) -> Result<CorsGrant, Reply> {
+    pub fn admit(
+        &self,
+        head: &RequestHead,
+        secure: bool,
+        from: Option<IpAddr>,
+    ) -> Result<CorsGrant, Reply> {
         let host = head.header("host").unwrap_or_default();
         let name = host_name(host);
         if !secure && !self.allows_host(name) {
@@ -76,7 +88,51 @@ impl OriginPolicy {
             );
             return Err(reply::message(403, &message));
         }
+        self.check_local_browser(head, secure, from)?;
         Ok(CorsGrant { allow_origin })
+    }
+
+    /// Lets local browsers use the host of `url`, which may have a path.
+    pub fn add_own_url(&mut self, url: &str) {
+        let rest = url.split_once("://").map_or(url, |(_, rest)| rest);
+        let authority = rest.split('/').next().and_then(|it| it.rsplit('@').next());
+        self.own_hosts.extend(authority.map(host_name).map(String::from));
+    }
+
+    /// Applies the rule for browsers on this machine, which the peer port needs too.
+    ///
+    /// # Errors
+    /// The 421 for a browser's request to a host name that the operator has not allowed.
+    pub fn check_local_browser(
+        &self,
+        head: &RequestHead,
+        secure: bool,
+        from: Option<IpAddr>,
+    ) -> Result<(), Reply> {
+        let is_local = from.is_some_and(|address| address.to_canonical().is_loopback());
+        if secure || !is_local || !is_from_browser(head) {
+            return Ok(());
+        }
+        let name = host_name(head.header("host").unwrap_or_default());
+        let is_listed = !self.hosts.is_empty() && self.allows_host(name)
+            || head.header("origin").is_some_and(|origin| self.allows_origin(origin));
+        if is_listed || self.is_own_host(name) {
+            return Ok(());
+        }
+        let message = format!(
+            "this member does not accept a browser's requests for the host name {name:?}\n\
+             hint: use localhost or an address; behind a reverse proxy, list all host names in \
+             -host-whitelist\n"
+        );
+        Err(reply::text(421, message))
+    }
+
+    fn is_own_host(&self, name: &str) -> bool {
+        let name = name.trim_end_matches('.');
+        // Browsers resolve `localhost` and all names below it themselves.
+        name.rsplit('.').next().is_some_and(|it| it.eq_ignore_ascii_case("localhost"))
+            || name.parse::<IpAddr>().is_ok()
+            || self.own_hosts.iter().any(|own| own.trim_end_matches('.').eq_ignore_ascii_case(name))
     }
 
     fn allows_origin(&self, origin: &str) -> bool {
@@ -87,6 +143,17 @@ impl OriginPolicy {
         let named = |known: &String| known == WILDCARD || known.eq_ignore_ascii_case(name);
         self.hosts.is_empty() || self.hosts.iter().any(named)
     }
+}
+
+/// A page reads from its own origin without `Origin`, and may replace `User-Agent`. But it cannot
+/// remove `Accept-Language`. The `fetch` of Node.js sends that too, with `Sec-Fetch-Mode`, which a
+/// browser never sends to a foreign name without TLS.
+fn is_from_browser(head: &RequestHead) -> bool {
+    let has = |name| head.header(name).is_some();
+    let product = head.header("user-agent").and_then(|agent| agent.split('/').next());
+    has("origin")
+        || product.is_some_and(|product| product.eq_ignore_ascii_case("Mozilla"))
+        || has("accept-language") && !has("sec-fetch-mode")
 }
 
 /// The name in a `Host` header, without the port and the brackets around an IPv6 address.
@@ -115,7 +182,7 @@ mod tests {
 
     fn policy(origins: &[&str], hosts: &[&str]) -> OriginPolicy {
         let owned = |texts: &[&str]| texts.iter().map(ToString::to_string).collect();
-        OriginPolicy { origins: owned(origins), hosts: owned(hosts) }
+        OriginPolicy { origins: owned(origins), hosts: owned(hosts), own_hosts: Vec::new() }
     }
 
     fn head(method: Method, host: &str, origin: Option<&str>) -> RequestHead {
@@ -126,7 +193,7 @@ mod tests {
     }
 
     fn allowed_origin(policy: &OriginPolicy, origin: Option<&str>) -> Option<String> {
-        policy.admit(&head(Method::Get, "h:1", origin), false).unwrap().allow_origin
+        policy.admit(&head(Method::Get, "h:1", origin), false, None).unwrap().allow_origin
     }
 
     #[test]
@@ -172,15 +239,44 @@ mod tests {
             (&some, Some("http://b.test"), false),
         ] {
             for method in [Method::Put, Method::Post, Method::Delete, Method::Other] {
-                let admitted = policy.admit(&head(method, "h:1", origin), false);
+                let admitted = policy.admit(&head(method, "h:1", origin), false, None);
                 assert_eq!(admitted.is_ok(), may_write, "{method:?} from {origin:?}");
                 if let Err(reply) = admitted {
                     assert_eq!(reply.status, 403);
                     assert!(fixture::text(&reply).contains("-cors"), "{reply:?}");
                 }
             }
-            assert!(policy.admit(&head(Method::Get, "h:1", origin), false).is_ok());
+            assert!(policy.admit(&head(Method::Get, "h:1", origin), false, None).is_ok());
         }
+    }
+
+    #[test]
+    fn local_browser_must_use_a_name_of_this_server() {
+        let (local, remote) = (Some([127, 0, 0, 1].into()), Some([192, 0, 2, 1].into()));
+        let mut default = policy(&[], &[]);
+        default.add_own_url("https://node.test/discovery");
+        let request = |host, (name, value): (&'static str, &str)| {
+            let mut head = head(Method::Get, host, None);
+            head.headers.push((name.into(), value.into()));
+            head
+        };
+        for sign in [
+            ("origin", "http://evil.test"),
+            ("user-agent", "Mozilla/5.0"),
+            ("accept-language", "*"),
+        ] {
+            for host in ["LocalHost.:1", "a.localhost", "127.0.0.1:1", "[::1]:1", "NODE.test:1"] {
+                assert!(default.admit(&request(host, sign), false, local).is_ok(), "{host}");
+            }
+            for host in ["evil.test:1", "localhost.evil.test", "127.0.0.1.evil.test"] {
+                let head = request(host, sign);
+                assert_eq!(default.admit(&head, false, local).unwrap_err().status, 421, "{host}");
+                assert!(default.admit(&head, true, local).is_ok());
+                assert!(default.admit(&head, false, remote).is_ok());
+                assert!(policy(&[], &["*"]).admit(&head, false, local).is_ok());
+            }
+        }
+        assert!(default.admit(&request("sidecar", ("user-agent", "curl/8")), false, local).is_ok());
     }
 
     #[test]
@@ -198,12 +294,12 @@ mod tests {
             ("localhost.evil.test", false),
             ("", false),
         ] {
-            let admitted = some.admit(&head(Method::Get, host, None), false);
+            let admitted = some.admit(&head(Method::Get, host, None), false, None);
             assert_eq!(admitted.is_ok(), served, "{host}");
             assert_eq!(admitted.err().map_or(421, |reply| reply.status), 421);
-            assert!(some.admit(&head(Method::Get, host, None), true).is_ok());
+            assert!(some.admit(&head(Method::Get, host, None), true, None).is_ok());
             for all in [policy(&[], &[]), policy(&[], &["x", "*"])] {
-                assert!(all.admit(&head(Method::Get, host, None), false).is_ok());
+                assert!(all.admit(&head(Method::Get, host, None), false, None).is_ok());
             }
         }
     }

@@ -8,8 +8,8 @@ pub const MEMBER: &[Flag] = &[
     Flag::text(
         "config-file",
         "FILE",
-        "Path to a YAML configuration file in etcd's format. If it is given, all other flags and \
-         variables are ignored.",
+        "Path to a YAML configuration file in etcd's format. If it is given, other flags and \
+         variables are ignored, or refused if they restrict access.",
     ),
     Flag::new("name", "NAME", Grammar::Text, "default", "Human-readable name of this member."),
     Flag::millis(
@@ -79,9 +79,10 @@ pub const MEMBER: &[Flag] = &[
         "host-whitelist",
         "NAMES",
         Grammar::Text,
-        "*",
+        "",
         "List of host names that requests without TLS may use, separated by commas, or '*' for \
-         all.",
+         all. By default, a browser on this machine must use an address, localhost or a host of \
+         this member's client URLs.",
     ),
     Flag::switch_on(
         "status-page",
@@ -89,8 +90,8 @@ pub const MEMBER: &[Flag] = &[
     ),
     Flag::switch_on(
         "enable-v2",
-        "Serve /v2/keys. Unless this flag is given, a cluster without v2 keys serves them only to \
-         root while only the v3 API has authentication on.",
+        "Serve /v2/keys. Unless this flag is given, they are served only to root while only the \
+         v3 API has authentication on.",
     ),
     Flag::new(
         "v2-deprecation",

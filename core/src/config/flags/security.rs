@@ -22,7 +22,8 @@ pub const SECURITY: &[Flag] = &[
     file("client-key-file", "Path to the private key of -client-cert-file."),
     Flag::switch(
         "client-cert-auth",
-        "Require clients to present a certificate from a CA in -trusted-ca-file.",
+        "Require clients to present a certificate from a CA in -trusted-ca-file, and take its \
+         common name as their user. Needs an https listen URL.",
     ),
     file(
         "client-crl-file",
@@ -41,8 +42,8 @@ pub const SECURITY: &[Flag] = &[
     ),
     file(
         "trusted-ca-file",
-        "Path to the trusted CAs for clients. With settings or data of etcd 3, clients must \
-         present a certificate.",
+        "Path to the trusted CAs for clients. If the client port has a certificate, clients must \
+         present one too.",
     ),
     file(
         "ca-file",
@@ -63,7 +64,7 @@ pub const SECURITY: &[Flag] = &[
     Flag::switch(
         "peer-client-cert-auth",
         "Require other members to present a certificate from a CA in -peer-trusted-ca-file that is \
-         valid for one of their peer URLs.",
+         valid for one of their peer URLs. Needs an https listen URL.",
     ),
     file(
         "peer-crl-file",
@@ -82,8 +83,8 @@ pub const SECURITY: &[Flag] = &[
     ),
     file(
         "peer-trusted-ca-file",
-        "Path to the trusted CAs for members (default: those of the system). With settings or data \
-         of etcd 3, members must present a certificate.",
+        "Path to the trusted CAs for members (default: those of the system). If the peer port has \
+         a certificate, members must present one too.",
     ),
     file(
         "peer-ca-file",

@@ -70,14 +70,13 @@ pub const V3: &[Flag] = &[
         "root-password-file",
         "PATH",
         "Path to a file with the first password of the v3 user root. The member creates root and \
-         enables auth before it serves any client, unless that was done before. While auth is \
-         enabled, the file may be missing.",
+         enables auth before it serves any client, or refuses to start if root exists and auth is \
+         off. While auth is enabled, the file may be missing.",
     ),
     Flag::count(
         "bcrypt-cost",
         "10",
-        "Cost of the bcrypt hashes of new passwords of the v3 API, from 4 to 16. Any other number \
-         counts as 10.",
+        "Cost of the bcrypt hashes of new passwords of the v3 API, from 4 to 16. A lower number counts as 10.",
     ),
     Flag::switch_on(
         "enable-grpc-gateway",

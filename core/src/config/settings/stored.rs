@@ -8,6 +8,7 @@ use serde::{Deserialize, Serialize};
 
 use super::{GivenFlags, GivenValue, HostFacts, ParsedCache, RejoinCause, RestartState, Settings};
 use crate::base::thresholds::Thresholds;
+use crate::config::root_password::RootPassword;
 
 #[derive(Serialize, Deserialize)]
 #[serde(rename = "Settings", expecting = "struct Settings")]
@@ -25,9 +26,7 @@ pub(super) struct StoredSettings {
     #[serde(default)]
     thresholds: Thresholds,
     #[serde(default)]
-    root_hash: Option<String>,
-    #[serde(default)]
-    root_password_error: Option<String>,
+    root_password: Option<RootPassword>,
 }
 
 impl From<Settings> for StoredSettings {
@@ -43,8 +42,7 @@ impl From<Settings> for StoredSettings {
             literal_dir: host.literal_dir,
             rejoin_cause: restart.rejoin_cause,
             thresholds,
-            root_hash: host.root_hash,
-            root_password_error: host.root_password_error,
+            root_password: host.root_password,
         }
     }
 }
@@ -64,8 +62,7 @@ impl From<StoredSettings> for Settings {
                 memory: stored.memory,
                 disk: stored.disk,
                 wal_disk: stored.wal_disk,
-                root_hash: stored.root_hash,
-                root_password_error: stored.root_password_error,
+                root_password: stored.root_password,
                 ..HostFacts::default()
             },
             restart: RestartState { rejoin_cause: stored.rejoin_cause },

@@ -151,13 +151,3 @@ fn yaml_keys_that_differ_from_their_flags_set_only_those() {
         assert_eq!(settings.iter().map(|(name, _)| name).collect::<Vec<_>>(), [flag], "{path}");
     }
 }
-
-#[test]
-fn flags_are_new_in_etcd_3_if_etcd_2_lacks_them() {
-    for (name, _) in RELEASES.into_iter().flat_map(flags_of) {
-        let is_older = flags_of("2.3").any(|(other, _)| other == name)
-            || name.starts_with("test.")
-            || name == "log-format";
-        assert_eq!(etcd3::is_new_in_etcd_3(name), !is_older, "{name}");
-    }
-}

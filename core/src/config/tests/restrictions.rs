@@ -30,9 +30,93 @@ peer-transport-security: {cert-file: c, key-file: k, trusted-ca-file: a, allowed
 }
 
 #[test]
-fn configuration_file_counts_as_a_setting_of_etcd_3() {
-    let file = "peer-transport-security: {cert-file: c, key-file: k, trusted-ca-file: a}";
-    assert!(validate_file(file).unwrap().security.peer.demand);
+fn misspelt_restriction_in_a_file_is_refused() {
+    let read = |file: &str| Settings::new().from_file("f", file.as_bytes());
+    for file in [
+        "peer-transport-security: {allowed_cn: [x]}",
+        "Client-Transport-Security: {clientCertAuth: yes}",
+        "client-transport-security: {trusted-ca: a}",
+        "client-transport-security: {peer-client-cert-auth: true}",
+        "client_transport_security: {client-cert-auth: true}",
+        "tls: {trusted-ca-file: a}",
+        "allowed-hostname: h",
+        "ENABLE_V2: off",
+        "root-pasword-file: p",
+    ] {
+        assert!(read(file).unwrap_err().message.contains("line 1: the key"), "{file}");
+    }
+    for file in [
+        "client-transport-security: {client_cert_auth: false, allowed_cn: [], server-name: x}",
+        "peer-transport-security: {trusted_ca_file: null}",
+        "data_dir: d\nproxy-timeout: 5",
+    ] {
+        assert!(read(file).unwrap().1[0].starts_with("unknown keys"), "{file}");
+    }
+}
+
+#[test]
+fn restriction_beside_a_file_is_enforced_or_refused() {
+    let read = |name, value: &str, file: &str| {
+        let mut settings = Settings::new();
+        settings.take_environment([(variable_name(name), value.into())], |_| true);
+        settings.from_file("f", file.as_bytes()).map(|(settings, _)| settings)
+    };
+    for (name, value, weaker) in [
+        ("client-cert-auth", "'true'", "false"),
+        ("peer-client-cert-auth", "1", "false"),
+        ("trusted-ca-file", "a", "b"),
+        ("peer-ca-file", "a", "b"),
+        ("client-crl-file", "a", "b"),
+        ("client-cert-allowed-cn", "a", "a,b"),
+        ("peer-cert-allowed-hostname", "a", "a,b"),
+        ("enable-grpc-gateway", "false", "true"),
+        ("status-page", "false", "true"),
+        ("host-whitelist", "a", "'*'"),
+        ("tls-min-version", "TLS1.3", "TLS1.2"),
+        ("proxy", "readonly", "'on'"),
+    ] {
+        for file in [String::new(), alloc::format!("{name}: {weaker}")] {
+            let refusal = read(name, value, &file).unwrap_err();
+            assert!(refusal.message.starts_with(&variable_name(name)), "{refusal:?}");
+            let line = refusal.hints[1].split_once(": ").unwrap().1;
+            assert!(read(name, value, line).is_ok(), "{line}");
+        }
+    }
+    for (name, value) in [("root-password-file", "p"), ("enable-v2", "false")] {
+        assert_eq!(read(name, value, "").unwrap().text(name), Some(value));
+        assert!(read(name, value, &alloc::format!("{name}: true")).is_err());
+    }
+    for flag in flags::all() {
+        assert!(read(flag.name, flag.default, "").is_ok(), "{}", flag.name);
+    }
+    assert!(read("cors", "http://a", "").is_ok() && read("cors", "http://a", "cors: '*'").is_err());
+}
+
+#[test]
+fn misspelt_restricting_variable_is_refused_unless_its_flag_is_set() {
+    let check = |mut settings: Settings, name: &str, value: &str| {
+        settings.take_environment([(name.into(), value.into())], |_| true).check(&settings)
+    };
+    for (name, value, meant) in [
+        ("ETCD_CLIENT_CERT_AUHT", "'true'", "client-cert-auth"),
+        ("ETCD_TRUSTED_CA", "ca.pem", "trusted-ca-file"),
+        ("ETCD_PEER_CAFILE", "ca.pem", "peer-trusted-ca-file"),
+        ("ETCD_ENABLEV2", "false", "enable-v2"),
+    ] {
+        assert!(check(Settings::new(), name, value).unwrap_err().message.contains(name));
+        assert_eq!(check(flag(meant, value), name, value), Ok(()), "{name}");
+    }
+    // Clients, images and Kubernetes Services set such variables.
+    for (name, value) in [
+        ("ETCD_CLIENT_CERT", "client.pem"),
+        ("ETCD_CLIENT_PORT", "tcp://10.0.0.1:2379"),
+        ("ETCD_PROXY_SERVICE_HOST", "10.0.0.1"),
+        ("ETCD_CA_CERT_FILE", "ca.pem"),
+        ("ETCD_CLIENT_CERT_AUHT", "false"),
+        ("ETCD_INITAL_CLUSTER", "a=http://a:1"),
+    ] {
+        assert_eq!(check(Settings::new(), name, value), Ok(()), "{name}");
+    }
 }
 
 #[test]

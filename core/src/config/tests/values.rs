@@ -66,7 +66,7 @@ fn origins_have_a_scheme_and_a_host_and_no_path() {
     }
     let config = validate(flag("cors", "http://a.test, http://b.test")).unwrap();
     assert_eq!(config.gate.origins, ["http://a.test", "http://b.test"]);
-    assert_eq!(config.gate.hosts, ["*"]);
+    assert_eq!(config.gate.hosts, [""; 0]);
 }
 
 /// Values as Docker passes them on from a file of variables, and as people copy them into one.

@@ -253,11 +253,12 @@ impl BootSequence {
                     decision == Decision::StartLate || survey.unlisted().is_empty(),
                     "no cluster forms after a member with its ID has dialled"
                 );
-                // A new cluster has auth off, so it cannot do without `-root-password-file`.
-                if let (Decision::Form, Some(error)) =
-                    (decision, &self.config.first_start.host.root_password_error)
+                // A new cluster has auth off, so it cannot do without the configured password.
+                if decision == Decision::Form
+                    && let Some(password) = &self.config.first_start.host.root_password
+                    && let Err(cause) = &password.hash
                 {
-                    return Err(refusals::no_root_password(error).into());
+                    return Err(password.unusable(cause).into());
                 }
                 self.begin_first_log(now, &survey, cluster, identity, fx)
             }

@@ -426,10 +426,6 @@ impl BootSequence {
             return self.advance(now, path, fx);
         }
         self.remove_blank_segments(fx.ops);
-        // A marker file tells later starts what created this data directory.
-        if let Some(provenance) = self.config.first_start.provenance() {
-            provenance.write_marker(fx.ops);
-        }
         self.stage = BootStage::WritingIdentity(identity.write(fx.ops), identity, path);
         Ok(())
     }

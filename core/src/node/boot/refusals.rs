@@ -145,13 +145,6 @@ pub(super) fn still_member(id: MemberId) -> Refusal {
         .hint("start it again, and keep its data directory; nothing was changed")
 }
 
-/// Auth is off, and the file of `-root-password-file` cannot be read.
-pub(crate) fn no_root_password(error: &str) -> Refusal {
-    Refusal::new(error)
-        .hint("auth is off, so this member needs a readable file with root's password")
-        .hint("to serve clients without auth, remove -root-password-file")
-}
-
 /// There is a log, but no identity file.
 pub(super) fn no_identity(config: &Config) -> Failure {
     let dir = &config.data_dir;

@@ -124,6 +124,7 @@ impl BootSequence {
             BootPlan::Restart => self.advance(now, BootPath::Restart, fx),
             BootPlan::Proxy => self.advance(now, BootPath::Proxy(InitialCluster::default()), fx),
             BootPlan::First(bootstrap) => {
+                self.config.check_first_data_dir()?;
                 refuse_to_form(&self.config, &bootstrap)?;
                 self.begin_bootstrap(now, *bootstrap, fx)
             }
@@ -244,6 +245,7 @@ impl BootSequence {
         path: BootPath,
         fx: &mut Effects<'_>,
     ) -> Result<(), Failure> {
+        self.config.check_role(matches!(path, BootPath::Proxy(_)))?;
         if !self.is_bound_and_locked {
             return self.listen(path, fx);
         }
@@ -325,12 +327,12 @@ impl BootSequence {
     fn listen(&mut self, path: BootPath, fx: &mut Effects<'_>) -> Result<(), Failure> {
         let Config { listen_peer_urls: peer, listen_client_urls: client, security, .. } =
             &*self.config;
-        security.check_listeners(peer, client)?;
-        for (flag, url) in security.plaintext_urls_with_certificate(peer, client) {
-            fx.log(Note::CertificateUnused { flag, url: url.clone() });
-        }
         // A proxy has no peers.
         let peer = if matches!(path, BootPath::Proxy(_)) { Vec::new() } else { peer.clone() };
+        self.config.check_listeners(&peer)?;
+        for (flag, url) in security.plaintext_urls_with_certificate(&peer, client) {
+            fx.log(Note::CertificateUnused { flag, url: url.clone() });
+        }
         let is_plaintext = |url: &&Url| url.scheme() == Scheme::Http && !url.is_loopback();
         if !path.is_single_member() {
             for url in peer.iter().filter(is_plaintext) {

@@ -27,6 +27,7 @@ use crate::proto::auth::{RoleGrantPermissionRequest, UserAddRequest, UserChangeP
 use crate::proto::kv::{Operand, Operation, PutRequest, RequestOp, TxnRequest};
 use crate::proto::log::{Proposal, RaftRequest};
 use crate::raft::{Body, Entry, Message};
+use crate::state::v2::auth::password::CONFIGURED_MARK;
 use crate::state::v2::store::Command;
 
 /// The `RaftRequest` fields with secrets: `Authenticate`, `UserAdd` and `UserChangePassword`.
@@ -245,7 +246,12 @@ impl Redactor {
                 let start = found + SCHEME_END.len();
                 userinfo_len(&bytes[start..]).map(|len| start..start + len)
             } else {
-                let hash = found + BCRYPT_HEADER_LEN..found + BCRYPT_LEN;
+                // A replay decides by the mark, as the member did.
+                let mark = CONFIGURED_MARK.as_bytes();
+                let is_marked =
+                    rest.get(BCRYPT_HEADER_LEN..).is_some_and(|it| it.starts_with(mark));
+                let public = BCRYPT_HEADER_LEN + if is_marked { mark.len() } else { 0 };
+                let hash = found + public..found + BCRYPT_LEN;
                 // An installed snapshot is scrubbed twice: as a state, and among the events.
                 (is_bcrypt_hash(rest) && !is_replacement(&bytes[hash.clone()])).then_some(hash)
             };
@@ -313,7 +319,7 @@ fn is_bcrypt_hash(bytes: &[u8]) -> bool {
     head[3] == b'$' && head[6] == b'$' && rest.iter().all(is_base64)
 }
 
-/// Whether a hash has only the letters of a replacement. For a real one, the odds are 1 in 2^106.
+/// Whether a hash has only the letters of a replacement. For a real one, the odds are at most 1 in 2^90.
 fn is_replacement(hash: &[u8]) -> bool {
     hash.iter().all(|byte| (b'a'..=b'p').contains(byte))
 }
@@ -356,6 +362,16 @@ mod tests {
 
     fn contains(bytes: &[u8], text: &str) -> bool {
         bytes.windows(text.len()).any(|part| part == text.as_bytes())
+    }
+
+    #[test]
+    fn scrubbed_hash_of_a_configured_password_keeps_its_mark() {
+        use crate::state::v2::auth::password::{hash_configured, is_configured};
+        let hash = hash_configured(4, "secret", [7; 32]);
+        let mut scrubbed = hash.clone().into_bytes();
+        SECRETS_ONLY.scrub(&mut scrubbed);
+        let scrubbed = String::from_utf8(scrubbed).unwrap();
+        assert!(is_configured(&scrubbed) && scrubbed[15..] != hash[15..], "{scrubbed}");
     }
 
     #[test]

@@ -107,10 +107,15 @@ impl Auth {
         }
     }
 
-    /// Whether clients without credentials have a permission. As in etcd, `recursive` is ignored.
+    /// Whether clients without credentials have a permission.
     pub fn allows_guests(&self, access: Access<'_>) -> bool {
-        let Access::Keys { key, write, .. } = access else { return false };
-        self.permissions(GUEST).is_some_and(|guest| guest.allows(key, false, write))
+        let Access::Keys { key, recursive, write } = access else { return false };
+        self.permissions(GUEST).is_some_and(|guest| guest.allows(key, recursive, write))
+    }
+
+    /// Whether guests have a permission for a single key, which covers no recursive request.
+    pub(crate) fn has_exact_guest_pattern(&self) -> bool {
+        self.permissions(GUEST).is_some_and(V2Permissions::has_exact_pattern)
     }
 
     /// Whether a guest may write any key at all, and `path` is outside the auth directory.

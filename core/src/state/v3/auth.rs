@@ -88,19 +88,19 @@ struct UserEntry {
     no_password: bool,
     /// The auth revision at which the user was added or its password last changed.
     password_revision: u64,
-    added: AddedRevision,
+    hash_since: HashRevision,
     roles: Set<String>,
 }
 
-/// An auth revision since which a user has existed. It lets an open stream tell a new password from
-/// a new user of the same name.
+/// An auth revision since which a user has existed with its current hash. It lets an open stream
+/// outlast a password that is set again to the same value.
 ///
 /// It is not stored: a snapshot yields the revision of the password, which errs towards ending a
 /// stream. So it differs between members, and takes no part in comparisons.
 #[derive(Clone, Copy, Eq)]
-struct AddedRevision(u64);
+struct HashRevision(u64);
 
-impl PartialEq for AddedRevision {
+impl PartialEq for HashRevision {
     fn eq(&self, _: &Self) -> bool {
         true
     }

@@ -6,6 +6,7 @@ use alloc::vec::Vec;
 
 use serde::Serialize;
 
+use super::stricter::{EarlierRole, StricterRule};
 use crate::base::corruption::CheckEvent;
 use crate::base::dns::{DnsQuery, DnsRecords, DnsResult, SrvRecord};
 use crate::base::error::Refusal;
@@ -62,15 +63,19 @@ pub struct Findings {
     pub data_dir: String,
     /// A description of the directory's contents.
     pub data: String,
+    /// Whether the member runs on the directory, so that the findings are for its next start.
+    pub is_running: bool,
     /// The DNS lookups and their results.
     pub lookups: Vec<DnsLookup>,
     /// The members that have registered with the discovery service, in order.
     pub registered: Vec<String>,
     /// The other members.
     pub peers: Vec<PeerReport>,
+    /// The rules that may lock out clients which an earlier release has served.
+    pub stricter: Vec<StricterRule>,
     #[serde(skip)]
     pub(super) observed: ObservedStart,
-    /// The member's client URL, if a port is unavailable. The member may then be running already.
+    /// The member's client URL, if the member runs, or may run because a port is unavailable.
     #[serde(skip)]
     pub(super) status_url: Option<String>,
 }
@@ -97,6 +102,9 @@ pub(super) struct ObservedStart {
     /// Whether `-migrate-from-etcd` is set.
     pub(super) migrates: bool,
     pub(super) is_beside_etcd: bool,
+    /// Whether a file has seemed damaged or missing.
+    pub(super) has_unusable_file: bool,
+    pub(super) earlier_role: EarlierRole,
     /// Why the node becomes a proxy, if it does.
     proxy: Option<&'static str>,
     /// Whether the proxy has completed a poll of the members, successful or not.
@@ -160,9 +168,11 @@ impl Findings {
             cluster: String::new(),
             data_dir,
             data: String::new(),
+            is_running: false,
             lookups: Vec::new(),
             registered: Vec::new(),
             peers: Vec::new(),
+            stricter: Vec::new(),
             observed: ObservedStart::default(),
             status_url: None,
         }
@@ -186,6 +196,11 @@ impl Findings {
 
     pub(super) fn set_disk_state(&mut self, disk: &DiskState) {
         self.observed.has_etcd_data = matches!(disk, DiskState::Etcd(_));
+        self.observed.earlier_role = match disk {
+            DiskState::Member => EarlierRole::Member,
+            DiskState::Proxy => EarlierRole::Proxy,
+            _ => EarlierRole::None,
+        };
         self.data = match disk {
             DiskState::Empty => "no member yet".to_string(),
             DiskState::Member => "a member".to_string(),
@@ -232,6 +247,7 @@ impl Findings {
                 RepairEvent::Waiting { cause } | RepairEvent::Reset { cause },
             )) => {
                 self.decision = Some(StartDecision::Restart);
+                self.observed.has_unusable_file = true;
                 self.reason = format!("its peers would first have to repair it: {cause}");
             }
             // The repair would write files, so this is as far as the start can be followed.
@@ -239,6 +255,7 @@ impl Findings {
                 if self.decision.is_none() =>
             {
                 self.decision = Some(StartDecision::Restart);
+                self.observed.has_unusable_file = true;
                 self.reason = format!("it would first rebuild its damaged file {path}");
             }
             Note::WaitingToJoin { missing } => {
@@ -355,8 +372,24 @@ impl Findings {
             "its data directory holds no member, and -auto-join has found a quorum".into();
     }
 
+    /// Withdraws a verdict of damage. Files that a running member writes can look damaged to a reader.
+    pub(super) fn mark_data_unknown(&mut self) {
+        let damage = core::mem::take(&mut self.refusal);
+        let damage = if damage.is_empty() { &self.reason } else { &damage };
+        self.hints = Vec::from([
+            format!("they looked damaged: {damage}"),
+            "run this again; if the same file looks damaged, the next start will find that too"
+                .into(),
+        ]);
+        self.decision = Some(StartDecision::Restart);
+        self.reason = "its settings are valid. Its data is unknown: the running member may have \
+                       changed its files while they were read"
+            .into();
+    }
+
     /// Records that `-auto-join` would replace this member.
     pub(super) fn mark_damaged(&mut self, damage: &Refusal) {
+        self.observed.has_unusable_file = true;
         self.decision = Some(StartDecision::Wait);
         self.reason = format!(
             "{}. Once a quorum runs without it, -auto-join sets its files aside, and replaces it",

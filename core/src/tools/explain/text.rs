@@ -4,7 +4,7 @@ use alloc::format;
 use alloc::string::String;
 use alloc::vec::Vec;
 
-use super::{DnsLookup, Findings, PeerReport, StartDecision};
+use super::{DnsLookup, Findings, PeerReport, StartDecision, StricterRule};
 use crate::base::command_line::quote;
 use crate::internal::decision::Decision;
 
@@ -16,9 +16,12 @@ impl Findings {
         lines.extend(self.hints.iter().map(|hint| format!("  hint: {hint}")));
         if let Some(url) = &self.status_url {
             let command = format!("quorate status --endpoints {}", quote(url));
-            lines.push(format!(
-                "if this member already runs, see what it waits for with: {command}"
-            ));
+            let lead = if self.is_running {
+                "this member runs, so the prediction is for its next start. See its state with"
+            } else {
+                "if this member already runs, see what it waits for with"
+            };
+            lines.push(format!("{lead}: {command}"));
         }
         if !self.member.is_empty() {
             lines.push(format!("member {} of cluster {}", self.member, self.cluster));
@@ -26,6 +29,8 @@ impl Findings {
         if !self.data.is_empty() {
             lines.push(format!("data directory {}: {}", self.data_dir, self.data));
         }
+        let stricter = self.stricter.iter().flat_map(StricterRule::lines);
+        section("rules that are stricter than in 0.9.6", stricter, &mut lines);
         section("DNS", self.lookups.iter().map(DnsLookup::line), &mut lines);
         let registered = self.registered.iter().cloned();
         section("registered with the discovery service", registered, &mut lines);
@@ -66,6 +71,17 @@ fn section(heading: &str, content: impl Iterator<Item = String>, lines: &mut Vec
     if !content.is_empty() {
         lines.push(format!("{heading}:"));
         lines.extend(content);
+    }
+}
+
+impl StricterRule {
+    fn lines(&self) -> [String; 3] {
+        let doubt = if self.is_certain { "" } else { " (unknown: the data could not be read)" };
+        [
+            format!("{}{doubt}", self.rule),
+            format!("  locks out: {}", self.locks_out),
+            format!("  remedy: {}", self.remedy),
+        ]
     }
 }
 

@@ -16,12 +16,15 @@ use quorate_shell::Platform;
 use super::error::bad_arguments;
 use super::key_range::{OPEN_END, open_range, prefix_range};
 use super::report::Report;
-use super::{CommandLine, Context, V3Settings, args, process};
+use super::{CommandLine, Context, V3Settings, args, lookup, process};
 use crate::console::Console;
 use crate::failure::CliError;
 use crate::password;
 
 const ROOT: &str = "root";
+
+const V2_KEYS_CLOSED: &str = "the v2 keys now need root's password too. To give v2 clients their own \
+    users, enable auth for the v2 API. To serve them without a login, start the members with -enable-v2";
 
 pub(super) async fn user<P: Platform>(
     context: &Context<'_, P>,
@@ -276,6 +279,9 @@ pub(super) async fn switch<P: Platform>(
                     _ => {}
                 }
             }
+            let shows_v2_keys =
+                || lookup::has_v2_key(client.platform().clone(), &context.settings.common, b"/");
+            let has_shown_v2_keys = shows_v2_keys().await;
             let enable = || change(RpcRequest::AuthEnable(EmptyRequest {}));
             match enable().await {
                 Err(error) if error.is(RpcError::RootWithoutRole) => {
@@ -289,6 +295,9 @@ pub(super) async fn switch<P: Platform>(
                 }
                 enabled => enabled?,
             };
+            if has_shown_v2_keys && !shows_v2_keys().await {
+                printer.console.warn(V2_KEYS_CLOSED);
+            }
             printer.line("Authentication Enabled")
         }
     }

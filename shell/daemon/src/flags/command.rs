@@ -550,7 +550,8 @@ static EXPLAIN: Subcommand = Subcommand {
     name: "explain",
     about: "Show what a member with these flags would do if it was started now, and why. Takes \
             the flags and variables of a member. Opens no port, writes no file, and registers \
-            nothing.",
+            nothing. Beside the running member, it predicts the next start. It also lists the rules \
+            that may lock out clients after an upgrade.",
     own_flags: &EXPLAIN_FLAGS,
     // These two flags start no member.
     accepts: |name| !matches!(name, "print-config" | "version"),

@@ -69,11 +69,6 @@ impl EtcdDir {
         source.finish_with_state()
     }
 
-    /// Whether there is a database, which etcd 3 creates even if no client uses the v3 API.
-    pub(super) fn has_database(&self) -> bool {
-        self.snap.join("db").exists()
-    }
-
     /// Fails if etcd holds a lock on a WAL segment. etcd 2.x locks writable segments with `flock`,
     /// later versions with an open file description lock.
     fn ensure_stopped(&self) -> Result<(), Refusal> {

@@ -125,12 +125,14 @@ pub(super) struct ListenerSet {
     claims: Arc<Mutex<Vec<Weak<ListenAddr>>>>,
     /// In a dry run, keeps the claims alive, since there are no listeners to own them.
     probed: Option<Arc<Mutex<Vec<Arc<ListenAddr>>>>>,
+    /// Whether a dry run expects that the process on these addresses will have stopped.
+    ignores_busy: bool,
 }
 
 impl ListenerSet {
     /// Creates a set that only checks whether it could bind.
-    pub(super) fn dry_run() -> Self {
-        Self { probed: Some(Arc::default()), ..Self::default() }
+    pub(super) fn dry_run(ignores_busy: bool) -> Self {
+        Self { probed: Some(Arc::default()), ignores_busy, ..Self::default() }
     }
 
     /// Binds the Unix socket at `path`.
@@ -140,7 +142,7 @@ impl ListenerSet {
         tls: Option<PortTls>,
     ) -> Result<Vec<BoundListener>, ListenError> {
         if self.probed.is_some() {
-            return socket_file::check(path).await.map(|()| Vec::new());
+            return socket_file::check(path, self.ignores_busy).await.map(|()| Vec::new());
         }
         let socket = ListeningSocket::Unix(SocketFile::bind(path).await?);
         Ok(vec![BoundListener { socket, tls, _claim: None }])
@@ -174,7 +176,10 @@ impl ListenerSet {
             let opened = match self.probed {
                 Some(_) => match probe::check_port(*at) {
                     // The socket table does not show whether the other listener shares its port.
-                    Err(error) if reuse_port && error.kind() == io::ErrorKind::AddrInUse => {
+                    Err(error)
+                        if (reuse_port || self.ignores_busy)
+                            && error.kind() == io::ErrorKind::AddrInUse =>
+                    {
                         Ok(None)
                     }
                     checked => checked.map(|()| None),

@@ -26,7 +26,7 @@ pub(super) struct SocketFile {
 impl SocketFile {
     /// Listens at `path`, replacing a socket that a killed process left.
     pub(super) async fn bind(path: &str) -> Result<Self, ListenError> {
-        check(path).await?;
+        check(path, false).await?;
         let bind = || {
             match fs::remove_file(path) {
                 Err(error) if error.kind() != ErrorKind::NotFound => return Err(error),
@@ -51,7 +51,7 @@ impl Drop for SocketFile {
 
 /// Checks that this process could listen at `path`. Unlike etcd, it never takes the path from a
 /// running process, and deletes no other kind of file.
-pub(super) async fn check(path: &str) -> Result<(), ListenError> {
+pub(super) async fn check(path: &str, ignores_busy: bool) -> Result<(), ListenError> {
     let refuse = |cause: &str| Err(bind_error(path, cause));
     if path.len() > MAX_PATH_BYTES {
         return refuse(&format!(
@@ -69,6 +69,7 @@ pub(super) async fn check(path: &str) -> Result<(), ListenError> {
         Ok(_) => match UnixStream::connect(path).await.map_err(|error| error.kind()) {
             Err(ErrorKind::ConnectionRefused | ErrorKind::NotFound) => Ok(()),
             Err(ErrorKind::PermissionDenied) => refuse("the socket belongs to another user"),
+            _ if ignores_busy => Ok(()),
             _ => refuse("address already in use"),
         },
     }

@@ -111,7 +111,7 @@ impl TlsManager {
         if self.loaded.load().is_none() {
             let stamps = reload::FileStamps::of(self);
             self.load()?;
-            self_check::warn_about_flags(&self.security, &self.exposure);
+            self_check::warn_about_flags(&self.security);
             reload::spawn_watcher(self, stamps);
         }
         Ok(())

@@ -12,6 +12,7 @@ use quorate_core::api::v2::read::admit;
 use quorate_core::base::http::{Reply, RequestHead};
 use quorate_core::interface::{Request, Task, TaskResult, View};
 use quorate_core::internal::CallNeeds;
+use quorate_core::state::v2::auth::password::NewPassword;
 use quorate_core::state::v2::auth::{
     Access, AuthVerdict, PasswordCache, PasswordClaim, authorize_both_apis, authorize_v3_root,
 };
@@ -192,13 +193,13 @@ impl<P: Platform> ClientPort<P> {
     pub(super) async fn hash_new_password(
         &self,
         address: Option<IpAddr>,
-        password: String,
+        password: NewPassword,
     ) -> Result<String, Reply> {
         let mut salt = [0; 16];
         salt.copy_from_slice(&self.platform.entropy()[..16]);
         let cost = self.shared.options.v3.password_cost;
         // The empty user name selects a separate queue, so login attempts cannot delay this hash.
-        let task = Task::HashPasswordAt { cost, password, salt };
+        let task = Task::HashPassword { cost, password, salt };
         match self.compute_queued(address, String::new(), task).await? {
             TaskResult::Hashed(hash) => Ok(hash),
             _ => Err(auth::busy()),

@@ -10,6 +10,7 @@ use quorate_core::api::v2::keys;
 use quorate_core::api::v2::members::change;
 use quorate_core::api::v2::read::admit;
 use quorate_core::api::v2::render;
+use quorate_core::api::watch_guard::WatchGuard;
 use quorate_core::api::{KeyAction, KeyTarget, LocalRead, RenderContext};
 use quorate_core::base::http::{Reply, RequestHead};
 use quorate_core::base::id::ClusterId;
@@ -90,6 +91,11 @@ impl<P: Platform> ClientPort<P> {
             KeyAction::Read(_) => CallNeeds::V2_STATE,
             KeyAction::Command { .. } | KeyAction::Watch(_) => CallNeeds::V2_CLUSTER,
         };
+        let new_guard = |verified_in: Option<&View>| {
+            let exposure = &self.shared.exposure;
+            Box::new(WatchGuard::new(head, common_name(caller), access, exposure, verified_in))
+        };
+        let mut guard = None;
         // The fast path needs no password, and avoids cloning the shared view.
         if !self.is_allowed_without_password(head, caller, access, needs) {
             trace.update(|record| record.begin_wait(ready_at));
@@ -102,6 +108,7 @@ impl<P: Platform> ClientPort<P> {
                     Access::Keys { .. } => keys::unauthorized(view.cluster_id),
                 });
             }
+            guard = matches!(parsed, KeyAction::Watch(_)).then(|| new_guard(Some(&view)));
             ready_at = self.platform.mono();
             if view.auth.enabled {
                 client = head.header("authorization").map_or(client, |user| client.for_user(user));
@@ -167,7 +174,8 @@ impl<P: Platform> ClientPort<P> {
             KeyAction::Watch(options) => {
                 self.shared.metrics.registry.watch_requests.inc();
                 trace.update(RequestRecord::set_v2_watch);
-                Ok(start_watch(self, options, body.reservation.account()).await)
+                let guard = guard.unwrap_or_else(|| new_guard(None));
+                Ok(start_watch(self, options, guard, body.reservation.account()).await)
             }
         }
     }

@@ -80,8 +80,7 @@ impl<P: Platform> ClientPort<P> {
         let capacity = metrics.capacity.report(now, &view, self.shared.options.v3.quota);
         let health = metrics.health.report(&view, &condition.certificates, self.platform.wall());
         let leader_losses = stats.leader_losses();
-        let mut openings = self.shared.exposure.openings(&view);
-        openings.extend(self.shared.peer_access(&self.platform).opening(&view));
+        let openings = Vec::from_iter(self.shared.peer_access(&self.platform).opening(&view));
         let mut variables = MemberVariables::default();
         variables.condition = Some(&condition);
         variables.capacity = Some(&capacity);

@@ -8,6 +8,7 @@ use bytes::Bytes;
 use quorate_core::api::Rendered;
 use quorate_core::api::budget::{Account, Reservation};
 use quorate_core::api::v2::keys;
+use quorate_core::api::watch_guard::WatchGuard;
 use quorate_core::interface::Request;
 use quorate_core::state::v2::store::Watch;
 use tokio::sync::OwnedSemaphorePermit;
@@ -22,6 +23,7 @@ use crate::platform::Platform;
 struct WatchBody<P: Platform> {
     events: ResponseReceiver,
     port: ClientPort<P>,
+    guard: Box<WatchGuard>,
     /// Events that were dequeued while the client was not reading. `reservation` covers them.
     backlog: VecDeque<StreamItem>,
     reservation: Reservation,
@@ -57,6 +59,12 @@ impl<P: Platform> BodyStream for WatchBody<P> {
                 }
                 return self.abort(BodyError::too_slow, cx);
             };
+            // The node publishes a change of the users before any later event.
+            let shared = &self.port.shared;
+            let allows = |view: &_| self.guard.allows(&shared.exposure, view);
+            if shared.published.with_view(allows) == Some(false) {
+                return self.abort(BodyError::unauthorized, cx);
+            }
             let other = match event {
                 StreamItem::Event(text) => return Poll::Ready(Some(Ok(Bytes::clone(&text)))),
                 StreamItem::Other(other) => other,
@@ -106,6 +114,7 @@ fn text_bytes(event: &StreamItem) -> usize {
 pub(super) async fn start_watch<P: Platform>(
     port: &ClientPort<P>,
     watch: Watch,
+    guard: Box<WatchGuard>,
     account: &Account,
 ) -> ServerResponse {
     let Ok(permit) = Arc::clone(&port.v2_watches).try_acquire_owned() else {
@@ -118,6 +127,7 @@ pub(super) async fn start_watch<P: Platform>(
     let body = WatchBody {
         events,
         port: port.clone(),
+        guard,
         backlog: VecDeque::new(),
         reservation: account.responses().charge(0),
         abort_reason: None,

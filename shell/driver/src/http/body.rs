@@ -47,6 +47,10 @@ impl BodyError {
         Self("the client reads too slowly".to_owned())
     }
 
+    pub(crate) fn unauthorized() -> Self {
+        Self("the client may no longer read these keys".to_owned())
+    }
+
     pub(crate) fn stopping() -> Self {
         Self("this server is stopping".to_owned())
     }

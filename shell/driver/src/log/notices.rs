@@ -80,12 +80,6 @@ pub(crate) fn log_notice(notice: &Notice) {
              {cause}. If the disk is full, stop the program that fills it, and free some space \
              outside the data directory"
         ),
-        Notice::AuthLeftOff => warn!(
-            event = "flag_ignored",
-            flag = "root-password-file",
-            "auth stays disabled despite -root-password-file, because the user and the role root \
-             exist already. To enable it, run 'quorate auth enable'"
-        ),
         Notice::NewestLogWins { warning } => warn!(event = "newest_log_wins", "{warning}"),
         Notice::ForceDeclined { cause, .. } => warn!(
             event = "flag_ignored",

@@ -55,6 +55,10 @@ impl<P: Platform> Service for PeerPort<P> {
         caller: &ConnectInfo,
     ) -> Option<ServerResponse> {
         let ServerRequest { head, body } = &mut request;
+        let gate = &self.context.shared.options.gate;
+        if let Err(refusal) = gate.check_local_browser(head, caller.secure, caller.address) {
+            return Some(refusal.into());
+        }
         let (Ok(reply) | Err(reply)) = match head.path.as_str() {
             PIPELINE_PATH | SNAPSHOT_PATH => Ok(self.handle_raft(head, body, caller).await?),
             path if path.starts_with(STREAM_PREFIX) => {

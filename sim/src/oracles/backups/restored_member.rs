@@ -11,7 +11,6 @@ use quorate_core::internal::{Input, Output};
 use quorate_core::state::v2::store::StoreImage;
 use quorate_core::storage::directory::{DataDirContent, DataDirWriter};
 use quorate_core::storage::dump::StateSnapshot;
-use quorate_core::storage::provenance::Provenance;
 use quorate_core::tools::backup::{self, BackupHeader, RevisionBump};
 use quorate_core::{Config, Node};
 
@@ -95,12 +94,9 @@ pub(crate) fn write_directory(
     state: StateSnapshot,
     rng: &mut SimRng,
 ) -> Result<Disk, String> {
-    let provenance =
-        if state.store.is_migrating() { Provenance::Etcd3 } else { Provenance::Current };
     let (mut disk, mut ops) = (Disk::default(), DiskOps::default());
-    let mut writer = DataDirWriter::begin(content, rng.seed(), SEGMENT_BYTES, &mut ops)
-        .with_provenance(provenance)
-        .with_state(Some(state));
+    let mut writer =
+        DataDirWriter::begin(content, rng.seed(), SEGMENT_BYTES, &mut ops).with_state(Some(state));
     loop {
         let results: Vec<_> = ops.drain().filter_map(|op| disk.perform(op)).collect();
         if results.is_empty() {

@@ -27,6 +27,7 @@ const ADMINISTRATOR: usize = 0;
 pub(super) struct Tenants {
     clients: Vec<Tenant>,
     has_users: bool,
+    has_root_password: bool,
     requests: Requests,
     /// What the administrator does next. It retries each request until it has a result.
     chores: VecDeque<RpcRequest>,
@@ -57,6 +58,7 @@ impl Tenants {
         Self {
             clients: vec![Tenant::default(); options.v3_tenants as usize],
             has_users: options.v3_users > 0,
+            has_root_password: options.root_password > 0,
             requests: Requests::new(options),
             shared_chores: chores.len(),
             chores,
@@ -93,7 +95,7 @@ impl Tenants {
             Some(RpcRequest::Compact(_)) => self.requests.compaction(0),
             Some(chore) => chore.clone(),
             None => match rng.below(10) {
-                0..5 if self.has_users => requests::change_users(rng),
+                0..5 if self.has_users => requests::change_users(self.has_root_password, rng),
                 5 | 6 => self.requests.maintain(rng),
                 _ => self.requests.use_keys(rng),
             },
@@ -187,7 +189,9 @@ impl Workload for Tenants {
                 self.next_of_administrator(client, rng)
             }
             0 if self.has_users => requests::read_users(rng),
-            1 if self.has_users && rng.below(4) == 0 => requests::change_users(rng),
+            1 if self.has_users && rng.below(4) == 0 => {
+                requests::change_users(self.has_root_password, rng)
+            }
             2 => self.requests.maintain(rng),
             _ => self.requests.use_keys(rng),
         };

@@ -39,7 +39,7 @@ pub(super) fn run_steps(
             }
             CallStep::Wait(_, next) => return CallProgress::Wait(next),
             CallStep::Compute(task, next) => next.computed(task.run(), context),
-            CallStep::Hash(password, next) => next.hashed(&fake_hash(&password), context),
+            CallStep::Hash(new, next) => next.hashed(&fake_hash(&new.password), context),
             CallStep::Verify(claim, next) => {
                 let is_valid = claim.hash == fake_hash(&claim.password)
                     || claim.hash == *ROOT_HASH && claim.password == PASSWORDS[0];

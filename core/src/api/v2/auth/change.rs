@@ -15,6 +15,7 @@ use crate::base::http::{Method, Reply, reply};
 use crate::base::json::JsonWriter;
 pub use crate::compat::api::v2::auth::change::*;
 use crate::interface::{Response, Task, View};
+use crate::state::v2::auth::password::{DEFAULT_COST, NewPassword, check_length};
 use crate::state::v2::auth::{self, Auth, GUEST, ROOT_NAME, RoleForm, UserForm, V2Role, V2User};
 use crate::state::v2::store::{Command, StoreErrorCode, Verb};
 
@@ -140,7 +141,9 @@ impl AuthChange {
             && self.hash.is_none()
         {
             let salt = core::array::from_fn(|index| self.salt[index]);
-            return AuthStep::Compute(Task::HashPassword { password: form.password.clone(), salt });
+            let current = auth.user(&form.user).map(|user| user.password.clone());
+            let password = NewPassword { password: form.password.clone(), current };
+            return AuthStep::Compute(Task::HashPassword { cost: DEFAULT_COST, password, salt });
         }
         match self.plan_writes(auth) {
             Err(refused) => AuthStep::Answer(refused),
@@ -162,7 +165,9 @@ impl AuthChange {
                 Err(failure(409, "No root user available, please create one"))
             }
             AuthOp::Enable => {
-                let guest = auth.role(GUEST).is_none().then(|| create_role(&V2Role::all(GUEST)));
+                // etcd gives this role all permissions, so that enabling auth protects no key.
+                let guest = V2Role { role: GUEST.into(), ..V2Role::default() };
+                let guest = auth.role(GUEST).is_none().then(|| create_role(&guest));
                 Ok((guest.into_iter().chain([enable(auth, true)]).collect(), empty()))
             }
             AuthOp::Disable if !auth.enabled => Err(failure(409, "already disabled")),
@@ -205,7 +210,8 @@ impl AuthChange {
             Some(old) => {
                 let merged = form.apply_to(&old.value, self.hash.clone());
                 let user = merged.map_err(|(status, message)| failure(status, &message))?;
-                if user == old.value {
+                // A password that is set again keeps its hash.
+                if user == old.value && self.hash.is_none() {
                     let message = "User not updated. Use grant/revoke/password to update the user.";
                     return Err(failure(400, message));
                 }
@@ -246,7 +252,8 @@ fn put_role(form: &RoleForm, auth: &Auth) -> Result<(V2Role, Command, u16), Repl
         Some(old) => {
             let role = form.apply_to(&old.value);
             let role = role.map_err(|(status, message)| failure(status, &message))?;
-            if role == old.value {
+            // Scripts for etcd revoke the permissions of `guest` after they have enabled auth.
+            if role == old.value && form.role != GUEST {
                 let message = "Role not updated. Use grant/revoke to update the role.";
                 return Err(failure(400, message));
             }
@@ -262,6 +269,7 @@ fn root_role_error() -> Reply {
 
 fn user_form(name: &str, body: &[u8]) -> Result<UserForm, Reply> {
     let form = UserForm::decode(body).ok_or_else(invalid_json)?;
+    check_length(&form.password).map_err(|cause| failure(400, cause))?;
     let mismatch = || reply::message(400, "User JSON name does not match the name in the URL");
     if form.user == name { Ok(form) } else { Err(mismatch()) }
 }

@@ -19,6 +19,7 @@ use crate::interface::v3::{NodeRequest, WriteRequest};
 use crate::proto::auth::{AuthenticateRequest, AuthenticateResponse};
 use crate::proto::log::{LoginRequest, Proposal};
 use crate::state::v2::auth::PasswordClaim;
+use crate::state::v2::auth::password::{NewPassword, check_length};
 use crate::state::v3::auth::jwt::{Claims, join_token};
 use crate::state::v3::auth::{self, generate_token, password};
 
@@ -48,7 +49,16 @@ pub(super) fn begin(request: RpcRequest, context: CallContext<'_>) -> Result<Cal
     };
     match password::take(&mut proposal) {
         Some(password) => {
-            Ok(CallStep::Hash(password, Continuation(Awaiting::Hashed(Box::new(proposal)))))
+            check_length(&password)
+                .map_err(|cause| Status::new(GrpcCode::InvalidArgument, cause))?;
+            let current = match &proposal {
+                Proposal::UserChangePassword(change) => {
+                    context.view.users.stored_hash(&change.name).map(String::from)
+                }
+                _ => None,
+            };
+            let next = Continuation(Awaiting::Hashed(Box::new(proposal)));
+            Ok(CallStep::Hash(NewPassword { password, current }, next))
         }
         None => write(proposal, Awaiting::Written(WriteResponseKind::Header), context),
     }
@@ -86,12 +96,11 @@ impl Continuation {
             return refuse(RpcError::AuthenticationFailed.into());
         }
         let view = context.view;
-        let time = view.clock.read(now);
         if let Some(options) = context.settings.signed_tokens {
             return match view.users.check_password_unchanged(&request.name, revision) {
                 Ok(()) => {
                     let claims =
-                        Claims::new(request.name, view.users.revision(), time, options.ttl);
+                        Claims::new(request.name, view.users.revision(), now.wall, options.ttl);
                     let text = claims.to_sign(options.algorithm);
                     CallStep::Sign(text.clone(), Self(Awaiting::Signed(text)))
                 }
@@ -116,7 +125,7 @@ impl Continuation {
             time: if view.mode().is_migrating() {
                 0
             } else {
-                view.users.next_timestamp(time).unix_nanos()
+                view.users.next_timestamp(view.clock.read(now)).unix_nanos()
             },
         };
         let proposal = Proposal::Authenticate(login);

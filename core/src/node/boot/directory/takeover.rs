@@ -39,7 +39,6 @@ use crate::storage::directory::DataDirWriter;
 use crate::storage::disk_state::{PEERS, SNAP, WAL};
 use crate::storage::etcd_files::{self, GUARD, IMPORTED_SUFFIX, IMPORTING, INTERIM_GUARD, MEMBER};
 use crate::storage::layout::DirLayout;
-use crate::storage::provenance::Provenance;
 use crate::storage::sync_dir;
 pub(crate) use preflight::{Preflight, refuse_to_form};
 pub(crate) use source::{EtcdSource, SourceProgress, SourceReader, TakeoverPlan};
@@ -191,7 +190,6 @@ impl TakeoverPlan {
         let content = self.content.clone();
         DataDirWriter::begin_after(ticket, content, config.entropy, config.wal_segment_bytes)
             .with_log_in(config.storage.wal_dir.as_deref())
-            .with_provenance(Provenance::Etcd3)
             .with_state(self.state.take())
     }
 }

@@ -24,7 +24,7 @@ use crate::raft::{Integrity, Log};
 use crate::state::cluster::entry::ClusterEntry;
 use crate::state::cluster::json::Attributes;
 use crate::state::machine::ClusterRecord;
-use auth_setup::AuthSetup;
+pub(crate) use auth_setup::AuthSetup;
 use root_reset::RootReset;
 use stale_flags::FlagCheck;
 use start::StartProgress;

@@ -75,19 +75,6 @@ impl V2Credentials<'_> {
 }
 
 impl V2Identity {
-    /// Like [`v3_permissions`](Self::v3_permissions), for an open stream, which outlasts a password.
-    pub(crate) fn stream_permissions(
-        &self,
-        auth: &Auth,
-    ) -> Result<UserPermissions<'static>, AuthError> {
-        match self {
-            Self::Verified(PasswordClaim { user, .. }) if auth.user(user).is_some() => {
-                Self::Certified(user.clone()).v3_permissions(auth)
-            }
-            _ => self.v3_permissions(auth),
-        }
-    }
-
     /// Returns the v3 permissions that follow from the client's v2 roles.
     ///
     /// # Errors

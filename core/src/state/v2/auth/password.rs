@@ -21,13 +21,57 @@ const SALT_CHARS: usize = 22;
 const TEXT_CHARS: usize = SALT_CHARS + 31;
 /// bcrypt computes 24 bytes, but the stored hash omits the last one.
 const HASH_BYTES: usize = 23;
-/// bcrypt uses only this many bytes of a password. etcd silently ignores the rest, too.
+/// bcrypt uses only this many bytes of a password. Stored hashes may be of longer ones, so a
+/// login ignores the rest, as in etcd.
 const PASSWORD_BYTES: usize = 72;
+
+/// The start of the encoded salt in the hash of a configured password; 80 bits stay random. The node
+/// never sees a password, so only this mark tells it that root is from an unfinished setup, and not
+/// from a client. The entry stays an ordinary `user add`, which etcd and earlier releases apply.
+pub(crate) const CONFIGURED_MARK: &str = "rootFlag";
 
 /// A Unicode noncharacter that marks a non-UTF-8 password. Each character after it is one byte.
 const BINARY_MARKER: char = '\u{fdd0}';
 
 const BCRYPT_BASE64: GeneralPurpose = GeneralPurpose::new(&BCRYPT, NO_PAD);
+
+/// A password that a user is about to get.
+#[derive(Clone, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
+pub struct NewPassword {
+    /// The password.
+    pub password: String,
+    /// The hash that the user has now, if any.
+    pub current: Option<String>,
+}
+
+impl NewPassword {
+    /// Returns the hash to store. A new hash ends the user's open streams, so the current one is
+    /// kept if it is of this password, and costs no less.
+    pub fn hash(self, cost: u32, salt: [u8; 16]) -> String {
+        let Self { password, current } = self;
+        let is_strong =
+            |hash: &String| parse_hash(hash).is_some_and(|it| it.0 >= cost.min(COST_MAX));
+        let kept = current.filter(|hash| is_strong(hash) && verify(&password, hash));
+        kept.unwrap_or_else(|| hash_with_cost(cost, &password, salt))
+    }
+}
+
+impl core::fmt::Debug for NewPassword {
+    fn fmt(&self, f: &mut core::fmt::Formatter<'_>) -> core::fmt::Result {
+        f.debug_struct("NewPassword").finish_non_exhaustive()
+    }
+}
+
+/// Checks a password that is about to be set.
+///
+/// # Errors
+/// bcrypt would ignore its end, so that other passwords would match too.
+pub(crate) fn check_length(password: &str) -> Result<(), &'static str> {
+    if to_bytes(password).len() <= PASSWORD_BYTES {
+        return Ok(());
+    }
+    Err("the password is longer than 72 bytes, and bcrypt would ignore the rest: use a shorter one")
+}
 
 /// Hashes a password for the store: `$2a$10$…`.
 pub fn hash(password: &str, salt: [u8; 16]) -> String {
@@ -39,6 +83,17 @@ pub fn hash_with_cost(cost: u32, password: &str, salt: [u8; 16]) -> String {
     let cost = cost.clamp(COST_MIN, COST_MAX);
     let text = compute_hash(password, cost, salt);
     format!("$2a${cost:02}${text}")
+}
+
+/// Hashes the password that an operator has configured for root. `entropy` is random bytes.
+pub fn hash_configured(cost: u32, password: &str, entropy: [u8; 32]) -> String {
+    let mark = BCRYPT_BASE64.decode(CONFIGURED_MARK).expect("the mark is base64");
+    hash_with_cost(cost, password, core::array::from_fn(|at| *mark.get(at).unwrap_or(&entropy[at])))
+}
+
+/// Whether `hash` is from [`hash_configured`], at any member.
+pub(crate) fn is_configured(hash: &str) -> bool {
+    parse_hash(hash).is_some_and(|(_, text)| text.starts_with(CONFIGURED_MARK))
 }
 
 /// Whether a password matches a stored hash.
@@ -66,7 +121,8 @@ pub(crate) fn from_bytes(password: &[u8]) -> String {
     match str::from_utf8(password) {
         Ok(text) if !text.starts_with(BINARY_MARKER) => significant_prefix(text).into(),
         _ => {
-            let bytes = password.iter().take(PASSWORD_BYTES).copied().map(char::from);
+            // One more byte shows that the password is too long to be set.
+            let bytes = password.iter().take(PASSWORD_BYTES + 1).copied().map(char::from);
             [BINARY_MARKER].into_iter().chain(bytes).collect()
         }
     }
@@ -145,6 +201,30 @@ mod tests {
             verify(significant_prefix(&multibyte), &hash(&multibyte, [1; 16])),
             "a character straddles the limit"
         );
+    }
+
+    #[test]
+    fn length_of_a_new_password_is_counted_in_bytes() {
+        let binary = |len| from_bytes(&alloc::vec![0xe9; len]);
+        for (longest, too_long) in [
+            ("x".repeat(72), "x".repeat(73)),
+            ("é".repeat(36), "é".repeat(37)),
+            (binary(72), binary(73)),
+        ] {
+            assert!(check_length(&longest).is_ok() && check_length(&too_long).is_err());
+        }
+    }
+
+    #[test]
+    fn hash_is_kept_only_for_the_same_password_and_cost() {
+        let stored = hash_with_cost(4, "secret", [9; 16]);
+        for (password, cost, is_kept) in
+            [("secret", 4, true), ("other", 4, false), ("secret", 5, false)]
+        {
+            let new = NewPassword { password: password.into(), current: Some(stored.clone()) };
+            let hash = new.hash(cost, [1; 16]);
+            assert!(verify(password, &hash) && (hash == stored) == is_kept, "{password} {cost}");
+        }
     }
 
     #[test]

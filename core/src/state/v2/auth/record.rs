@@ -209,6 +209,11 @@ impl V2Permissions {
         })
     }
 
+    pub(super) fn has_exact_pattern(&self) -> bool {
+        let mut patterns = self.kv.read.iter().chain(&self.kv.write).flatten();
+        patterns.any(|pattern| !pattern.ends_with('*'))
+    }
+
     /// Whether any key may be written.
     pub(super) fn allows_writes(&self) -> bool {
         !is_empty(&self.kv.write)

@@ -69,14 +69,14 @@ fn etcd_records_are_decoded() {
 }
 
 #[test]
-fn guest_patterns_ignore_the_recursive_flag() {
+fn guest_pattern_for_one_key_covers_no_recursive_request() {
     let auth = auth_from(&[
         ("/2/enabled", "true"),
         ("/2/roles/guest", r#"{"role":"guest","permissions":{"kv":{"read":["/one"]}}}"#),
     ]);
-    let keys = |write| Access::Keys { key: "/one", recursive: true, write };
-    assert!(auth.allows_guests(keys(false)));
-    assert!(!auth.allows_guests(keys(true)) && !auth.allows_guests(Access::Root));
+    let keys = |recursive, write| Access::Keys { key: "/one", recursive, write };
+    assert!(auth.allows_guests(keys(false, false)) && !auth.allows_guests(keys(true, false)));
+    assert!(!auth.allows_guests(keys(false, true)) && !auth.allows_guests(Access::Root));
 }
 
 #[test]

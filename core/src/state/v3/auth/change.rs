@@ -7,7 +7,7 @@ use bytes::Bytes;
 
 use super::role::{RoleEntry, covers_keys};
 use super::session::Sessions;
-use super::{AddedRevision, AuthError, ROOT, Set, UserEntry, Users, UsersState, password};
+use super::{AuthError, HashRevision, ROOT, Set, UserEntry, Users, UsersState, password};
 use crate::proto::auth::{
     Permission, PermissionType, RoleAddRequest, RoleGrantPermissionRequest, RoleRequest,
     RoleRevokePermissionRequest, UserAddRequest, UserChangePasswordRequest, UserGrantRoleRequest,
@@ -79,9 +79,14 @@ impl UsersState {
         let password = if no_password { String::new() } else { password::decode(hashed_password)? };
         self.bump_revision();
         let password_revision = self.revision;
-        let added = AddedRevision(password_revision);
-        let user =
-            UserEntry { password, no_password, password_revision, added, roles: Set::default() };
+        let hash_since = HashRevision(password_revision);
+        let user = UserEntry {
+            password,
+            no_password,
+            password_revision,
+            hash_since,
+            roles: Set::default(),
+        };
         self.users.insert_mut(name.clone(), user);
         Ok(())
     }
@@ -100,10 +105,12 @@ impl UsersState {
 
     fn change_password(&mut self, request: &UserChangePasswordRequest) -> Result<(), AuthError> {
         let mut user = self.user(&request.name)?.clone();
-        if !user.no_password {
-            user.password = password::decode(&request.hashed_password)?;
-        }
+        let hash = (!user.no_password).then(|| password::decode(&request.hashed_password));
+        let hash = hash.transpose()?.filter(|hash| *hash != user.password);
         self.bump_revision();
+        if let Some(hash) = hash {
+            (user.password, user.hash_since) = (hash, HashRevision(self.revision));
+        }
         user.password_revision = self.revision;
         self.users.insert_mut(request.name.clone(), user);
         Ok(())

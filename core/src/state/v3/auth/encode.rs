@@ -11,7 +11,7 @@ use thiserror::Error;
 
 use super::role::RoleEntry;
 use super::session::{Session, login_index};
-use super::{AddedRevision, UserEntry, UsersImage, UsersState};
+use super::{HashRevision, UserEntry, UsersImage, UsersState};
 use crate::base::redact::Redact;
 use crate::base::time::WallTime;
 use crate::proto::auth::{Permission, UserAddOptions};
@@ -211,8 +211,8 @@ impl UsersSection {
         for UserRecord { name, password, roles, options, password_revision } in self.users {
             let roles = roles.into_iter().collect();
             let no_password = options.is_some_and(|options| options.no_password);
-            let added = AddedRevision(password_revision);
-            let user = UserEntry { password, no_password, password_revision, added, roles };
+            let hash_since = HashRevision(password_revision);
+            let user = UserEntry { password, no_password, password_revision, hash_since, roles };
             for role in &user.roles {
                 state.holders.insert_mut((role.clone(), name.clone()));
             }

@@ -228,7 +228,7 @@ impl<'a> UnverifiedJwt<'a> {
 
 impl UsersImage {
     /// Identifies the user of a verified JWT, and returns the header for its log entry. `now` is
-    /// the time on the leader's TTL clock.
+    /// the wall clock, which other issuers use too.
     ///
     /// # Errors
     /// The token has expired, its user was deleted, or the password has changed. Or the token names

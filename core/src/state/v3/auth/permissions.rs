@@ -56,18 +56,19 @@ impl UsersImage {
         self.permissions_of_user(&caller.username, user, None)
     }
 
-    /// Whether the user of `caller` exists, and was not deleted since `caller` was identified.
-    pub(crate) fn is_same_user(&self, caller: &RequestHeader) -> bool {
+    /// Whether the user of `caller` has existed with the same hash since `caller` was identified.
+    pub(crate) fn has_same_hash(&self, caller: &RequestHeader) -> bool {
         let user = self.state().users.get(&caller.username);
-        user.is_some_and(|user| user.added.0 <= caller.auth_revision)
+        user.is_some_and(|user| user.hash_since.0 <= caller.auth_revision)
     }
 
-    /// Like [`permissions_of`](Self::permissions_of), for an open stream, which outlasts a password.
+    /// Like [`permissions_of`](Self::permissions_of), for an open stream. That outlasts a password
+    /// change that has kept the hash.
     pub(crate) fn stream_permissions_of<'a>(
         &'a self,
         caller: &'a RequestHeader,
     ) -> Result<UserPermissions<'a>, AuthError> {
-        if self.enabled() && self.is_same_user(caller) {
+        if self.enabled() && self.has_same_hash(caller) {
             let name = &caller.username;
             return self.permissions_of_user(name, self.state().users.get(name), None);
         }

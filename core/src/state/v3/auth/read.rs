@@ -50,6 +50,11 @@ impl UsersImage {
         RoleListResponse { header: None, roles: self.state().roles.keys().cloned().collect() }
     }
 
+    /// Returns the stored hash of a user, even while auth is disabled.
+    pub(crate) fn stored_hash(&self, name: &str) -> Option<&str> {
+        Some(&self.state().users.get(name)?.password)
+    }
+
     /// Returns the hash that a user's password must match.
     ///
     /// # Errors

@@ -3,7 +3,7 @@
 
 use std::net::IpAddr;
 
-use quorate_core::config::{Exposure, Security};
+use quorate_core::config::Security;
 use rustls::pki_types::{CertificateDer, UnixTime};
 use tracing::warn;
 
@@ -28,18 +28,11 @@ pub(super) fn warn_about_certificate(
 }
 
 /// Warns about flags that have less effect than they appear to.
-pub(super) fn warn_about_flags(security: &Security, exposure: &Exposure) {
+pub(super) fn warn_about_flags(security: &Security) {
     for suite in security.suites.refused() {
         warn!(
             event = "cipher_suite_disabled",
             "-cipher-suites: {suite} stays off, because it is no longer secure"
-        );
-    }
-    for prefix in exposure.optional_certificates() {
-        warn!(
-            event = "client_cert_auth_off",
-            "-{prefix}trusted-ca-file alone accepts every client, with or without a certificate. \
-             To require a certificate, as etcd 3 does, set -{prefix}client-cert-auth"
         );
     }
 }

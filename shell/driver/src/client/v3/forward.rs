@@ -31,7 +31,11 @@ impl<P: Platform> ClientPort<P> {
             let (Ok(reply) | Err(reply)) = self.handle_metrics().await;
             return reply.into();
         }
-        let method = if let Route::V3(method) = route(&request.head) { Some(method) } else { None };
+        let route = route(&request.head);
+        if let Some(refusal) = self.shared.exposure.refusal(&route) {
+            return refusal.into();
+        }
+        let method = if let Route::V3(method) = route { Some(method) } else { None };
         let plan = plan_http(routes, &request.head, method);
         if plan.is_upgrade && !request.body.can_upgrade() {
             return upgrade_refusal().into();

@@ -27,7 +27,8 @@ const STREAM_ENTRIES: u64 = 100;
 pub(super) struct OpenStream {
     opened: u64,
     user: RequestHeader,
-    /// Whether the member may have installed a snapshot, in which a new password looks like a new user.
+    /// Whether the member may have installed a snapshot, in which a repeated password looks like a
+    /// new one. The same holds for root's configured password, whose first hash is not a fake.
     has_gap: bool,
     /// Whether such a password was set. It ends the watches only once auth is enabled.
     may_seem_replaced: bool,
@@ -121,7 +122,8 @@ impl Admission {
             Some(stream) => stream.review(view, &users).map_err(fail)?,
             None if session.is_some() => {
                 let stream = OpenStream::new(&found.caller, view, &users).map_err(fail)?;
-                host.stream = Some(OpenStream { has_gap: !host.ages.is_current, ..stream });
+                let has_gap = !host.ages.is_current || self.forms_with_auth && name == "root";
+                host.stream = Some(OpenStream { has_gap, ..stream });
             }
             None => {}
         }
@@ -165,7 +167,7 @@ impl OpenStream {
             self.may_seem_replaced || self.has_gap && !users.has_same_password(&self.user);
         self.may_seem_replaced = may_seem_replaced && !users.enabled;
         if users.is_same_user(&self.user) {
-            // A new password ends no watch.
+            // Setting the same password again ends no watch.
             self.user.auth_revision = users.revision();
         }
         self.guard.review(&mut self.stream, view);

@@ -35,8 +35,8 @@ struct User {
     password: Option<String>,
     /// The auth revision at which the password was set. Older credentials are invalid.
     since: u64,
-    /// The auth revision at which the user was added.
-    added: u64,
+    /// The auth revision since which the user has existed with this password.
+    unchanged_since: u64,
     roles: BTreeSet<String>,
 }
 
@@ -121,9 +121,11 @@ impl Users {
         self.users.get(caller.username.as_str()).is_none_or(|it| it.since <= caller.auth_revision)
     }
 
-    /// Whether the user of `caller` has existed ever since `caller` was identified.
+    /// Whether the user of `caller` has existed with one password ever since `caller` was identified.
     pub(super) fn is_same_user(&self, caller: &RequestHeader) -> bool {
-        self.users.get(caller.username.as_str()).is_some_and(|it| it.added <= caller.auth_revision)
+        self.users
+            .get(caller.username.as_str())
+            .is_some_and(|it| it.unchanged_since <= caller.auth_revision)
     }
 
     /// Starts a session, and returns its token. `checked` is the auth revision of the password.
@@ -178,7 +180,7 @@ impl Users {
                 let password = has_password.then(|| add.password.clone());
                 users.insert(
                     add.name.clone(),
-                    User { password, since, added: since, roles: BTreeSet::new() },
+                    User { password, since, unchanged_since: since, roles: BTreeSet::new() },
                 );
             }
             Proposal::UserDelete(user) => {
@@ -187,6 +189,9 @@ impl Users {
             }
             Proposal::UserChangePassword(change) => {
                 let user = users.get_mut(&change.name).ok_or(UserNotFound)?;
+                if user.password.as_ref().is_some_and(|old| *old != change.password) {
+                    user.unchanged_since = since;
+                }
                 user.password = user.password.as_ref().map(|_| change.password.clone());
                 user.since = since;
             }

@@ -98,7 +98,8 @@ pub(super) fn read_users(rng: &mut SimRng) -> RpcRequest {
     }
 }
 
-pub(super) fn change_users(rng: &mut SimRng) -> RpcRequest {
+/// With `keeps_auth`, auth is never disabled: a member with a root password would refuse to restart.
+pub(super) fn change_users(keeps_auth: bool, rng: &mut SimRng) -> RpcRequest {
     let (name, role) = (name(&USERS, rng), name(&ROLES, rng));
     let password = pick(&PASSWORDS, rng).to_owned();
     match rng.below(48) {
@@ -128,8 +129,8 @@ pub(super) fn change_users(rng: &mut SimRng) -> RpcRequest {
             let [key, range_end] = range(rng);
             RpcRequest::RoleRevokePermission(RoleRevokePermissionRequest { role, key, range_end })
         }
-        41 => RpcRequest::AuthDisable(EmptyRequest {}),
-        42..46 => RpcRequest::AuthEnable(EmptyRequest {}),
+        41 if !keeps_auth => RpcRequest::AuthDisable(EmptyRequest {}),
+        41..46 => RpcRequest::AuthEnable(EmptyRequest {}),
         _ => read_users(rng),
     }
 }

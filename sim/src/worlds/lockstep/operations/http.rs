@@ -106,9 +106,9 @@ impl Operator<'_> {
                     let response = self.request(host, Request::Keys(command))?;
                     change.answered(&response, &*self.view(host)?)
                 }
-                AuthStep::Compute(Task::HashPassword { password, salt }) => {
+                AuthStep::Compute(Task::HashPassword { password, salt, .. }) => {
                     // The default cost would take longer than the rest of the run.
-                    let hash = password::hash_with_cost(password::COST_MIN, &password, salt);
+                    let hash = password.hash(password::COST_MIN, salt);
                     change.hashed(hash, &*self.view(host)?)
                 }
                 AuthStep::Compute(task) => {

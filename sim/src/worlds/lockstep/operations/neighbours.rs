@@ -60,6 +60,10 @@ impl Operator<'_> {
             )?;
         }
         self.add_root_user()?;
+        // The clients of the workload have no password.
+        let all = json!({ "kv": { "read": ["/*"], "write": ["/*"] } });
+        let guest = json!({ "role": "guest", "permissions": all });
+        self.call(&HttpRequest::new(Method::Put, "/v2/auth/roles/guest").with_json(&guest), 201)?;
         self.call(&HttpRequest::new(Method::Put, "/v2/auth/enable"), 200)?;
         self.world.stats.client_joins += self.world.options.tls;
         self.refuse("a client without any permission", &[new], &self.hosts.clone())?;

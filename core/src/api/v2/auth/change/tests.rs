@@ -45,9 +45,10 @@ impl TestServer {
                     let response = self.apply(&request);
                     change.answered(&response, &self.view())
                 }
-                AuthStep::Compute(Task::HashPassword { password, .. }) => {
-                    change.hashed(format!("hash of {password}"), &self.view())
-                }
+                AuthStep::Compute(Task::HashPassword {
+                    password: NewPassword { password, .. },
+                    ..
+                }) => change.hashed(format!("hash of {password}"), &self.view()),
                 AuthStep::Compute(other) => panic!("{other:?}"),
             };
         }
@@ -130,7 +131,11 @@ fn enabling_auth_needs_root_and_creates_guest() {
     let enabled = server.send(Method::Put, "/enable", "");
     assert_eq!((enabled.status, text(&enabled)), (200, ""));
     let auth = Auth::from_image(server.store.as_image());
-    assert!(auth.enabled && auth.role(GUEST).is_some());
+    assert!(
+        auth.enabled && auth.role(GUEST).is_some_and(|it| it.permissions == Default::default())
+    );
+    let revoke = r#"{"role":"guest","revoke":{"kv":{"read":["/*"],"write":["/*"]}}}"#;
+    assert_eq!([(); 2].map(|()| server.put("/roles/guest", revoke).0), [200; 2]);
     assert_eq!(server.send(Method::Put, "/enable", "").status, 409);
     assert_eq!(server.send(Method::Delete, "/users/root", "").status, 403);
     assert_eq!(server.send(Method::Delete, "/enable", "").status, 200);

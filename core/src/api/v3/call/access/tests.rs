@@ -358,10 +358,11 @@ fn stream_is_canceled_when_v2_permission_is_lost() {
     let users = RpcRequest::UserList(EmptyRequest {});
     assert_eq!(denial(&users, &root, &guarded), None);
     assert_eq!(denial(&users, &root, &changed), Some(RpcError::AuthenticationFailed));
-    // Only its open watches continue.
     let (mut guard, mut stream) = (StreamGuard::new(root), WatchStream::new());
     stream.create(&keys, &WatchCreateRequest::default());
     guard.review(&mut stream, &changed);
-    assert_eq!(stream.len(), 1);
+    assert!(
+        core::iter::from_fn(|| stream.next(&keys, ResponseHeader::default())).any(|it| it.canceled)
+    );
     assert!(guard.admit(&WatchCreateRequest::default(), &changed).is_err());
 }

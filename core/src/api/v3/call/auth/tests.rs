@@ -88,8 +88,8 @@ impl TestServer {
                     let response = self.respond(*node_request);
                     next.answered(Response::V3(response), self.call_context(caller))
                 }
-                CallStep::Hash(password, next) => {
-                    next.hashed(&hash_of(&password), self.call_context(caller))
+                CallStep::Hash(new, next) => {
+                    next.hashed(&hash_of(&new.password), self.call_context(caller))
                 }
                 CallStep::Sign(text, next) => {
                     next.signed(Some(&sign(&text)), self.call_context(caller))
@@ -366,6 +366,26 @@ fn signed_token_needs_no_log_entry() {
     let refused = check_login(login, server.call_context(&anonymous)).unwrap_err();
     assert_eq!(refused.code, GrpcCode::FailedPrecondition);
     assert!(refused.message.contains("its -auth-token has no priv-key"), "{refused}");
+}
+
+#[test]
+fn signed_token_follows_the_wall_clock_while_v2_keys_have_ttls() {
+    let mut server = server_with_auth();
+    let algorithm = JwtAlgorithm::named("RS256").unwrap();
+    server.settings.signed_tokens = Some(JwtOptions { algorithm, ttl: TTL, issues: true });
+    // The wall clock was set back by an hour, and the clock of the TTLs has not followed.
+    server.view.clock.tick(at(0), true);
+    server.view.clock.set(at(0).mono, at(3600).wall);
+    let token = server.log_in("ann", "annpw").unwrap();
+    let claims = UnverifiedJwt::read(&token, algorithm).unwrap().claims().unwrap();
+    assert_eq!(claims.end, Some(310));
+    let ann = server.identify(&token);
+    server.call(&ann, put("a", 0)).unwrap();
+    let guard = StreamGuard::new(ann);
+    assert_eq!(
+        [200, 400].map(|it| guard.check_token(&server.view, at(it), TTL).is_ok()),
+        [true, false]
+    );
 }
 
 #[test]

@@ -151,7 +151,6 @@ fn assert_taken_over(disk: &mut MockDisk, wal_dir: &str) {
     assert_eq!((member.keys.revision(), member.keys.compacted()), (REVISION, REVISION));
     assert_eq!((member.cluster.members.len(), member.raft.term()), (3, 1));
     assert_eq!(root_names(disk), ["member.imported", ROOT]);
-    assert_eq!(Provenance::of(&disk.list(ROOT)), Provenance::Etcd3);
     let log = match wal_dir {
         WAL => format!("{WAL}/{FIRST_SEGMENT}{IMPORTED_SUFFIX}"),
         _ => format!("member.imported/wal/{FIRST_SEGMENT}"),

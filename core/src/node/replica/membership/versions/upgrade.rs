@@ -64,10 +64,10 @@ impl Versions {
     }
 }
 
-/// Whether this member has `-root-password-file`. It serves no client without v3, not even one that
+/// Whether this member has a password for root. It serves no client without v3, not even one that
 /// would replace a lost founder. So it cannot wait for silent members.
 fn needs_v3_auth(cx: &Context) -> bool {
-    cx.config.first_start.host.root_hash.is_some()
+    cx.config.first_start.host.root_password.as_ref().is_some_and(|password| password.hash.is_ok())
 }
 
 /// Whether a member that has never connected is presumed to run Quorate.

@@ -1,4 +1,5 @@
-//! Creates root and enables v3 auth for `-root-password-file`. The member serves no client until then.
+//! Creates root and enables v3 auth for a configured root password, or refuses the start. The member
+//! serves no client while its state has auth off, so such a password never leaves the store open.
 //!
 //! The entries are those of `user add` and `auth enable`, so every release applies them. Each is
 //! harmless if repeated, so all members propose them, and any one completes an interrupted setup.
@@ -6,21 +7,24 @@
 //! The role `root` is added last. `auth enable` adds it too. So if it exists while auth is off, an
 //! operator has disabled auth, and a restart must not undo that. A role that is older than root's
 //! grant is no such evidence.
-//!
-//! Without a readable file, the member serves only a state in which auth is enabled. It exits if it
-//! has caught up and auth is still off, so a missing file never leaves the store open.
+
+use alloc::format;
 
 use serde::{Deserialize, Serialize};
 
+use crate::api::v2::KEYS_DIR;
+use crate::base::error::Refusal;
 use crate::base::time::Instant;
-use crate::internal::{Effects, Exit, Notice, Output};
-use crate::node::boot::refusals;
+use crate::config::root_password::RootPassword;
+use crate::internal::Exit;
 use crate::node::replica::context::Context;
 use crate::proto::auth::{
     EmptyRequest, RoleAddRequest, RoleRequest, UserAddRequest, UserGrantRoleRequest, UserRequest,
 };
 use crate::proto::log::Proposal;
 use crate::proto::maintenance::AlarmType;
+use crate::state::machine::State;
+use crate::state::v2::auth::password::is_configured;
 use crate::state::v3::auth::{ROOT, UsersImage, password};
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -36,16 +40,6 @@ fn has_root_role(users: &UsersImage) -> bool {
 }
 
 impl AuthSetupStep {
-    fn next(users: &UsersImage, is_role_older: bool) -> Option<Self> {
-        match users.user(&UserRequest { name: ROOT.into() }) {
-            Err(_) => Some(Self::AddUser),
-            Ok(root) if !root.roles.iter().any(|role| role == ROOT) => Some(Self::GrantRole),
-            Ok(_) if has_root_role(users) && (users.enabled() || !is_role_older) => None,
-            Ok(_) if users.enabled() => Some(Self::AddRole),
-            Ok(_) => Some(Self::Enable),
-        }
-    }
-
     fn proposal(self, hash: &str) -> Proposal {
         let name = ROOT.into();
         match self {
@@ -63,6 +57,50 @@ impl AuthSetupStep {
     }
 }
 
+/// Why a member neither enables auth nor serves without it.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Obstacle<'a> {
+    /// The password is unusable, for this cause.
+    Password(&'a str),
+    /// A client has created root, or has disabled auth.
+    RootExists,
+    /// One member's leftover variable must not lock the clients of a whole cluster out.
+    ClusterInUse,
+    /// The alarm `CORRUPT` refuses the entries, and only a client can disarm it.
+    Alarm,
+}
+
+impl Obstacle<'_> {
+    fn refusal(self, password: &RootPassword) -> Refusal {
+        let setting = password.setting();
+        let cause = match self {
+            Self::Password(cause) => return password.unusable(cause),
+            Self::RootExists => "the user root exists already",
+            Self::ClusterInUse => "the variable enables auth only in a new cluster",
+            Self::Alarm => "the alarm CORRUPT prevents enabling it",
+        };
+        let first = match self {
+            Self::ClusterInUse => "'quorate user add root'",
+            Self::Alarm => "'quorate alarm disarm', 'quorate user add root'",
+            Self::Password(_) | Self::RootExists => "'quorate user passwd root'",
+        };
+        Refusal::new(format!("{setting} is set, but auth is off, and {cause}"))
+            .hint(format!(
+                "to require a password, run {first} and 'quorate auth enable'. If no member serves, \
+                 first start this one without {setting}"
+            ))
+            .hint(format!("to serve clients without auth, remove {setting}"))
+    }
+}
+
+/// Whether no client has left a trace in the state.
+fn is_unused(state: &State) -> bool {
+    state.keys.as_image().revision() <= 1
+        && state.users.as_image().revision() <= 1
+        && state.auth.users.is_empty()
+        && !state.store.as_image().has_children(KEYS_DIR)
+}
+
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub(crate) struct AuthSetup {
     is_done: bool,
@@ -73,56 +111,72 @@ pub(crate) struct AuthSetup {
 }
 
 impl AuthSetup {
-    fn hash<'a>(&self, cx: &'a Context) -> Option<&'a str> {
-        let hash = cx.config.first_start.host.root_hash.as_deref();
-        // This alarm refuses all writes, the setup too, and only a client can disarm it.
-        hash.filter(|_| !self.is_done && !cx.state.alarms.has(AlarmType::Corrupt))
+    /// The refusal of a member that catches up with this state, if it has one.
+    pub(crate) fn predict(password: &RootPassword, state: &State) -> Option<Refusal> {
+        Self::default().next(password, state).err().map(|obstacle| obstacle.refusal(password))
     }
 
-    /// Why the file is unreadable, while it may still be needed.
-    fn file_error<'a>(&self, cx: &'a Context) -> Option<&'a str> {
-        cx.config.first_start.host.root_password_error.as_deref().filter(|_| !self.is_done)
+    /// The step to propose, with the hash. `None` if the member may serve this state.
+    fn next<'a>(
+        &self,
+        password: &'a RootPassword,
+        state: &State,
+    ) -> Result<Option<(AuthSetupStep, &'a str)>, Obstacle<'a>> {
+        let users = state.users.as_image();
+        let is_ours = users.stored_hash(ROOT).is_some_and(is_configured);
+        let has_alarm = state.alarms.has(AlarmType::Corrupt);
+        if users.enabled() {
+            let lacks_role = is_ours && !has_root_role(users) && !has_alarm;
+            let hash = password.hash.as_deref().ok().filter(|_| lacks_role);
+            return Ok(hash.map(|hash| (AuthSetupStep::AddRole, hash)));
+        }
+        let hash = password.hash.as_deref().map_err(|cause| Obstacle::Password(cause))?;
+        let step = match users.user(&UserRequest { name: ROOT.into() }) {
+            Err(_) if password.is_variable && !is_unused(state) => {
+                return Err(Obstacle::ClusterInUse);
+            }
+            Err(_) => AuthSetupStep::AddUser,
+            Ok(_) if !is_ours => return Err(Obstacle::RootExists),
+            Ok(root) if !root.roles.iter().any(|role| role == ROOT) => AuthSetupStep::GrantRole,
+            Ok(_) if has_root_role(users) && !self.is_role_older => {
+                return Err(Obstacle::RootExists);
+            }
+            Ok(_) => AuthSetupStep::Enable,
+        };
+        if has_alarm { Err(Obstacle::Alarm) } else { Ok(Some((step, hash))) }
+    }
+
+    fn password<'a>(&self, cx: &'a Context) -> Option<&'a RootPassword> {
+        cx.config.first_start.host.root_password.as_ref().filter(|_| !self.is_done)
     }
 
     /// Whether the applied state would let in clients that this member must refuse.
     pub(crate) fn is_pending(&self, cx: &Context) -> bool {
-        if self.file_error(cx).is_some() {
-            return !cx.state.users.as_image().enabled();
-        }
-        self.hash(cx).is_some()
-            && AuthSetupStep::next(cx.state.users.as_image(), self.is_role_older).is_some()
+        self.password(cx).is_some_and(|password| self.next(password, &cx.state) != Ok(None))
     }
 
     /// `None` until the member has caught up, because an old state may lack a finished setup.
     pub(crate) fn deadline(&self, cx: &Context) -> Option<Instant> {
-        if self.file_error(cx).is_some() {
-            return cx.ready.then_some(cx.now);
-        }
-        self.hash(cx).filter(|_| cx.ready && cx.state.mode().has_v3())?;
-        let next = AuthSetupStep::next(cx.state.users.as_image(), self.is_role_older);
-        Some(self.retry.filter(|(step, _)| Some(*step) == next).map_or(cx.now, |(_, at)| at))
+        let password = self.password(cx).filter(|_| cx.ready)?;
+        let Ok(Some((next, _))) = self.next(password, &cx.state) else { return Some(cx.now) };
+        let due = self.retry.filter(|(step, _)| *step == next).map_or(cx.now, |(_, at)| at);
+        cx.state.mode().has_v3().then_some(due)
     }
 
-    pub(crate) fn advance(&mut self, cx: &mut Context, fx: &mut Effects<'_>) {
+    pub(crate) fn advance(&mut self, cx: &mut Context) {
         let is_due = self.deadline(cx).is_some_and(|at| at <= cx.now);
-        if let Some(error) = self.file_error(cx).filter(|_| is_due) {
-            self.is_done = cx.state.users.as_image().enabled();
-            if !self.is_done {
-                let refusal = refusals::no_root_password(error);
+        let Some(password) = self.password(cx).filter(|_| is_due) else { return };
+        match self.next(password, &cx.state) {
+            Ok(None) => self.is_done = true,
+            Ok(Some((step, hash))) => {
+                self.is_role_older = has_root_role(cx.state.users.as_image());
+                cx.propose(step.proposal(hash));
+                self.retry = Some((step, cx.now + cx.config.election_timeout));
+            }
+            Err(obstacle) => {
+                let refusal = obstacle.refusal(password);
                 cx.exit.get_or_insert_with(|| Exit::refused(refusal));
             }
-            return;
         }
-        let Some(hash) = self.hash(cx).filter(|_| is_due) else { return };
-        let users = cx.state.users.as_image();
-        let Some(step) = AuthSetupStep::next(users, self.is_role_older) else {
-            self.is_done = true;
-            return fx
-                .out
-                .extend((!users.enabled()).then_some(Output::Notice(Notice::AuthLeftOff)));
-        };
-        self.is_role_older = has_root_role(users);
-        cx.propose(step.proposal(hash));
-        self.retry = Some((step, cx.now + cx.config.election_timeout));
     }
 }

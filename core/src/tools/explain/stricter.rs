@@ -1,0 +1,169 @@
+//! The rules that are stricter than in release 0.9.6, and the clients that each would lock out.
+//!
+//! A rule that stops a member needs no row: the dry run predicts its refusal.
+
+use alloc::vec::Vec;
+
+use serde::Serialize;
+
+use crate::api::v2::KEYS_DIR;
+use crate::base::url::Scheme;
+use crate::config::{Config, ProxyMode, V2Keys};
+use crate::state::machine::State;
+
+/// A rule that may lock out clients of the explained member or proxy.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+#[serde(rename_all = "camelCase")]
+pub struct StricterRule {
+    /// A constant name, for scripts.
+    pub name: &'static str,
+    /// False if the rule depends on data that could not be read.
+    pub is_certain: bool,
+    /// The rule.
+    pub rule: &'static str,
+    /// The clients that the rule locks out.
+    pub locks_out: &'static str,
+    /// The remedies, the safe one first.
+    pub remedy: &'static str,
+}
+
+/// What has run on the data directory before.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(super) enum EarlierRole {
+    /// The directory could not be listed, or the process is a proxy that has none.
+    #[default]
+    Unknown,
+    /// No release of Quorate.
+    None,
+    Member,
+    Proxy,
+}
+
+/// The flags and the data by which a rule applies.
+struct Subject<'a> {
+    config: &'a Config,
+    is_proxy: bool,
+    /// `None` if the data could not be read.
+    state: Option<&'a State>,
+}
+
+impl Subject<'_> {
+    /// Tests the data, unless it is unknown. A proxy has none.
+    fn data(&self, test: impl FnOnce(&State) -> bool) -> Option<bool> {
+        if self.is_proxy { Some(false) } else { self.state.map(test) }
+    }
+}
+
+/// A row of [`RULES`], with the texts of [`StricterRule`].
+struct Rule {
+    name: &'static str,
+    /// `None` if that is unknown.
+    applies: fn(&Subject<'_>) -> Option<bool>,
+    rule: &'static str,
+    locks_out: &'static str,
+    remedy: &'static str,
+}
+
+const RULES: &[Rule] = &[
+    Rule {
+        name: "client-certificates",
+        applies: |it| {
+            Some(it.config.security.client.is_demand_implied(&it.config.client_listeners()))
+        },
+        rule: "-trusted-ca-file always requires client certificates",
+        locks_out: "clients and health checks without a certificate from that CA",
+        remedy: "give them certificates; to admit any client, remove -trusted-ca-file",
+    },
+    Rule {
+        name: "peer-certificates",
+        applies: |it| {
+            let Config { security, listen_peer_urls, .. } = it.config;
+            Some(!it.is_proxy && security.peer.is_demand_implied(listen_peer_urls))
+        },
+        rule: "-peer-trusted-ca-file always requires peer certificates",
+        locks_out: "proxies without a certificate from that CA, and members whose certificate does \
+                    not allow client use or lacks the host of their peer URL",
+        remedy: "give them such certificates; -peer-skip-client-san-verification accepts any host",
+    },
+    Rule {
+        name: "v2-keys-need-root",
+        applies: |it| {
+            let exposure = it.config.exposure();
+            if exposure.v2_keys != V2Keys::Default {
+                return Some(false);
+            }
+            it.data(|state| {
+                exposure.closes_v2_keys(&state.auth, state.users.as_image())
+                    && state.store.as_image().has_children(KEYS_DIR)
+            })
+        },
+        rule: "while only v3 has auth on, the v2 keys need its root",
+        locks_out: "all other v2 clients",
+        remedy: "enable v2 auth, and give them users; to serve the v2 keys without a login, set \
+                 -enable-v2",
+    },
+    Rule {
+        name: "guest-recursion",
+        applies: |it| it.data(|state| state.auth.enabled && state.auth.has_exact_guest_pattern()),
+        rule: "a permission of the v2 role guest for one key covers no recursive request",
+        locks_out: "v2 clients without a login that read, watch or delete such a key recursively",
+        remedy: "give them users, or grant guest a pattern that ends in *",
+    },
+    Rule {
+        name: "passwords",
+        applies: |it| it.data(|state| state.auth.enabled || state.users.as_image().enabled()),
+        rule: "a changed password ends its open watches, and a new one has at most 72 bytes",
+        locks_out: "clients that keep an old password after a rotation, and jobs that set longer \
+                    passwords",
+        remedy: "give clients the new password at each rotation, and generate shorter passwords",
+    },
+    Rule {
+        name: "local-browsers",
+        applies: |it| {
+            let is_plain =
+                it.config.client_listeners().iter().any(|url| url.scheme() == Scheme::Http);
+            Some(is_plain && it.config.gate.hosts.is_empty())
+        },
+        rule: "without TLS, a browser on this machine must use an address, localhost or the host of \
+               a client URL",
+        locks_out: "browsers behind a reverse proxy or tunnel on this machine that has another name",
+        remedy: "list all host names of the clients in -host-whitelist",
+    },
+    Rule {
+        name: "proxy-apis",
+        applies: |it| {
+            let exposure = it.config.exposure();
+            Some(it.is_proxy && (exposure.v2_keys == V2Keys::Off || !exposure.gateway))
+        },
+        rule: "a proxy enforces -enable-v2=false, -v2-deprecation and -enable-grpc-gateway=false",
+        locks_out: "its clients of the API that is turned off",
+        remedy: "move them to gRPC, or remove that setting from the proxy",
+    },
+];
+
+/// The rules that apply, or may apply. `state` is the member's data, if it could be read.
+pub(super) fn rules(
+    config: &Config,
+    role: EarlierRole,
+    state: Option<&State>,
+) -> Vec<StricterRule> {
+    let is_proxy = match role {
+        // A first start has no clients yet.
+        EarlierRole::None => return Vec::new(),
+        EarlierRole::Unknown => config.proxying.mode != ProxyMode::Off,
+        role => role == EarlierRole::Proxy,
+    };
+    let subject = Subject { config, is_proxy, state };
+    let report = |&Rule { name, applies, rule, locks_out, remedy }: &Rule| {
+        let applies = applies(&subject);
+        let is_certain = applies.is_some();
+        (applies != Some(false)).then_some(StricterRule {
+            name,
+            is_certain,
+            rule,
+            locks_out,
+            remedy,
+        })
+    };
+    RULES.iter().filter_map(report).collect()
+}
