@@ -75,13 +75,14 @@ impl OriginPolicy {
         if self.allows_origin(WILDCARD) {
             return Ok(CorsGrant { allow_origin: Some(WILDCARD.to_owned()) });
         }
-        let Some(origin) = head.header("origin") else {
-            return Ok(CorsGrant { allow_origin: None });
-        };
-        let allow_origin = self.allows_origin(origin).then(|| origin.to_owned());
+        let origin = head.header("origin");
+        let allow_origin = origin.filter(|origin| self.allows_origin(origin)).map(String::from);
         // Browsers let any page read and write a WebSocket.
-        let is_read = head.method.is_safe() && !websocket::is_upgrade(head);
-        if allow_origin.is_none() && !is_read && !is_same_origin(origin, host) {
+        if let Some(origin) = origin
+            && allow_origin.is_none()
+            && (!head.method.is_safe() || websocket::is_upgrade(head))
+            && !is_same_origin(origin, host)
+        {
             let message = format!(
                 "cross-origin writes from {origin} are not allowed: add the origin to -cors to \
                  allow them"
