@@ -377,13 +377,8 @@ fn ctl_discovers_endpoints_from_srv_records() {
     let certificate = file("member.pem");
     let key = file("member.key");
     let ca_file = file("ca.pem");
-    let flags = ["", "peer-"].map(|side| {
-        [
-            format!("-{side}cert-file={certificate}"),
-            format!("-{side}key-file={key}"),
-            format!("-{side}trusted-ca-file={ca_file}"),
-        ]
-    });
+    let flags = ["", "peer-"]
+        .map(|side| [format!("-{side}cert-file={certificate}"), format!("-{side}key-file={key}")]);
     let flags: Vec<&str> = flags.as_flattened().iter().map(String::as_str).collect();
     let client = Client::with_tls(&ca, None);
     let cluster = cluster.with_flags(&flags).with_https(client).launch();

@@ -239,9 +239,10 @@ fn check_recipe(recipe: &Recipe) {
         let peer_url = cluster.peer_url(member).replace("http:", "https:");
         let mut command = cluster.command(member);
         command.args(["-listen-peer-urls", &peer_url, "-initial-advertise-peer-urls", &peer_url]);
-        command.args(tls_flags(cluster.dir(), "peer-")).args(tls_flags(cluster.dir(), ""));
+        command.args(tls_flags(cluster.dir(), "peer-"));
         command.args(["-initial-cluster", &list]);
         if member == 0 {
+            command.args(tls_flags(cluster.dir(), ""));
             let urls = format!("{},{secure}", cluster.url(0, ""));
             command.args(["-listen-client-urls", &urls]);
         }

@@ -89,7 +89,8 @@ fn token_survives_restarts_but_not_a_password_change() {
     let next =
         || messages.recv_timeout(WAIT_TIMEOUT).expect("a message").expect("the stream is open");
     assert!(next().contains("created"));
-    let change = json!({"name": "u1", "password": "new"});
+    // Even the same password revokes the token, but only another one would end the watch.
+    let change = json!({"name": "u1", "password": "u1"});
     cluster.post_v3_as(2, &root, "auth/user/changepw", &change).ok();
     assert_eq!(cluster.post_v3_as(2, &user, "kv/range", &read).status, 401);
     cluster.post_v3_as(2, &root, "kv/put", &read).ok();
