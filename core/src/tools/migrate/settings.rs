@@ -6,6 +6,7 @@ use alloc::vec::Vec;
 
 use crate::base::error::Refusal;
 use crate::config::arguments::{self, Arguments};
+use crate::config::environment::UnusedVariables;
 use crate::config::{Config, Container, GivenValue, Origin, Settings, ValueSource, flags};
 
 /// How an etcd member is configured.
@@ -22,6 +23,7 @@ pub struct EtcdSettings {
     pub(super) reporter: Option<String>,
     /// The words of the command line that Quorate does not accept.
     rejected: Vec<Refusal>,
+    unused_variables: UnusedVariables,
     notices: Vec<String>,
     /// Whether values are missing, so that flags cannot be checked against each other.
     is_partial: bool,
@@ -46,7 +48,8 @@ impl EtcdSettings {
         }
         let flags = read.values.iter().map(|(name, given)| format!("--{name}={}", given.text));
         read.flags = flags.collect();
-        let unknown = read.values.take_environment(environment, |_| true).unknown;
+        read.unused_variables = read.values.take_environment(environment, |_| true);
+        let unknown = &read.unused_variables.unknown;
         if !unknown.is_empty() {
             read.notices.push(format!("unknown variables are ignored: {}", unknown.join(", ")));
         }
@@ -124,7 +127,9 @@ impl EtcdSettings {
     pub(super) fn refusals(&self) -> Vec<Refusal> {
         let mut refusals = self.values.invalid_values();
         if refusals.is_empty() && !self.is_partial {
-            refusals.extend(Config::validate(self.values.clone(), [0; 32]).err());
+            let config = Config::validate(self.values.clone(), [0; 32]);
+            refusals.extend(config.and_then(|it| it.check_listeners(&it.listen_peer_urls)).err());
+            refusals.extend(self.unused_variables.check(&self.values).err());
         }
         [self.rejected.clone(), refusals].concat()
     }

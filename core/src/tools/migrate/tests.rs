@@ -228,6 +228,19 @@ fn every_refused_flag_and_every_ineffective_one_is_named() {
 }
 
 #[test]
+fn restriction_that_etcd_ignores_is_an_error() {
+    let variable = [("ETCD_CLIENT_CERT_AUHT".into(), "true".into())];
+    for (settings, cause) in [
+        (flags("--client-cert-auth --trusted-ca-file=ca"), "needs an https URL"),
+        (EtcdSettings::from_command_line(&[], variable), "ETCD_CLIENT_CERT_AUHT is unknown"),
+    ] {
+        let assessment = assess_with(&cluster(&["3.5.33"; 3]), Some(&settings));
+        let errors = findings(&assessment, Severity::Error);
+        assert!(errors.iter().any(|error| error.contains(cause)), "{errors:?}");
+    }
+}
+
+#[test]
 fn passwords_in_flags_are_redacted() {
     let settings = flags("--discovery-password=secret --discovery=https://u:secret@d/x");
     let assessment = assess_with(&cluster(&["3.5.33"]), Some(&settings));
