@@ -150,7 +150,11 @@ mod tests {
             ("peer-client-cert-auth=false", false, "of clients"),
             ("peer-client-cert-auth=false peer-trusted-ca-file=", false, "without a certificate"),
             ("listen-peer-urls=http://192.0.2.1:1", false, "without a certificate"),
-            ("peer-client-cert-auth=false listen-peer-urls=http://127.0.0.1:1", false, "none"),
+            (
+                "peer-client-cert-auth=false peer-trusted-ca-file= listen-peer-urls=http://127.0.0.1:1",
+                false,
+                "none",
+            ),
         ] {
             let access = access(flags).with_shared_ca(is_shared);
             let what =

@@ -161,14 +161,16 @@ async fn valid_client_certificate_is_accepted_and_identified() {
 }
 
 #[tokio::test]
-async fn client_certificate_is_optional_without_client_cert_auth() {
+async fn client_certificate_is_optional_only_without_a_trusted_ca() {
     let ca = TestCa::new("one");
-    let server = TlsPeer::new().with_cert(&ca.issue(&["localhost"])).with_ca(&ca);
+    let server = TlsPeer::new().with_cert(&ca.issue(&["localhost"]));
     let client = TlsPeer::new().with_ca(&ca);
     let results = handshake(&server, &client, "localhost").await;
     assert_eq!(results.dialled.unwrap(), HELLO);
     let accepted = results.accepted.unwrap();
     assert_eq!((accepted.secure, accepted.certificate), (true, None));
+    let (_, error) = handshake_errors(&server.with_ca(&ca), &client, "localhost").await;
+    assert_contains(&error, "it requires a certificate");
 }
 
 #[tokio::test]
@@ -356,13 +358,14 @@ async fn revoked_certificate_fails_new_and_open_connections() {
 async fn client_cert_auth_disables_session_resumption() {
     let ca = TestCa::new("one");
     let own = ca.issue(&["a"]);
-    let open = TlsPeer::new().with_cert(&own).with_ca(&ca);
+    let open = TlsPeer::new().with_cert(&own);
     let closed = TlsPeer::new().with_cert(&own).with_ca(&ca).requiring_cert();
+    let client = closed.loaded();
     for (server, expected) in [(open, HandshakeKind::Resumed), (closed, HandshakeKind::Full)] {
         let tls = server.loaded();
         // Unlike a member, other clients cache sessions.
         let mut config = ClientConfig::clone(
-            &tls.with_context(TlsRole::Peer, TlsContext::client_config).unwrap().unwrap(),
+            &client.with_context(TlsRole::Peer, TlsContext::client_config).unwrap().unwrap(),
         );
         config.resumption = Resumption::in_memory_sessions(8);
         let config = Arc::new(config);

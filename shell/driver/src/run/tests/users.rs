@@ -65,13 +65,15 @@ async fn token_in_metadata_identifies_the_user() {
         other => panic!("{other:?}"),
     };
     assert!(next().await.created);
-    // A new password leaves the open watch, so the next message is the refusal of another.
+    // A new password cancels the open watch, and the stream opens no other.
     let change = UserChangePasswordRequest {
         name: "root".into(),
         password: "new".into(),
         ..Default::default()
     };
     call_with(&mut client, &headers, RpcRequest::UserChangePassword(change)).await.unwrap();
+    let canceled = next().await;
+    assert!(canceled.canceled && !canceled.created, "{canceled:?}");
     assert!(requests.send(framed(&watch("b"))).await);
     let refused = next().await;
     assert!(refused.created && refused.canceled);
