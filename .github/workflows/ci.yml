@@ -24,7 +24,7 @@ jobs:
     timeout-minutes: 120
     # The tests with real peers need Debian's packages, namespaces and loop devices.
     container:
-      image: rust:1.95-bookworm
+      image: rust:1.100-bookworm
       options: --privileged --init
     steps:
       - uses: actions/checkout@v5
@@ -57,7 +57,7 @@ jobs:
           - embedding journeys systemd upgrade
           - packages
     container:
-      image: rust:1.95-bookworm
+      image: rust:1.100-bookworm
       options: --privileged --init
     steps:
       - uses: actions/checkout@v5

@@ -96,7 +96,7 @@ impl KeepAliveConnection {
         let chunk = self.read_text(size)?;
         // Trailers may follow the last chunk.
         while !self.read_line()?.is_empty() {}
-        Ok(Some(chunk).filter(|_| size > 0))
+        Ok((size > 0).then_some(chunk))
     }
 
     fn read_text(&mut self, length: usize) -> io::Result<String> {

@@ -41,11 +41,11 @@ mod tests {
     fn trailing_zeros_are_not_stored() {
         for (bytes, max_len) in [(vec![0; 5000], 4), (vec![7; 500], 504), (vec![], 2)] {
             let value = SparseBytes(bytes.into());
-            let written = postcard::to_allocvec(&value).unwrap();
+            let written = postcard::to_vec(&value).unwrap();
             assert!(written.len() <= max_len, "{} bytes", written.len());
             assert_eq!(postcard::from_bytes::<SparseBytes>(&written).unwrap(), value);
         }
-        let too_long = postcard::to_allocvec(&(usize::MAX, Bytes::new())).unwrap();
+        let too_long = postcard::to_vec(&(usize::MAX, Bytes::new())).unwrap();
         assert!(postcard::from_bytes::<SparseBytes>(&too_long).is_err());
     }
 }

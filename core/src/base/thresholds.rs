@@ -298,7 +298,7 @@ mod tests {
     #[test]
     fn values_survive_a_recording() {
         for thresholds in [Thresholds::DEFAULT, Thresholds::new(|it| it as usize)] {
-            let bytes = postcard::to_allocvec(&thresholds).unwrap();
+            let bytes = postcard::to_vec(&thresholds).unwrap();
             assert_eq!(postcard::from_bytes::<Thresholds>(&bytes).unwrap(), thresholds);
         }
     }

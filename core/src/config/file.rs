@@ -280,7 +280,7 @@ pub(super) fn decode(bytes: &[u8]) -> Option<Cow<'_, str>> {
             return Some(if is_json { text.replace('\t', " ").into() } else { text.into() });
         }
     };
-    let units = bytes[2..].chunks_exact(2).map(|pair| unit([pair[0], pair[1]]));
+    let units = bytes[2..].as_chunks().0.iter().map(|pair| unit(*pair));
     char::decode_utf16(units).collect::<Result<String, _>>().ok().map(Cow::Owned)
 }
 

@@ -95,7 +95,7 @@ mod tests {
         let config = validate(Settings::new().flag("max-learners", "7"));
         let successor = config.clone().with_rejoin_cause(RejoinCause::Damaged);
         assert!(successor.first_start.iter().eq(config.first_start.iter()));
-        let recorded = postcard::to_allocvec(&successor).unwrap();
+        let recorded = postcard::to_vec(&successor).unwrap();
         let restored: Config = postcard::from_bytes(&recorded).unwrap();
         assert_eq!(restored.rejoin_cause(), Some(RejoinCause::Damaged));
         assert_eq!(RuntimeFlags::of(&restored).max_learners, 7);

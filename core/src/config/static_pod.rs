@@ -103,8 +103,8 @@ enum YamlNode<'a> {
 impl YamlNode<'_> {
     fn get(&self, key: &str) -> &Self {
         let Self::Map(items) = self else { return &Self::Absent };
-        let found = items.chunks_exact(2).find(|pair| pair[0].text() == Some(key));
-        found.map_or(&Self::Absent, |pair| &pair[1])
+        let found = items.as_chunks().0.iter().find(|[name, _]| name.text() == Some(key));
+        found.map_or(&Self::Absent, |[_, value]| value)
     }
 
     fn items(&self) -> &[Self] {

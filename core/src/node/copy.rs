@@ -51,13 +51,13 @@ impl MemberCopy {
 
     /// Encodes everything except the [state](Self::state). Only the same release can decode it.
     pub fn encode(&self) -> Vec<u8> {
-        postcard::to_allocvec(self).expect("a member is always serializable")
+        postcard::to_vec(self).expect("a member is always serializable")
     }
 
     /// The approximate encoded size of the [state](Self::state) plus [the rest](Self::encode),
     /// which includes the log entries in memory.
     pub fn bytes(&self) -> u64 {
-        let rest = postcard::serialize_with_flavor(self, postcard::ser_flavors::Size::default());
+        let rest = postcard::serialized_size(self);
         self.state().bytes() + rest.unwrap_or_default() as u64
     }
 

@@ -103,10 +103,7 @@ fn captured_messages_round_trip() {
         for frame in messages(stream) {
             let PeerFrame::Message(message) = frame else { continue };
             let encoded = encode_message(&message);
-            assert_eq!(
-                super::message::decode_message(encoded),
-                Ok(PeerFrame::Message(message.clone()))
-            );
+            assert_eq!(super::message::decode_message(encoded), Ok(PeerFrame::Message(message)));
         }
     }
 }

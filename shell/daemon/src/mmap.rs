@@ -39,7 +39,7 @@ fn lock(mapping: &Mmap) -> Option<LockedBytes> {
     let bytes = mapping.len() as u64;
     let reserve = |left: u64| left.checked_sub(bytes);
     let cause =
-        match LOCKABLE_BYTES.get()?.fetch_update(Ordering::Relaxed, Ordering::Relaxed, reserve) {
+        match LOCKABLE_BYTES.get()?.try_update(Ordering::Relaxed, Ordering::Relaxed, reserve) {
             Ok(_) => {
                 let locked = LockedBytes(bytes);
                 let Err(error) = mapping.lock() else { return Some(locked) };

@@ -83,6 +83,7 @@ pub(crate) trait Service: Clone + Send + Sync + 'static {
 
     /// Handles one gRPC call, which must [begin](GoAway::begin) before it has any effect. Returns
     /// `None` if a GOAWAY sends the call elsewhere. The default refuses it.
+    #[expect(clippy::boxed_local, reason = "the implementations keep the call")]
     fn handle_grpc(
         &self,
         _call: Http2Request,

@@ -169,8 +169,7 @@ impl Platform for MemoryPlatform {
 
     async fn run_task(&self, task: NodeTask) -> Result<NodeTaskResult, (NodeTask, PanicCause)> {
         let count_down = |left: u32| left.checked_sub(1);
-        if self.failing_tasks.fetch_update(Ordering::Relaxed, Ordering::Relaxed, count_down).is_ok()
-        {
+        if self.failing_tasks.try_update(Ordering::Relaxed, Ordering::Relaxed, count_down).is_ok() {
             return Err((task, PanicCause::Bug("a planted failure".to_owned())));
         }
         Ok(self.compute(task.into()).await.into())

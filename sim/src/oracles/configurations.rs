@@ -70,7 +70,7 @@ impl ConfigHistory {
                     self.has_version || command_with(entry, VERSION_KEY.as_bytes()).is_some();
                 if !self.all_quorate && is_nonce_entry(entry) {
                     self.all_quorate = true;
-                    self.nonce_without_v3 = Some(entry.id()).filter(|_| !self.has_version);
+                    self.nonce_without_v3 = (!self.has_version).then(|| entry.id());
                 }
                 self.nonce_without_v3.take_if(|_| enables_v3(entry));
                 // A publication has no effect if its member is not in the cluster.

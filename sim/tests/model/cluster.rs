@@ -171,9 +171,7 @@ fn check_commits(state: &mut State, member: &Member) -> Result<(), Violated> {
                 let detail = format!("no leader has committed {:?}", entry.id());
                 return Err((STATE_MACHINE_SAFETY, detail));
             }
-            Some(first)
-                if Committed { committed_in: first.committed_in, ..new.clone() } != *first =>
-            {
+            Some(first) if Committed { committed_in: first.committed_in, ..new } != *first => {
                 let detail = format!("{index} is {new:?} here and {first:?} elsewhere");
                 return Err((STATE_MACHINE_SAFETY, detail));
             }

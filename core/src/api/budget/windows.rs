@@ -31,7 +31,7 @@ impl WindowPermit {
             let budget = &account.connection.budget;
             let limit = budget.limit() / BUDGET_BYTES_PER_KEPT_WINDOW;
             let take = |kept: usize| (kept < limit).then_some(kept + 1);
-            budget.0.kept_windows.fetch_update(Relaxed, Relaxed, take).ok()?;
+            budget.0.kept_windows.try_update(Relaxed, Relaxed, take).ok()?;
             Some(Self(budget.clone()))
         })
     }

@@ -192,7 +192,7 @@ fn settings_are_printed_and_recorded_without_passwords() {
         .flag("discovery-proxy", "\"user:hunter2,hunter2@proxy:1\"");
     settings.sanitize();
     let config = validate(settings).unwrap();
-    let recorded = postcard::to_allocvec(&config).unwrap();
+    let recorded = postcard::to_vec(&config).unwrap();
     let first = config.bootstrap().unwrap();
     let printed = std::format!("{config:?} {first:?} {}", String::from_utf8_lossy(&recorded));
     // The second is `user:hunter` in base64.

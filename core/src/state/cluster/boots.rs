@@ -123,8 +123,8 @@ impl BootHistory {
     pub(crate) fn bytes(self) -> [u8; Self::LEN] {
         let mut bytes = [0; Self::LEN];
         let numbers = core::iter::once(self.number).chain(self.ids);
-        for (slot, number) in bytes.chunks_exact_mut(8).zip(numbers) {
-            slot.copy_from_slice(&number.to_le_bytes());
+        for (slot, number) in bytes.as_chunks_mut().0.iter_mut().zip(numbers) {
+            *slot = number.to_le_bytes();
         }
         bytes
     }

@@ -45,8 +45,7 @@ pub(super) enum EventRef<'a> {
 
 impl EventRef<'_> {
     pub(super) fn write(&self, events: &mut Vec<u8>) {
-        let written = postcard::to_extend(self, core::mem::take(events));
-        *events = written.expect("an event is always serializable");
+        postcard::to_extend(self, events).expect("an event is always serializable");
     }
 }
 

@@ -144,7 +144,7 @@ impl Chunk {
             Self::Start(start) => {
                 let (head, mut copy) = *start;
                 frame::write_magic(out);
-                let head = postcard::to_allocvec(&head).expect("a header is always serializable");
+                let head = postcard::to_vec(&head).expect("a header is always serializable");
                 frame::push(out, FrameKind::Head, &head);
                 frame::push(out, FrameKind::State, &copy.state().encode_redacted(redactor));
                 copy.redact(redactor);

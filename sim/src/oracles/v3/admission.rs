@@ -162,7 +162,7 @@ impl Admission {
                 break;
             };
             self.index = index;
-            let data = Some(&entry.data).filter(|_| entry.kind == EntryKind::Normal);
+            let data = (entry.kind == EntryKind::Normal).then_some(&entry.data);
             let Some(Ok(EntryRequest::V3(request))) = data.map(EntryRequest::decode) else {
                 continue;
             };

@@ -103,7 +103,7 @@ impl AutoCompaction {
         // By revisions, only the first compaction of a process falls within a run.
         if is_new_leader || raft.is_leader && self.period > 0 && process.wait.is_none() {
             let due = if self.period > 0 { revision } else { revision - self.revisions };
-            process.wait = Some(Wait { since: now, until: now, due }).filter(|_| revision > 1);
+            process.wait = (revision > 1).then_some(Wait { since: now, until: now, due });
         }
         for target in process.cursor.take_appended(machine).filter_map(automatic_target) {
             self.proposed += 1;

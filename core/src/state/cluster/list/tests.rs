@@ -1,4 +1,3 @@
-use std::string::ToString as _;
 use std::vec;
 
 use proptest::prelude::*;

@@ -119,7 +119,7 @@ fn failed_chunk_removes_the_file() {
 #[test]
 fn zeroed_chunk_is_serialized_as_lengths_only() {
     let chunk = chunks(&many_keys(20), 2000).next().unwrap();
-    let written = postcard::to_allocvec(&chunk.zeroed()).unwrap();
+    let written = postcard::to_vec(&chunk.zeroed()).unwrap();
     assert!(written.len() < 10, "{written:?}");
     let read: SnapshotChunk = postcard::from_bytes(&written).unwrap();
     assert_eq!((read.len(), read.rest.is_some()), (chunk.len(), true));

@@ -18,6 +18,9 @@ use rustls::server::NoServerSessionStorage;
 use rustls::sign::{CertifiedKey, SingleCertAndKey};
 use rustls::version::{TLS12, TLS13};
 use rustls::{ClientConfig, Error, ServerConfig, SupportedCipherSuite, SupportedProtocolVersion};
+// Cargo cannot drop this dependency if a feature is enabled, and would report it as unused.
+#[cfg(any(target_arch = "x86_64", target_arch = "aarch64"))]
+use rustls_graviola as _;
 #[cfg(not(any(feature = "aws-lc-rs", feature = "ring")))]
 use rustls_graviola::default_provider;
 

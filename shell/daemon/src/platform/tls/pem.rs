@@ -153,7 +153,7 @@ fn label(line: &str) -> Option<&str> {
 /// Decodes text, also the UTF-16 that editors and shells on Windows write.
 fn decode_text(bytes: &[u8]) -> String {
     let units = |decode: fn([u8; 2]) -> u16| {
-        let units = bytes.chunks_exact(2).map(|pair| decode([pair[0], pair[1]]));
+        let units = bytes.as_chunks().0.iter().map(|pair| decode(*pair));
         char::decode_utf16(units).map(|char| char.unwrap_or('\u{fffd}')).collect()
     };
     match bytes {

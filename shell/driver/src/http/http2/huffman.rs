@@ -102,7 +102,7 @@ mod tests {
         for text in [&b"http://127.0.0.1:2379"[..], b"/", b"ZZZ;;", b"#[a]=1211211"] {
             let encoded = encode(text);
             let (_, bits) = decode(&encoded).unwrap();
-            let mut other = encoded.clone();
+            let mut other = encoded;
             fill(&mut other, text.len(), bits).unwrap();
             let (filled, filled_bits) = decode(&other).unwrap();
             assert_eq!((filled.len(), filled_bits), (text.len(), bits));

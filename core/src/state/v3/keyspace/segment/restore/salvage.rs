@@ -70,7 +70,7 @@ fn with_crcs_from_index(id: SegmentId, file: &[u8]) -> Option<Bytes> {
     let crcs = Some(items.index).filter(|crcs| id_of(crcs, index) == id)?;
     let mut restored = file.to_vec();
     let mut end = MAGIC.len();
-    for (len, crc) in lengths.into_iter().zip(crcs.chunks_exact(CRC_LEN)) {
+    for (len, crc) in lengths.into_iter().zip(crcs.as_chunks::<CRC_LEN>().0) {
         end += len;
         restored[end - CRC_LEN..end].copy_from_slice(crc);
     }
