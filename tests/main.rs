@@ -29,6 +29,7 @@ mod client {
     mod help_pages;
     mod mistakes;
     mod paths;
+    mod snapshots;
     mod v2;
     mod v3;
     mod v3_recording;

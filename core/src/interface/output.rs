@@ -119,8 +119,8 @@ pub enum Task {
         /// The last revision to include; 0 for the current one.
         revision: i64,
     },
-    /// Compute the layout of an etcd database file: [`etcd_db::DatabaseContents::compute_layout`].
-    LayOut(etcd_db::DatabaseContents),
+    /// Compute the layout of a snapshot: [`etcd_db::DatabaseContents::compute_snapshot_layout`].
+    LayOut(etcd_db::DatabaseContents, store::StoreImage),
     /// Find the prefixes whose keys take the most space.
     FindLargest {
         /// The keyspace of the v3 API.
@@ -147,7 +147,9 @@ impl Task {
             }
             Self::HashKeys { keys, revision } => TaskResult::HashedKeys(keys.hash_kv(revision)),
             Self::Checkpoint(work) => TaskResult::Checkpoint(work.run()),
-            Self::LayOut(contents) => TaskResult::LaidOut(contents.compute_layout()),
+            Self::LayOut(contents, store) => {
+                TaskResult::LaidOut(contents.compute_snapshot_layout(store))
+            }
             Self::FindLargest { keys, store } => {
                 TaskResult::Largest(largest_prefixes(&keys, &store))
             }

@@ -19,6 +19,9 @@
 //! | `members_removed` | the ID, as text | `removed` |
 //! | `meta` | `consistent_index` | the index of the last applied entry |
 //! | | `finishedCompactRev`, `scheduledCompactRev` | the revision of the last compaction |
+//! | `quorate_v2` | only in the snapshot for a client: see `v2_bucket.rs` | |
+
+mod v2_bucket;
 
 use alloc::string::{String, ToString as _};
 use alloc::sync::Arc;
@@ -32,9 +35,12 @@ use serde::{Deserialize, Serialize};
 use crate::proto::bbolt::write::{self, BucketSource};
 use crate::state::cluster::Cluster;
 use crate::state::cluster::json::encode_member;
+use crate::state::v2::store::StoreImage;
 use crate::state::v3::alarms::Alarms;
 use crate::state::v3::auth;
 use crate::state::v3::keyspace::{self, Lease};
+use v2_bucket::V2Rows;
+pub(crate) use v2_bucket::{has_v2_data, read_v2_store};
 
 /// The buckets, ordered by name.
 const BUCKETS: [&str; 10] = [
@@ -74,6 +80,17 @@ impl DatabaseContents {
     /// Computes the file layout. Takes time linear in the number of keys and revisions.
     pub fn compute_layout(&self) -> DatabaseFile {
         build_file(|bucket| self.rows(bucket))
+    }
+
+    /// Computes the layout of the snapshot for a client, which also has the v2 data in `store`.
+    /// Without such data, the file has only etcd's buckets.
+    pub fn compute_snapshot_layout(&self, store: StoreImage) -> DatabaseFile {
+        let v2 = has_v2_data(&store).then(|| BucketSource {
+            name: v2_bucket::NAME,
+            rows: BucketRows::V2(V2Rows::new(store, self.keys.revision())),
+        });
+        let of_etcd = BUCKETS.map(|name| BucketSource { name, rows: self.rows(name) });
+        DatabaseFile::new(of_etcd.into_iter().chain(v2).collect())
     }
 
     /// Computes the layout for a follower of etcd 3.5 or later. `later_rows` returns the rows that
@@ -163,6 +180,8 @@ pub enum BucketRows {
     Keys(keyspace::KeyRows),
     /// The `lease` bucket.
     Leases(vec::IntoIter<LeaseRow>),
+    /// The bucket of the v2 store.
+    V2(V2Rows),
     /// Any other bucket, which is small enough to be built in memory.
     Few(vec::IntoIter<(Vec<u8>, Vec<u8>)>),
 }
@@ -174,6 +193,7 @@ impl Iterator for BucketRows {
         match self {
             Self::Keys(rows) => rows.next().map(DatabaseRow::Key),
             Self::Leases(rows) => rows.next().map(DatabaseRow::Lease),
+            Self::V2(rows) => rows.next().map(|(key, value)| DatabaseRow::Other(key, value)),
             Self::Few(rows) => rows.next().map(|(key, value)| DatabaseRow::Other(key, value)),
         }
     }

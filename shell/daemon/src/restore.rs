@@ -108,7 +108,7 @@ fn restore_from(
     let (mut header, mut state) = read_at(source, point, skips_hash, spool)?;
     let snapshot = etcd_snapshot(from);
     if let Some(file) = &snapshot {
-        backup::keep_way_back(&config, file, &mut header, &mut state);
+        backup::keep_way_back(&config, file, &mut header, &mut state)?;
     }
     let way_back = match state.store.is_migrating() {
         true => Some(

@@ -5,14 +5,32 @@ use alloc::string::ToString as _;
 use bytes::BytesMut;
 use sha2::{Digest as _, Sha256};
 
+use super::RpcError;
 use super::response::RpcResponse;
 use crate::api::versions::STORAGE_VERSION;
 pub use crate::compat::api::v3::snapshot::*;
+use crate::interface::View;
 use crate::proto::maintenance::SnapshotResponse;
 use crate::storage::etcd_db::{DatabaseChunks, DatabaseFile};
 
 /// The size of the blob in each response.
 const BLOB_BYTES: usize = 32 * 1024;
+
+/// Decides whether a member sends its state although no quorum has confirmed that it is current.
+///
+/// A member that has a leader lags behind a working cluster, so its snapshot would lack writes
+/// that other members can send. Without a leader, this member may have the last copy, and `etcdctl`
+/// has no flag to ask for it. So that is sent, unless the client `needs_leader`.
+///
+/// # Errors
+/// [`RpcError::TimedOut`] if the member may yet catch up, or else [`RpcError::NoLeader`].
+pub const fn admit_unconfirmed(view: &View, needs_leader: bool) -> Result<(), RpcError> {
+    match view.leader {
+        Some(_) => Err(RpcError::TimedOut),
+        None if needs_leader => Err(RpcError::NoLeader),
+        None => Ok(()),
+    }
+}
 
 /// The database in blobs, and then its SHA-256, which `etcdctl` appends to the file.
 pub struct SnapshotStream {
@@ -69,6 +87,15 @@ mod tests {
 
     use super::*;
     use crate::api::v2::fixture;
+
+    #[test]
+    fn unconfirmed_state_is_sent_only_without_a_leader_and_only_if_the_client_accepts_that() {
+        let lagging = View { leader: Some(fixture::MEMBER), ..fixture::view() };
+        let alone = View { leader: None, ..fixture::view() };
+        assert_eq!(admit_unconfirmed(&lagging, false), Err(RpcError::TimedOut));
+        assert_eq!(admit_unconfirmed(&alone, true), Err(RpcError::NoLeader));
+        assert_eq!(admit_unconfirmed(&alone, false), Ok(()));
+    }
 
     #[test]
     fn checksum_follows_the_database() {

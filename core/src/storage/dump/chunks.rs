@@ -13,6 +13,7 @@ use super::{SectionEncoder, StateSnapshot};
 const CHUNK_BYTES: usize = if cfg!(test) { 100 } else { 256 << 10 };
 
 /// Yields the output of [`StateSnapshot::encode`], with only one chunk in memory at a time.
+#[derive(Clone)]
 pub(crate) struct StateChunks {
     state: StateSnapshot,
     /// The current section, or the next one if `in_section` is false.

@@ -9,6 +9,7 @@ use super::*;
 use crate::proto::bbolt::write::tests::read;
 use crate::proto::kv::{CompactionRequest, DeleteRangeRequest, PutRequest};
 use crate::proto::lease::LeaseGrantRequest;
+use crate::state::v2::store::{Store, Ttl};
 use crate::state::v3::auth::Users;
 use crate::state::v3::keyspace::Keyspace;
 
@@ -108,4 +109,35 @@ proptest! {
         let found = rows.keys().map(|key| i64::from_be_bytes(key[..8].try_into().unwrap()));
         prop_assert!(found.eq(expected));
     }
+}
+
+fn snapshot(keys: &Keyspace, store: &Store) -> Vec<u8> {
+    contents(keys).compute_snapshot_layout(store.image()).write().collect::<Vec<_>>().concat()
+}
+
+#[test]
+fn snapshot_has_the_v2_keys_and_users_without_the_members() {
+    for path in ["/1/_hidden", "/2/users/root"] {
+        let mut store = Store::new();
+        store.set("/0/members/1/attributes", Some(b"{}"), Ttl::default()).unwrap();
+        assert!(read(&snapshot(&Keyspace::new(), &store)).keys().eq(BUCKETS.iter()));
+        store.set(path, Some(&[0xff; 9000]), Ttl::default()).unwrap();
+        let restored = read_v2_store(&snapshot(&Keyspace::new(), &store)).unwrap().unwrap();
+        assert_eq!(restored.file(path), store.as_image().file(path));
+        assert!(!restored.has_children("/0/members"));
+    }
+}
+
+#[test]
+fn v2_store_is_ignored_once_etcd_has_changed_a_key() {
+    let (mut keys, mut store) = (Keyspace::new(), Store::new());
+    store.set("/1/a", Some(b"old"), Ttl::default()).unwrap();
+    keys.put(&PutRequest { key: "k".into(), ..PutRequest::default() }).unwrap();
+    assert!(read_v2_store(&snapshot(&keys, &store)).unwrap().is_some());
+    let kept = BucketRows::V2(V2Rows::new(store.image(), keys.image().revision() - 1));
+    let file = DatabaseFile::new(vec![
+        BucketSource { name: "key", rows: contents(&keys).rows("key") },
+        BucketSource { name: v2_bucket::NAME, rows: kept },
+    ]);
+    assert!(read_v2_store(&file.write().collect::<Vec<_>>().concat()).unwrap().is_none());
 }

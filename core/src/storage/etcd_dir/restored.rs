@@ -7,6 +7,7 @@ use sha2::{Digest as _, Sha256};
 use super::log::EtcdLog;
 use crate::base::id::{ClusterId, LogId};
 use crate::raft::EntryKind;
+use crate::state::v2::store::StoreImage;
 use crate::storage::dump::V3State;
 
 impl EtcdLog {
@@ -38,4 +39,11 @@ pub(super) fn cluster_id(etcd_id: ClusterId, data: &V3State) -> ClusterId {
         .chain_update(data.users.revision().to_be_bytes())
         .finalize();
     ClusterId(digest.first_chunk().copied().map_or(0, u64::from_be_bytes))
+}
+
+/// The ID of a restored cluster that also has v2 data. Two snapshots may differ only in that.
+pub(super) fn with_v2_store(id: ClusterId, store: &StoreImage) -> ClusterId {
+    let digest =
+        Sha256::new().chain_update(id.0.to_be_bytes()).chain_update(store.index().to_be_bytes());
+    ClusterId(digest.finalize().first_chunk().copied().map_or(0, u64::from_be_bytes))
 }

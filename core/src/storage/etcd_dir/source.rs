@@ -20,8 +20,10 @@ use crate::state::cluster::Cluster;
 use crate::state::cluster::version::Version;
 use crate::state::entry::conf_change::ConfChange;
 use crate::state::entry::request::EntryRequest;
+use crate::state::v2::store::StoreImage;
 use crate::storage::dump::StateSnapshot;
 use crate::storage::etcd::{self, EtcdDatabaseState};
+use crate::storage::etcd_db::read_v2_store;
 
 /// The directories of an etcd release, relative to the data directory.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -102,6 +104,11 @@ impl Database {
 
     fn is_from_3_6(&self) -> bool {
         etcd::storage_version(&self.file).is_some_and(|version| version >= FIRST_WITHOUT_V2)
+    }
+
+    fn v2_store(&self) -> Result<Option<StoreImage>, Refusal> {
+        read_v2_store(&self.file)
+            .map_err(|cause| refusals::unreadable_database(&self.name, &cause).into_refusal())
     }
 
     fn members(&self) -> Result<Cluster, Refusal> {
@@ -279,6 +286,12 @@ impl EtcdDirReader {
         match &database {
             Some(database) if is_restored => {
                 owner.cluster = restored::cluster_id(owner.cluster, &database.state.v3);
+                if let Some(store) = database.v2_store()? {
+                    owner.cluster = restored::with_v2_store(owner.cluster, &store);
+                    // The restored log then adds the members to this store.
+                    let (last, conf) = Default::default();
+                    snapshot = Some(Snapshot { last, conf, data: store.encode() });
+                }
             }
             Some(database) if is_v3_only => {
                 let (index, cluster) = (database.state.index, database.members()?);

@@ -1,6 +1,7 @@
 //! Reads an etcd snapshot (`etcdctl snapshot save`) as a backup.
 //!
-//! The file is a member's bbolt database followed by its SHA-256. It holds only v3 data.
+//! The file is a member's bbolt database followed by its SHA-256. etcd's own has only v3 data.
+//! Quorate's has the v2 store too, in a further bucket.
 
 use alloc::string::ToString as _;
 
@@ -19,6 +20,7 @@ use crate::state::v2::store::Store;
 use crate::storage::dump::StateSnapshot;
 use crate::storage::error::DecodeError;
 use crate::storage::etcd;
+use crate::storage::etcd_db::{has_v2_data, read_v2_store};
 use crate::storage::etcd_snapshot::{is_supported, store_of};
 
 const HASH_LEN: usize = 32;
@@ -80,21 +82,32 @@ pub fn decode_etcd_unverified(
 /// Marks the state of an etcd snapshot as migrating, if `config` has `-migrate-from-etcd`. Members
 /// of etcd can then join the restored cluster. `file` is the snapshot, which must have a cluster
 /// version from 3.5 on.
+///
+/// # Errors
+/// The snapshot has v2 data. The members of etcd would be restored without it.
 pub fn keep_way_back(
     config: &Config,
     file: &Bytes,
     header: &mut BackupHeader,
     state: &mut StateSnapshot,
-) {
+) -> Result<(), Refusal> {
     let version = etcd::cluster_version(&split_hash(file).0);
     if config.migrates_from_etcd()
         && version.as_deref().and_then(Version::parse).is_some_and(is_supported)
     {
+        if has_v2_data(&state.store) {
+            return Err(Refusal::new(
+                "-migrate-from-etcd: the snapshot has v2 keys or users, which etcd cannot restore",
+            )
+            .hint("omit that flag to keep them; the restored cluster then refuses etcd members")
+            .hint("to drop them, restore each member with etcd's own 'etcdutl snapshot restore'"));
+        }
         let mut store = store_of(&Cluster { version, ..Cluster::default() });
         store.begin_migration();
         state.store = store.image();
         header.store_index = state.store.index();
     }
+    Ok(())
 }
 
 /// Splits a file into the database and its checksum, which is empty if the file has none.
@@ -114,13 +127,14 @@ fn decode_database(
     database: &Bytes,
     hash: &[u8],
 ) -> Result<(BackupHeader, StateSnapshot), Refusal> {
-    let imported = etcd::try_read(database).map_err(|error| match error {
+    let read = etcd::try_read(database).and_then(|v3| Ok((v3, read_v2_store(database)?)));
+    let (imported, store) = read.map_err(|error| match error {
         DecodeError::Corrupt(cause) => damaged(name, &cause.to_string()),
         DecodeError::LaterFormat(cause) => {
             refusals::unreadable(name, &cause).hint(Remedy::UpgradeForEtcd.text())
         }
     })?;
-    let store = Store::new().image();
+    let store = store.unwrap_or_else(|| Store::new().image());
     let store_index = store.index();
     let dump = StateSnapshot { store, v3: Some(imported.v3) };
     let header = BackupHeader {

@@ -60,6 +60,8 @@ struct RetryPolicy {
     is_repeatable: bool,
     /// Whether it fails once every endpoint has failed, and not only after its timeout.
     is_single_round: bool,
+    /// Whether a member without a leader refuses it.
+    needs_leader: bool,
     /// The timeout for the first response, or zero for none.
     timeout: Duration,
 }
@@ -179,6 +181,14 @@ impl<P: Platform> Client<P> {
         self.start(request, self.policy(request)).await
     }
 
+    /// Like [`Self::open`], but a member without a leader responds too, from its own state.
+    pub(super) async fn open_local<R: Message + Default>(
+        &self,
+        request: &RpcRequest,
+    ) -> Result<(R, ResponseStream), CallError> {
+        self.start(request, RetryPolicy { needs_leader: false, ..self.policy(request) }).await
+    }
+
     /// Returns all responses of a read, each within the timeout. If the member fails midway, the
     /// read starts again at the next one.
     pub(super) async fn collect<R: Message + Default>(
@@ -221,7 +231,7 @@ impl<P: Platform> Client<P> {
         timeout: Duration,
     ) -> Result<(R, ResponseStream), CallError> {
         let longest = timeout.max(self.settings.total_timeout);
-        let mut policy = RetryPolicy { is_repeatable: true, is_single_round: false, timeout };
+        let mut policy = RetryPolicy { is_repeatable: true, timeout, ..self.policy(request) };
         let mut has_warned = false;
         loop {
             match self.start(request, policy).await {
@@ -259,7 +269,9 @@ impl<P: Platform> Client<P> {
 
     fn policy(&self, request: &RpcRequest) -> RetryPolicy {
         let is_repeatable = is_repeatable(request.method());
-        RetryPolicy { is_repeatable, is_single_round: false, timeout: self.settings.total_timeout }
+        let (needs_leader, timeout) =
+            (failover::needs_leader(request), self.settings.total_timeout);
+        RetryPolicy { is_repeatable, is_single_round: false, needs_leader, timeout }
     }
 
     async fn unary<R: Message + Default>(

@@ -217,7 +217,7 @@ const ENDPOINT: [Command; 3] = [
 ];
 
 const SNAPSHOT: [Command; 3] = [
-    command("save", "save a snapshot of one endpoint", "<file>", &[File], &[]),
+    command("save", "save a snapshot of one endpoint", "<file>", &[File], &flags::SAVE),
     command("status", "show the hash, revision, keys and size of a file", "<file>", &[File], &[]),
     command("restore", "create a data directory from a file", "<file>", &[File], &flags::RESTORE),
 ];

@@ -56,7 +56,8 @@ pub(super) async fn save<P: Platform>(context: &Context<'_, P>) -> Result<(), Cl
     let limit = Some(settings.common.total_timeout)
         .filter(|limit| settings.has_command_timeout && !limit.is_zero());
     let receiving = async {
-        let receiving = receive(client, &mut part.file, path, &progress);
+        let receiving =
+            receive(client, line.flags.is_set("local"), &mut part.file, path, &progress);
         with_timeout(client.platform(), limit, receiving).await.unwrap_or_else(|| {
             let remedy = "without --command-timeout, a snapshot may take as long as it needs";
             Err(error(INTERRUPTED, "context deadline exceeded").hint(remedy))
@@ -71,13 +72,24 @@ pub(super) async fn save<P: Platform>(context: &Context<'_, P>) -> Result<(), Cl
 
 async fn receive<P: Platform>(
     client: &Client<P>,
+    is_local: bool,
     file: &mut File,
     path: &Path,
     progress: &Progress,
 ) -> Result<(), CliError> {
     let failed = |error: CallError| error.with_status(INTERRUPTED);
     let request = RpcRequest::Snapshot(SnapshotRequest {});
-    let (first, mut stream) = client.open::<SnapshotResponse>(&request).await.map_err(failed)?;
+    let opened = match is_local {
+        true => client.open_local::<SnapshotResponse>(&request).await,
+        false => client.open(&request).await,
+    };
+    let (first, mut stream) = opened.map_err(|error| match error.is_transient() && !is_local {
+        true => failed(error).hint(
+            "--endpoints must name a member that has a leader. If the quorum is lost, --local saves \
+             what this member has, which may lack the last writes",
+        ),
+        false => failed(error),
+    })?;
     progress.inc_length(first.remaining_bytes.saturating_add(first.blob.len() as u64));
     let mut verifier = SnapshotVerifier::default();
     let mut next = Some(first);

@@ -85,7 +85,7 @@ impl<P: Platform> ClientPort<P> {
     }
 
     /// Whether the view now has every write that was acknowledged before this call.
-    async fn confirm_state(&self) -> bool {
+    pub(super) async fn confirm_state(&self) -> bool {
         // A quorum read of v2 takes an entry in the log.
         let read = match self.shared.published.with_view(|view| view.has_v3) {
             Some(true) => Request::V3(Box::new(NodeRequest::Latest)),

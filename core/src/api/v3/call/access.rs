@@ -45,8 +45,12 @@ pub(super) fn check(request: &RpcRequest, context: CallContext<'_>) -> Result<()
         RpcRequest::Defragment(_)
         | RpcRequest::Hash(_)
         | RpcRequest::HashKv(_)
-        | RpcRequest::Snapshot(_)
         | RpcRequest::Downgrade(_) => context.permissions()?.may_administer(),
+        // A snapshot has the keys and users of both APIs.
+        RpcRequest::Snapshot(_) => {
+            context.permissions()?.may_administer()?;
+            context.caller.cluster_permissions(context.view)?.may_administer()
+        }
         // Hashing a password is expensive, so only administrators may trigger it.
         RpcRequest::UserAdd(_) | RpcRequest::UserChangePassword(_) => {
             context.permissions()?.may_administer()

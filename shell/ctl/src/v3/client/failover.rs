@@ -46,7 +46,7 @@ impl<P: Platform> Client<P> {
         }
         let mut errors = BTreeMap::<usize, CallError>::new();
         // A single round cannot come back after an election, so it waits at the member.
-        let needs_leader = needs_leader(request) && !policy.is_single_round;
+        let needs_leader = policy.needs_leader && !policy.is_single_round;
         let started = Instant::now();
         // The endpoint that has the request, and has not responded yet.
         let mut pending = None;
@@ -194,7 +194,7 @@ impl<P: Platform> Client<P> {
 }
 
 /// Whether a member needs a leader to serve the request.
-fn needs_leader(request: &RpcRequest) -> bool {
+pub(super) fn needs_leader(request: &RpcRequest) -> bool {
     use RpcRequest as R;
     let is_local_read =
         |op: &RequestOp| matches!(&op.request, Some(Operation::Range(range)) if range.serializable);
@@ -202,7 +202,7 @@ fn needs_leader(request: &RpcRequest) -> bool {
         R::Range(range) | R::RangeStream(range) => !range.serializable,
         R::Txn(txn) => !txn.success.iter().chain(&txn.failure).all(is_local_read),
         R::MemberList(list) => list.linearizable,
-        R::Status(_) | R::Hash(_) | R::HashKv(_) | R::Snapshot(_) | R::Defragment(_) => false,
+        R::Status(_) | R::Hash(_) | R::HashKv(_) | R::Defragment(_) => false,
         _ => true,
     }
 }

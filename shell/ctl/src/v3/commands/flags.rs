@@ -148,6 +148,8 @@ pub(super) const HASH_KV: [Flag; 2] = [CLUSTER, HASH_REV];
 pub(super) const DEFRAG: [Flag; 2] =
     [CLUSTER, flag(&["data-dir"], Text(""), "refused: only running members are defragmented")];
 
+pub(super) const SAVE: [Flag; 1] =
+    [flag(&["local"], Switch, "accept a member without a leader, which may lack the last writes")];
 pub(super) const RESTORE: [Flag; 10] = [
     flag(&["data-dir"], Text(""), "the directory to create (default: NAME.etcd)"),
     flag(&["wal-dir"], Text(""), "a separate directory for the write-ahead log"),

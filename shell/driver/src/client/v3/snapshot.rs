@@ -4,8 +4,8 @@ use std::sync::Arc;
 use std::task::{Context, Poll, ready};
 
 use quorate_core::api::v3::cost::PinnedHistory;
-use quorate_core::api::v3::{GrpcCode, RpcRequest, RpcResponse, Status, snapshot};
-use quorate_core::interface::{Task, TaskResult, View};
+use quorate_core::api::v3::{GrpcCode, RpcError, RpcRequest, RpcResponse, Status, snapshot};
+use quorate_core::interface::{Task, TaskResult};
 use tokio::sync::OwnedSemaphorePermit;
 use tracing::info;
 
@@ -18,6 +18,10 @@ use crate::platform::Platform;
 /// Maximum number of concurrent snapshots. Each pins the version of the keys that it started with.
 pub(in crate::client) const MAX_SNAPSHOTS: usize = 4;
 
+/// How often a member that has a leader tries to catch up, for two seconds each. `etcdctl` would
+/// wait for ever.
+const MAX_CONFIRM_ATTEMPTS: usize = 15;
+
 pub(super) struct SnapshotStream<P> {
     responses: ReadAhead<P, snapshot::SnapshotStream>,
     history: PinnedHistory,
@@ -27,25 +31,41 @@ pub(super) struct SnapshotStream<P> {
 }
 
 impl<P: Platform> ClientPort<P> {
-    /// Starts a snapshot of this member's applied state. As in etcd, no quorum confirms that the
-    /// state is current, so a member without a quorum can be backed up too.
+    /// Waits until the view has every acknowledged write, or may be sent without some.
+    async fn await_snapshot_state(&self, needs_leader: bool) -> Result<(), Status> {
+        for _ in 0..MAX_CONFIRM_ATTEMPTS {
+            if self.confirm_state().await {
+                return Ok(());
+            }
+            match self.with_view(|view| snapshot::admit_unconfirmed(view, needs_leader))? {
+                Err(RpcError::TimedOut) => {}
+                verdict => return Ok(verdict?),
+            }
+        }
+        Err(RpcError::TimedOut.into())
+    }
+
+    /// Starts a snapshot of this member's applied state.
     pub(super) async fn start_snapshot(
         &self,
         request: RpcRequest,
         metadata: &CallMetadata,
         closer: StreamCloser,
     ) -> Result<SnapshotStream<P>, Status> {
+        self.unary(request.clone(), metadata).await?;
+        self.await_snapshot_state(metadata.needs_leader).await?;
+        // The entries that were applied meanwhile may have revoked the permission.
         self.unary(request, metadata).await?;
         let permit = Arc::clone(&self.snapshots).try_acquire_owned().map_err(|_| {
             let text = format!("{MAX_SNAPSHOTS} snapshots are being taken from this member");
             Status::new(GrpcCode::ResourceExhausted, text)
         })?;
-        let database = self.with_view(View::database)?;
+        let (database, store) = self.with_view(|view| (view.database(), view.store.clone()))?;
         let revision = database.keys.revision();
         let history = PinnedHistory::of(&database.keys);
         // `LayOut` computes the page layout of the bbolt file.
         let Some(TaskResult::LaidOut(file)) =
-            self.compute_with_permit(Task::LayOut(database)).await
+            self.compute_with_permit(Task::LayOut(database, store)).await
         else {
             return Err(Status::new(GrpcCode::Internal, "cannot encode the snapshot"));
         };
