@@ -3,6 +3,7 @@
 
 pub mod backup;
 pub mod client;
+pub mod destination;
 pub mod explain;
 pub mod gateway;
 pub mod import;

@@ -54,6 +54,12 @@ fn ambiguous_paths_are_refused_without_creating_files() {
         ("backup http://root:secret@infra0/ -keep 3", "looks like the source of a backup"),
         ("backup -local true", "'true' is not a valid flag"),
         ("backup -", "'-' is not a valid flag"),
+        ("backup -to -", "-to must be a local path, but '-' names standard output"),
+        ("backup -to-dir s3://bucket/prod -keep 7", "-to-dir must be a local path"),
+        ("backup -to-dir gs://bucket -follow", "-to-dir must be a local path"),
+        ("backup offsite:/srv/backups/", "-to-dir must be a local path"),
+        ("salvage dir -to s3://bucket/a", "-to must be a local path"),
+        ("restore a -data-dir nfs://host/a", "-data-dir must be a local path"),
         ("reset-root ''", "needs a path, but it is empty"),
         ("backup $'\\xff'", "is not UTF-8"),
         ("backup -to $'\\xff'", "is not UTF-8"),
@@ -65,4 +71,27 @@ fn ambiguous_paths_are_refused_without_creating_files() {
         assert!(output.contains("\n  hint: ") && output.ends_with("status 1\n"), "{output}");
     }
     assert_eq!(sh(&unstarted, "quorate backup help"), sh(&unstarted, "quorate help backup"));
+}
+
+#[test]
+fn client_writes_no_file_for_a_url_or_a_dash() {
+    let cluster = started(Cluster::new(1));
+    sh(&cluster, "mkdir -p empty/s3:/bucket");
+    for command in ["quorate snapshot save", "ctl export --to"] {
+        for to in ["-", "s3://bucket/a"] {
+            let output = sh(&cluster, &format!("cd empty; {command} {to} || find -type f | wc -l"));
+            assert!(
+                output.contains("must be a local path") && output.ends_with("\n0\n"),
+                "{output}"
+            );
+        }
+    }
+}
+
+#[test]
+fn export_is_private_and_fails_on_a_full_disk() {
+    let cluster = started(Cluster::new(1));
+    let script = "umask 022; ctl export --to a.json >/dev/null; stat -c %a a.json
+        ctl export >/dev/full 2>/dev/null || echo $?";
+    assert_eq!(sh(&cluster, script), "600\n1\n");
 }

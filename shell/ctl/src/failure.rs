@@ -1,5 +1,7 @@
 //! The client's errors and exit statuses. Messages and statuses match etcdctl's for v2.
 
+use quorate_core::base::error::Refusal;
+
 /// The command line is invalid, or a user, role or member command failed.
 pub(crate) const BAD_ARGUMENTS: u8 = 1;
 /// No member can be reached.
@@ -85,6 +87,13 @@ impl RequestError {
     /// Formats the error as member, user and role commands report it.
     pub(crate) fn into_cli_error(self) -> CliError {
         CliError::new(format!("{}\n", self.text))
+    }
+}
+
+impl From<Refusal> for CliError {
+    /// Converts the core's refusal of an argument in the v2 syntax.
+    fn from(refusal: Refusal) -> Self {
+        Self { hints: refusal.hints, ..Self::new(format!("Error:  {}\n", refusal.message)) }
     }
 }
 

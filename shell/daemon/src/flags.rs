@@ -22,6 +22,7 @@ use quorate_core::config::{
     Flag, GivenValue, Settings, ValueSource, flags, sanitize_value, variable_name,
 };
 use quorate_core::state::cluster::version::ETCD_RELEASE;
+use quorate_core::tools::destination::check_destination;
 use quorate_ctl::ProgramName;
 
 pub(crate) use command::{DEFAULT_KEEP_FOR, DEFAULT_SALVAGE_FILE};
@@ -33,6 +34,9 @@ use operands::GivenFlags;
 
 /// The output of `quorate -h`. A test checks that it names every command, and fits on one screen.
 const SHORT_HELP: &str = include_str!("flags/short_help.txt");
+
+/// The flags of subcommands that name a file or directory to write.
+const DESTINATION_FLAGS: [&str; 4] = ["to", "to-dir", "dir", "timeline"];
 
 /// A parsed command line.
 #[derive(Clone, Debug)]
@@ -325,7 +329,11 @@ fn parse_subcommand(
             text = Vec::from_iter(lists.map(|(_, list)| sanitize_value(flag, list))).join(",");
         }
         if subcommand.non_member_flags().any(|own_flag| own_flag.name == flag.name) {
-            parsed.subcommand_flags.push((flag.name, sanitize_value(flag, &text)));
+            let value = sanitize_value(flag, &text);
+            if DESTINATION_FLAGS.contains(&flag.name) {
+                check_destination(&format!("-{}", flag.name), &value)?;
+            }
+            parsed.subcommand_flags.push((flag.name, value));
         } else {
             parsed.settings.set(flag.name, GivenValue { text, source: ValueSource::Flag });
         }

@@ -19,6 +19,7 @@ use quorate_core::storage::directory::{DataDirContent, DataDirWriter};
 use quorate_core::storage::disk_state::{LOCK, ROOT, is_vacant};
 use quorate_core::storage::dump::StateSnapshot;
 use quorate_core::storage::layout::DirLayout;
+use quorate_core::tools::destination::check_destination;
 use quorate_ctl::progress::{Progress, Unit};
 use quorate_shell::{DiskExecutor, FileOps as _};
 
@@ -48,6 +49,8 @@ impl<'a> DataDirBuilder<'a> {
         wal_dir: Option<&'a str>,
         operation: &str,
     ) -> Result<Self, Refusal> {
+        check_destination("-data-dir", dir)?;
+        wal_dir.map_or(Ok(()), |dir| check_destination("-wal-dir", dir))?;
         let inner_wal_dir = wal_dir.and_then(|wal_dir| relative_to(dir, wal_dir));
         let is_nested = Path::new(dir).is_dir() || inner_wal_dir.is_some();
         let staging = staging_dir(dir, operation, is_nested);

@@ -1,10 +1,12 @@
 //! `export` and `import`: copy a tree of keys to and from a JSON file.
 
-use std::fs::File;
-use std::io::{Read as _, Write as _, stdin};
+use std::fs::{self, OpenOptions};
+use std::io::{self, Read as _, Write as _, stdin};
+use std::os::unix::fs::OpenOptionsExt as _;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Mutex, PoisonError};
 
+use quorate_core::tools::destination::check_destination;
 use quorate_shell::Platform;
 use quorate_shell::join::join_all;
 
@@ -24,6 +26,8 @@ pub(crate) async fn export<P: Platform>(
     run: &CommandRun<'_>,
     key: &str,
 ) -> Result<(), CliError> {
+    let path = run.args.value("to").filter(|path| !path.is_empty());
+    path.map_or(Ok(()), |path| check_destination("--to", path))?;
     let default = if run.settings.api == Api::V2 { "/" } else { "" };
     let directory = if key.is_empty() { default } else { key }.to_owned();
     let action = KeyAction::List { directory, recursive: true, sorted: true, quorum: true };
@@ -41,14 +45,22 @@ pub(crate) async fn export<P: Platform>(
     let exported = ExportedNode::from_node(node);
     let text = serde_json::to_string_pretty(&exported);
     let text = text.map_err(|error| CliError::new(format!("Error:  {error}\n")))? + "\n";
-    let Some(path) = run.args.value("to").filter(|path| !path.is_empty()) else {
-        run.console.print(text);
-        return Ok(());
+    let unwritable = |to, error| CliError::new(format!("Error:  cannot write {to}: {error}\n"));
+    let Some(path) = path else {
+        return run.console.try_print(text.as_bytes()).map_err(|it| unwritable("the export", it));
     };
-    let written = File::create_new(path).and_then(|mut file| file.write_all(text.as_bytes()));
-    written.map_err(|error| CliError::new(format!("Error:  cannot write {path}: {error}\n")))?;
+    write_private(path, text.as_bytes()).map_err(|error| unwritable(path, error))?;
     run.console.println(format!("{} written to {path}", format_key_count(exported.count() as u64)));
     Ok(())
+}
+
+/// Creates a file that only its owner can read, because values may be secrets.
+fn write_private(path: &str, content: &[u8]) -> io::Result<()> {
+    let mut file = OpenOptions::new().write(true).create_new(true).mode(0o600).open(path)?;
+    // A partial file would look like an export, and block the next attempt.
+    file.write_all(content).and_then(|()| file.sync_all()).inspect_err(|_| {
+        let _ = fs::remove_file(path);
+    })
 }
 
 /// The numbers of keys imported, and skipped because they already existed.
@@ -121,9 +133,9 @@ fn format_key_count(keys: u64) -> String {
     if keys == 1 { "1 key was".to_owned() } else { format!("{keys} keys were") }
 }
 
-fn read_input(path: &str) -> std::io::Result<Vec<u8>> {
+fn read_input(path: &str) -> io::Result<Vec<u8>> {
     if path != "-" {
-        return std::fs::read(path);
+        return fs::read(path);
     }
     let mut text = Vec::new();
     stdin().read_to_end(&mut text)?;

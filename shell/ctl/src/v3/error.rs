@@ -2,6 +2,8 @@
 
 use std::fmt::Display;
 
+use quorate_core::base::error::Refusal;
+
 use crate::failure::CliError;
 
 /// A request has failed, or a flag or command is unknown.
@@ -40,6 +42,11 @@ pub(crate) fn error(status: u8, cause: impl Display) -> CliError {
 
 pub(super) fn bad_arguments(cause: impl Display) -> CliError {
     error(BAD_ARGUMENTS, cause)
+}
+
+/// Converts the core's refusal of an argument.
+pub(super) fn refused_argument(refusal: &Refusal) -> CliError {
+    refusal.hints.iter().fold(bad_arguments(&refusal.message), CliError::hint)
 }
 
 /// Creates an error whose cause has been printed already, or needs no message.

@@ -11,11 +11,12 @@ use quorate_core::api::v3::RpcRequest;
 use quorate_core::base::secret::redact;
 use quorate_core::proto::maintenance::{SnapshotRequest, SnapshotResponse};
 use quorate_core::tools::backup::SnapshotVerifier;
+use quorate_core::tools::destination::check_destination;
 use quorate_shell::Platform;
 use quorate_shell::timer::with_timeout;
 
 use super::client::{CallError, Client};
-use super::error::{FAILED, INTERRUPTED, bad_arguments, error};
+use super::error::{FAILED, INTERRUPTED, bad_arguments, error, refused_argument};
 use super::process::StopSignals;
 use super::report::Printer;
 use super::{CommandLine, Context};
@@ -44,6 +45,8 @@ pub(super) fn file_argument<'a>(line: &'a CommandLine, usage: &str) -> Result<&'
 pub(super) async fn save<P: Platform>(context: &Context<'_, P>) -> Result<(), CliError> {
     let Context { line, settings, client, printer, .. } = context;
     let path = file_argument(line, "snapshot save expects one argument")?;
+    check_destination("the file of snapshot save", &path.to_string_lossy())
+        .map_err(|refusal| refused_argument(&refusal))?;
     if let names @ [_, _, ..] = settings.endpoint_names.as_slice() {
         let names = redact(&names.join(" ")).to_string();
         let cause =

@@ -106,7 +106,7 @@ fn backup_flag(flags: &GivenFlags, path: &str) -> Result<&'static str, Refusal> 
             redact(path)
         ))
         .hint("name a running member with -endpoints URL, and the new file as the argument")
-        .hint("if that path is the target, name it with -to or -to-dir"));
+        .hint("if that is a local path, and the target, name it with -to or -to-dir"));
     }
     let has = |names: &[&str]| flags.iter().any(|(name, _)| names.contains(name));
     let follows = flags.iter().rfind(|it| it.0 == "follow").is_some_and(|it| super::is_true(&it.1));
