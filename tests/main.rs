@@ -28,6 +28,7 @@ mod client {
     mod etcd_names;
     mod help_pages;
     mod mistakes;
+    mod passwords;
     mod paths;
     mod snapshots;
     mod v2;

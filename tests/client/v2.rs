@@ -400,5 +400,14 @@ fn ctl_discovers_endpoints_from_srv_records() {
             let insecure = "ignoring discovered insecure endpoint \"http://infra0.example.com";
             assert!(stderr.contains(insecure), "{program:?}: {stderr}");
         }
+        // These commands accept records without TLS by default, but not beside a CA.
+        for line in ["get /a", "backup -to backup"] {
+            let mut command = clean_command(QUORATE);
+            command.args(line.split(' ')).current_dir(cluster.dir());
+            let output = command.args(["--cacert", &ca_file, "--discovery-srv", "example.com"]);
+            let output = output.output().expect("the command runs");
+            let stderr = String::from_utf8_lossy(&output.stderr);
+            assert_eq!(stderr.contains("lists no endpoint with TLS"), !found, "{line}: {stderr}");
+        }
     }
 }

@@ -5,5 +5,7 @@
 
 mod endpoints;
 pub mod srv;
+mod transport;
 
 pub use endpoints::{EndpointError, Endpoints, Failover};
+pub use transport::{check_endpoints_beside_ca, is_downgrade};

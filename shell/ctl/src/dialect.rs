@@ -35,7 +35,7 @@ impl Dialect {
         let is_v2_command = lookup(&COMMANDS, &words).is_some();
         let is_v3 = match api {
             _ if has_v3_flag || program.is_of_etcd() => true,
-            // Like their flags, these variables select TLS for endpoints without a scheme.
+            // Like their flags, these variables select TLS for the default endpoint too.
             None if words.first() == Some(&"status") => {
                 ["ETCDCTL_CACERT", "ETCDCTL_CERT"].iter().any(|it| environment.get(it).is_some())
             }

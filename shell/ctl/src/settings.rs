@@ -2,6 +2,8 @@
 
 use std::time::Duration;
 
+use quorate_core::tools::client::check_endpoints_beside_ca;
+
 use crate::args::ParsedArgs;
 use crate::failure::CliError;
 use crate::variables::clean_variable;
@@ -43,6 +45,14 @@ pub struct TlsFiles {
     pub skip_verification: bool,
 }
 
+impl TlsFiles {
+    /// Whether any is given. That asks for TLS wherever the user has not written a scheme: for an
+    /// endpoint without one, and among SRV records.
+    pub(crate) fn ask_for_tls(&self) -> bool {
+        *self != Self::default()
+    }
+}
+
 /// How responses are printed.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum Format {
@@ -66,6 +76,8 @@ pub(crate) struct Settings {
     /// Whether endpoints without TLS may come from DNS.
     pub(crate) insecure_discovery: bool,
     pub(crate) tls: TlsFiles,
+    /// Whether the user [has asked for TLS](TlsFiles::ask_for_tls).
+    pub(crate) wants_tls: bool,
     /// The user name, and the password if it was given.
     pub(crate) user: Option<(String, Option<String>)>,
     pub(crate) timeout: Duration,
@@ -120,6 +132,11 @@ impl Settings {
             Some((name, password)) => (name.to_owned(), Some(password.to_owned())),
             None => (user, None),
         });
+        let listed = ["endpoints", "endpoint", "peers"].into_iter().find_map(flag);
+        if let (Some(_), Some(listed)) = (flag("ca-file"), listed) {
+            check_endpoints_beside_ca("--ca-file", listed, user.is_some())?;
+        }
+        let wants_tls = tls.ask_for_tls();
         let insecure = environment.get("ETCDCTL_INSECURE_DISCOVERY").is_some();
         Ok(Self {
             api,
@@ -129,12 +146,16 @@ impl Settings {
                 "json" => Format::Json,
                 other => Format::Unknown(other.to_owned()),
             },
-            endpoints: parse_endpoints(endpoints.as_deref().unwrap_or(DEFAULT_ENDPOINTS)),
+            endpoints: parse_endpoints(
+                endpoints.as_deref().unwrap_or(DEFAULT_ENDPOINTS),
+                wants_tls,
+            ),
             domain: flag_or_env("discovery-srv", "ETCDCTL_DISCOVERY_SRV"),
             srv_name_suffix: flag_or_env("discovery-srv-name", "ETCDCTL_DISCOVERY_SRV_NAME")
                 .unwrap_or_default(),
             insecure_discovery: parsed.is_set("insecure-discovery") || insecure,
             tls,
+            wants_tls,
             user,
             timeout: parsed.duration("timeout").unwrap_or(Duration::from_secs(2)),
             total_timeout: parsed.duration("total-timeout").unwrap_or(Duration::from_secs(5)),
@@ -144,9 +165,9 @@ impl Settings {
     }
 }
 
-/// Parses a list of endpoints, tolerating spaces, quotes and a missing `http://`.
-fn parse_endpoints(text: &str) -> Vec<String> {
-    split_endpoints(text).iter().map(|endpoint| endpoint_url(endpoint, "http")).collect()
+/// Parses a list of endpoints, tolerating spaces, quotes and a missing scheme.
+fn parse_endpoints(text: &str, wants_tls: bool) -> Vec<String> {
+    split_endpoints(text).iter().map(|endpoint| endpoint_url(endpoint, wants_tls)).collect()
 }
 
 /// Splits a list at its commas, and removes spaces and quotes.
@@ -158,8 +179,9 @@ pub(crate) fn split_endpoints(text: &str) -> Vec<String> {
     text.split(',').map(trim).filter(|endpoint| !endpoint.is_empty()).collect()
 }
 
-/// Returns an endpoint as a URL, with `scheme` if it has none.
-pub(crate) fn endpoint_url(endpoint: &str, scheme: &str) -> String {
+/// Returns an endpoint as a URL, with a scheme by `wants_tls` if it has none.
+pub(crate) fn endpoint_url(endpoint: &str, wants_tls: bool) -> String {
+    let scheme = if wants_tls { "https" } else { "http" };
     let url = endpoint.trim_end_matches('/');
     let url = match url.split_once(':') {
         _ if url.contains("://") => url.to_owned(),
@@ -218,15 +240,28 @@ mod tests {
     #[test]
     fn endpoints_tolerate_blanks_quotes_and_a_missing_scheme() {
         assert_eq!(
-            parse_endpoints(" \"http://a:1/, b:2 ,,'https://c' \" "),
+            parse_endpoints(" \"http://a:1/, b:2 ,,'https://c' \" ", false),
             ["http://a:1", "http://b:2", "https://c"]
         );
     }
 
     #[test]
+    fn ca_or_certificate_selects_tls_for_endpoints_without_a_scheme() {
+        let list = "--endpoints=a:1,http://b:2";
+        for (args, variables) in [
+            (&[list, "--ca-file=ca"][..], &[][..]),
+            (&[list, "--cert-file=c", "--key-file=k"], &[]),
+            (&[list, "-u=u:p"], &[("ETCDCTL_CACERT", "ca")]),
+        ] {
+            assert_eq!(settings(args, variables).unwrap().endpoints, ["https://a:1", "http://b:2"]);
+        }
+        assert!(settings(&[list, "--ca-file=ca", "-u=u:p"], &[]).is_err());
+    }
+
+    #[test]
     fn endpoint_without_a_host_is_this_machine() {
         assert_eq!(
-            parse_endpoints(":1, https://:2/,http://u:p@:3,[::1]:4,:x,unix://:5").join(" "),
+            parse_endpoints(":1, https://:2/,http://u:p@:3,[::1]:4,:x,unix://:5", false).join(" "),
             "http://127.0.0.1:1 https://localhost:2 http://u:p@127.0.0.1:3 http://[::1]:4 \
              http://:x unix://:5"
         );
@@ -235,7 +270,7 @@ mod tests {
     #[test]
     fn socket_endpoints_may_omit_the_slashes() {
         assert_eq!(
-            parse_endpoints("unix:a.sock,unixs:/run/b,unix:2379"),
+            parse_endpoints("unix:a.sock,unixs:/run/b,unix:2379", false),
             ["unix://a.sock", "unixs:///run/b", "http://unix:2379"]
         );
     }

@@ -8,13 +8,18 @@ use std::io::{IsTerminal as _, stdin};
 use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
 use quorate_core::base::error::Refusal;
 use quorate_core::base::tls::TlsRole;
+use quorate_core::config::ValueSource;
 use quorate_core::internal::trim_password;
+use quorate_core::tools::client::check_endpoints_beside_ca;
 use quorate_ctl::{Connection, TlsFiles, prompt_on_terminal, with_host};
 
 use crate::environment::read_variable;
 use crate::flags::{Command, CommandLine, connection_flags};
 use crate::platform::EndpointTls;
 use crate::{backup, ctl, threads};
+
+/// The flags of a member with which `backup` and `join` connect, unless a connection flag is given.
+const OWN_TLS_FLAGS: [&str; 3] = ["trusted-ca-file", "cert-file", "client-cert-file"];
 
 /// Installs the TLS settings, and rewrites two flags for the command: `endpoints` has whole URLs,
 /// and `user` is `NAME:PASSWORD`.
@@ -36,7 +41,15 @@ pub(crate) fn resolve(cli: &mut CommandLine) -> Result<(), Refusal> {
         cli.subcommand_flag(flag).is_some() || variables.iter().any(|it| it.0 == variable(flag))
     };
     let (has_endpoints, has_domain) = (is_given("endpoints"), is_given("discovery-srv"));
-    let given = |flag: &str| cli.subcommand_flag(flag).filter(|value| !value.is_empty());
+    let has_own_tls = cli.command != Command::Discovery
+        && OWN_TLS_FLAGS
+            .iter()
+            .any(|flag| cli.settings.text(flag).is_some_and(|it| !it.is_empty()));
+    let given = |flag: &str| match flag {
+        // A command's own spellings ask for TLS, as `--cacert` and `--cert` do.
+        "insecure-transport" if has_own_tls => Some("false"),
+        _ => cli.subcommand_flag(flag).filter(|value| !value.is_empty()),
+    };
     let connection = Connection::new(given, variables)?;
     let mut endpoints = match cli.subcommand_flag("endpoints") {
         // A password may contain a comma, and only the command's own parser redacts that.
@@ -56,7 +69,13 @@ pub(crate) fn resolve(cli: &mut CommandLine) -> Result<(), Refusal> {
             endpoints = found.join(",");
         }
     }
-    match login(cli, &connection, &endpoints)? {
+    let login = login(cli, &connection, &endpoints)?;
+    if let (Some(ca), Some(listed)) = (ca_flag(cli), cli.subcommand_flag("endpoints")) {
+        let has_own_user =
+            cli.command == Command::Backup && read_variable(backup::USER_VARIABLE).is_some();
+        check_endpoints_beside_ca(ca, listed, login.is_some() || has_own_user)?;
+    }
+    match login {
         Some(login) if cli.command == Command::Discovery && !endpoints.contains('@') => {
             let [name, password] =
                 login.each_ref().map(|it| utf8_percent_encode(it, NON_ALPHANUMERIC));
@@ -76,6 +95,20 @@ pub(crate) fn resolve(cli: &mut CommandLine) -> Result<(), Refusal> {
         EndpointTls { role, files, server_name: connection.server_name() }.install();
     }
     Ok(())
+}
+
+/// Returns the flag on the command line that names the CA of the endpoints. In `join`,
+/// `-trusted-ca-file` is none: it configures the new member, whose peers may not have TLS yet.
+fn ca_flag(cli: &CommandLine) -> Option<&'static str> {
+    let has = |flag| cli.subcommand_flag(flag).is_some_and(|file| !file.is_empty());
+    let own = cli.settings.given("trusted-ca-file").filter(|it| !it.text.is_empty());
+    let has_own = own.is_some_and(|it| it.source == ValueSource::Flag);
+    let flags = [
+        ("--cacert", has("cacert")),
+        ("-endpoints-ca-file", has("endpoints-ca-file")),
+        ("-trusted-ca-file", has_own && cli.command == Command::Backup),
+    ];
+    flags.into_iter().find_map(|(flag, is_given)| is_given.then_some(flag))
 }
 
 fn with_hosts(list: &str) -> String {

@@ -4,10 +4,11 @@ use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use bytes::Bytes;
+use hyper::header::AUTHORIZATION;
 use quorate_core::api::v3::RpcError;
 use quorate_core::base::http::CallResponse;
 use quorate_core::internal::{CallError, CallErrorKind, is_unapplied_call, shell_quote};
-use quorate_core::tools::client::{EndpointError, Endpoints};
+use quorate_core::tools::client::{EndpointError, Endpoints, is_downgrade};
 use quorate_shell::Platform;
 use quorate_shell::outbound::{HttpClient, PendingResponse};
 use quorate_shell::timer::with_timeout;
@@ -49,6 +50,8 @@ pub(crate) struct ErrorBody {
 /// An HTTP client for all endpoints of a cluster.
 pub(crate) struct ClusterClient<P> {
     http: HttpClient<P>,
+    /// The endpoints that the user or DNS has named.
+    given: Vec<String>,
     endpoints: Mutex<Endpoints>,
     credentials: Option<String>,
     timeout: Option<Duration>,
@@ -77,6 +80,7 @@ impl<P: Platform> ClusterClient<P> {
         let nonzero = |time: Duration| (time > Duration::ZERO).then_some(time);
         Ok(Self {
             http: HttpClient::new(platform, name),
+            given: urls.clone(),
             endpoints: Mutex::new(Endpoints::new(urls)),
             credentials,
             timeout: nonzero(settings.timeout),
@@ -93,6 +97,11 @@ impl<P: Platform> ClusterClient<P> {
     /// Returns the current endpoints.
     pub(crate) fn urls(&self) -> Vec<String> {
         self.endpoints().urls().to_vec()
+    }
+
+    /// Whether `url` lacks TLS, although the given endpoints have it. It gets no password.
+    pub(crate) fn is_downgrade(&self, url: &str) -> bool {
+        is_downgrade(&self.given, url)
     }
 
     pub(crate) const fn platform(&self) -> &P {
@@ -129,8 +138,10 @@ impl<P: Platform> ClusterClient<P> {
         self.debug_print(|| format!("start to sync cluster using endpoints({})\n", joined()));
         match self.members().await {
             Ok(members) => {
-                let urls = members.into_iter().flat_map(|member| member.client_urls).collect();
-                if !self.endpoints().replace(urls) {
+                let urls = members.into_iter().flat_map(|member| member.client_urls);
+                let (plain, urls): (Vec<_>, _) = urls.partition(|url| self.is_downgrade(url));
+                // Behind a TLS proxy, the given endpoints may be the only ones with TLS.
+                if !self.endpoints().replace(urls) && plain.is_empty() {
                     self.console.eprint(format!(
                         "etcd cluster has no published client endpoints.\nTry '--no-sync' if you \
                          want to access non-published client endpoints({}).\n",
@@ -265,9 +276,13 @@ impl<P: Platform> ClusterClient<P> {
         self.debug_print(|| curl_command(url, request));
         let timeout = self.timeout.filter(|_| !request.long_poll);
         let kind = CallErrorKind::Other;
-        let (server, message) = request
+        let (server, mut message) = request
             .to_message(url, self.credentials.as_deref())
             .map_err(|cause| TransportError { kind, cause, unsent: true, unreachable: false })?;
+        // `status` and `cluster-health` ask every member, and learn the most without a login too.
+        if self.is_downgrade(url) {
+            message.headers_mut().remove(AUTHORIZATION);
+        }
         let sending = self.http.send(&server, message, CONNECT_TIMEOUT);
         let Some(result) = with_timeout(self.platform(), timeout, sending).await else {
             let cause = format!("client: endpoint {url} exceeded header timeout");

@@ -9,7 +9,8 @@ use crate::console::Console;
 use crate::failure::CliError;
 use crate::settings::Settings;
 
-/// Returns the URLs in the domain's SRV records. Those without TLS need `--insecure-discovery`.
+/// Returns the URLs in the domain's SRV records. Those without TLS need `--insecure-discovery`, and
+/// never count if the user has asked for TLS: anyone who can forge a DNS response would get the password.
 pub(crate) async fn endpoints<P: Platform>(
     platform: &P,
     console: Console,
@@ -18,6 +19,7 @@ pub(crate) async fn endpoints<P: Platform>(
 ) -> Result<Vec<String>, CliError> {
     let mut found = Vec::new();
     let mut causes = Vec::new();
+    let mut has_ignored = false;
     for (scheme, name) in srv::names(domain, &settings.srv_name_suffix) {
         let services = match platform.resolve(DnsQuery::Services(name.as_str().into())).await {
             Ok(DnsRecords::Services(services)) => services,
@@ -28,7 +30,8 @@ pub(crate) async fn endpoints<P: Platform>(
             }
         };
         for url in srv::urls(scheme, services) {
-            if scheme == Scheme::Http && !settings.insecure_discovery {
+            if scheme == Scheme::Http && (settings.wants_tls || !settings.insecure_discovery) {
+                has_ignored = true;
                 console.eprint(format!("ignoring discovered insecure endpoint {url:?}\n"));
             } else {
                 found.push(url);
@@ -37,6 +40,18 @@ pub(crate) async fn endpoints<P: Platform>(
     }
     if let [secure, plain] = causes.as_slice() {
         return Err(CliError::new(format!("dns lookup errors: {secure} and {plain}\n")));
+    }
+    // The default endpoint would take their place, and may belong to another cluster.
+    if found.is_empty() && has_ignored {
+        let remedy = match settings.wants_tls {
+            true => "remove the TLS flags and their variables",
+            false => "add --insecure-discovery",
+        };
+        return Err(CliError::new(format!(
+            "--discovery-srv: {domain} lists no endpoint with TLS\n"
+        ))
+        .hint("publish the records _etcd-client-ssl._tcp")
+        .hint(format!("if the cluster has no TLS, {remedy}")));
     }
     Ok(found)
 }

@@ -79,6 +79,7 @@ async fn survey<P: Platform>(
                 add_peer_reports(cluster, &mut survey).await;
                 return survey.status(cluster.platform().now().wall);
             };
+            let user = user.filter(|_| !cluster.is_downgrade(&url));
             let list = member_list::fetch(cluster.platform(), settings, &url, user).await;
             survey.record_member_list(&url, list);
         }

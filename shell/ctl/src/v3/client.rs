@@ -15,6 +15,7 @@ use quorate_core::api::v3::{RpcError, RpcMethod, RpcRequest};
 use quorate_core::internal::trim_password;
 use quorate_core::proto::auth::{AuthenticateRequest, AuthenticateResponse};
 use quorate_core::proto::cluster::{MemberListRequest, MembersResponse};
+use quorate_core::tools::client::is_downgrade;
 use quorate_shell::Platform;
 use quorate_shell::grpc_client::GrpcChannel;
 use quorate_shell::timer::with_timeout;
@@ -70,6 +71,8 @@ struct RetryPolicy {
 pub(super) struct Client<P> {
     platform: P,
     settings: Settings,
+    /// The endpoints that the user or DNS has named. A client for one member inherits them.
+    given: Vec<String>,
     limits: Limits,
     console: Console,
     /// The index of the endpoint in use.
@@ -83,21 +86,38 @@ pub(super) struct Client<P> {
 impl<P: Platform> Client<P> {
     pub(super) fn new(platform: P, settings: Settings, limits: Limits, console: Console) -> Self {
         let (current, channel, token) = Default::default();
-        Self { platform, settings, limits, console, current, channel, token }
+        let given = settings.endpoints.clone();
+        Self { platform, settings, given, limits, console, current, channel, token }
     }
 
     /// Creates a client that uses only this URL.
     pub(super) fn for_endpoint(&self, url: &str) -> Self {
-        let settings = Settings { endpoints: vec![url.to_owned()], ..self.settings.clone() };
-        Self::new(self.platform.clone(), settings, self.limits, self.console)
+        self.for_urls(vec![url.to_owned()])
     }
 
     /// Creates a client for the URLs of one member. It reuses the token, because a learner serves no
     /// login.
     pub(super) fn for_member(&self, urls: &[String]) -> Self {
-        let settings = Settings { endpoints: urls.to_vec(), ..self.settings.clone() };
+        Self { token: self.token.clone(), ..self.for_urls(self.usable_urls(urls)) }
+    }
+
+    fn for_urls(&self, endpoints: Vec<String>) -> Self {
+        let settings = Settings { endpoints, ..self.settings.clone() };
         let client = Self::new(self.platform.clone(), settings, self.limits, self.console);
-        Self { token: self.token.clone(), ..client }
+        Self { given: self.given.clone(), ..client }
+    }
+
+    /// Whether a call to `url` would send the password or the token in clear, although the given
+    /// endpoints have TLS.
+    fn would_expose_login(&self, url: &str) -> bool {
+        self.has_user() && is_downgrade(&self.given, url)
+    }
+
+    /// Drops those URLs of one member that would expose the login. If it has no others, they stay,
+    /// so that the member is reported as failed, and is not skipped.
+    pub(super) fn usable_urls(&self, urls: &[String]) -> Vec<String> {
+        let usable = Vec::from_iter(urls.iter().filter(|it| !self.would_expose_login(it)).cloned());
+        if usable.is_empty() { urls.to_vec() } else { usable }
     }
 
     /// Makes all calls without a login.

@@ -36,8 +36,8 @@ async fn endpoints<P: Platform>(
     let listed = client.members(false).await;
     let MembersResponse { members, .. } = listed
         .map_err(|error| error.within("failed to fetch endpoints from etcd cluster member list"))?;
-    let urls = members.iter().flat_map(|member| &member.client_ur_ls);
-    Ok(urls.map(|url| endpoint(url, url)).collect())
+    let urls = members.iter().flat_map(|member| client.usable_urls(&member.client_ur_ls));
+    Ok(urls.map(|url| endpoint(&url, &url)).collect())
 }
 
 pub(super) async fn health<P: Platform>(context: &Context<'_, P>) -> Result<(), CliError> {

@@ -2,10 +2,12 @@
 
 use std::time::Duration;
 
+use quorate_core::tools::client::check_endpoints_beside_ca;
+
 use super::args::{check_value, global_flag, is_binary_command, takes_next_word};
 use super::client::Limits;
 use super::commands::{GLOBAL_FLAGS, binary_commands};
-use super::error::{BAD_ARGUMENTS, UNSUPPORTED, bad_arguments, error};
+use super::error::{BAD_ARGUMENTS, UNSUPPORTED, bad_arguments, error, refused_argument};
 use crate::args::{ParsedArgs, looks_like_flag};
 use crate::failure::CliError;
 use crate::settings::{self, Api, Environment, Settings, TlsFiles, split_endpoints};
@@ -98,9 +100,7 @@ impl V3Settings {
             })?;
         let tls = tls_files(&flags)?;
         let domain = Some(text("discovery-srv")).filter(|domain| !domain.is_empty());
-        let has_tls_file = !tls.certificate.is_empty() || !tls.ca.is_empty();
-        let is_plain = flags.is_set_by_default("insecure-transport") && !has_tls_file;
-        let scheme = if is_plain { "http" } else { "https" };
+        let wants_tls = tls.ask_for_tls() || !flags.is_set_by_default("insecure-transport");
         let mut names: Vec<String> = flags.values("endpoints").flat_map(split_endpoints).collect();
         if flags.value("endpoints").is_none() {
             names.push(DEFAULT_ENDPOINT.to_owned());
@@ -113,6 +113,14 @@ impl V3Settings {
             (Some((name, password)), None) => (name.to_owned(), Some(password.to_owned())),
             (_, password) => (user, password),
         });
+        let given_of =
+            |names: &[&'static str]| names.iter().copied().find(|name| given.value(name).is_some());
+        if let Some(ca) = given_of(&["cacert", "ca-file"])
+            && given_of(&["endpoints", "endpoint", "peers"]).is_some()
+        {
+            check_endpoints_beside_ca(&format!("--{ca}"), &names.join(","), user.is_some())
+                .map_err(|refusal| refused_argument(&refusal))?;
+        }
         let duration = |flag, default| flags.duration(flag).unwrap_or(default);
         let size = |flag| usize::try_from(flags.number(flag)).ok().filter(|size| *size > 0);
         let default = Limits::default();
@@ -130,11 +138,12 @@ impl V3Settings {
                 WriteOut::Fields => settings::Format::Extended,
                 other => settings::Format::Unknown(other.name().to_owned()),
             },
-            endpoints: names.iter().map(|name| settings::endpoint_url(name, scheme)).collect(),
+            endpoints: names.iter().map(|name| settings::endpoint_url(name, wants_tls)).collect(),
             domain,
             srv_name_suffix: text("discovery-srv-name"),
             insecure_discovery: flags.is_set_by_default("insecure-discovery"),
             tls,
+            wants_tls,
             user,
             timeout: duration("dial-timeout", Duration::from_secs(2)),
             total_timeout: duration("command-timeout", Duration::from_secs(5)),
@@ -209,6 +218,7 @@ mod tests {
         for (line, urls) in [
             ("get", &["http://127.0.0.1:2379"][..]),
             ("--cacert ca.pem", &["https://127.0.0.1:2379"]),
+            ("--insecure-skip-tls-verify", &["https://127.0.0.1:2379"]),
             (
                 "--insecure-transport=false --endpoints a:1,http://b:2",
                 &["https://a:1", "http://b:2"],

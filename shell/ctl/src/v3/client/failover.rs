@@ -135,6 +135,13 @@ impl<P: Platform> Client<P> {
         if let Some(channel) = open {
             return Ok(channel);
         }
+        if self.would_expose_login(&self.settings.endpoints[endpoint]) {
+            return Err(CallError::fatal(format!(
+                "{} has no TLS, so it does not get the password. Let the member advertise an \
+                 https:// URL, or name this one in --endpoints",
+                self.name(endpoint)
+            )));
+        }
         let Settings { timeout, domain, insecure_discovery, .. } = &self.settings;
         let Limits { ping_interval, ping_timeout, .. } = self.limits;
         let mut options = ChannelOptions::new(nonzero(*timeout).unwrap_or(DEFAULT_DIAL_TIMEOUT));
