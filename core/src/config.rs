@@ -33,6 +33,7 @@ mod monitoring;
 mod network;
 mod notices;
 mod parsed;
+pub mod passwords;
 mod peer_links;
 mod proxy;
 mod refusals;

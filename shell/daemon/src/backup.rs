@@ -39,7 +39,7 @@ use crate::syscall;
 /// The default client URL of a member on this machine.
 const DEFAULT_ENDPOINTS: &str = "http://127.0.0.1:2379";
 
-/// Holds `USER:PASSWORD`. Unlike `--user`, it is hidden from other users.
+/// Holds `USER:PASSWORD`. Unlike `--user`, it is not in the process list even for a moment.
 pub(crate) const USER_VARIABLE: &str = "QUORATE_BACKUP_USER";
 
 /// Where the backup goes.

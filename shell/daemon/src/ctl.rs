@@ -20,7 +20,7 @@ use tokio::runtime::Runtime;
 
 use crate::platform::{EndpointTls, TokioPlatform};
 use crate::threads::runtime;
-use crate::{flags, mmap, restore};
+use crate::{arguments, flags, mmap, restore};
 
 /// Whether the binary was called through a link named `etcdctl` or `etcdutl`.
 pub(crate) fn is_called_as_etcdctl() -> bool {
@@ -28,7 +28,7 @@ pub(crate) fn is_called_as_etcdctl() -> bool {
 }
 
 fn link_name() -> Option<ProgramName> {
-    let program = std::env::args_os().next().unwrap_or_default();
+    let program = arguments::original().next().unwrap_or_default();
     match Path::new(&program).file_name().and_then(OsStr::to_str) {
         Some("etcdctl") => Some(ProgramName::Etcdctl),
         Some("etcdutl") => Some(ProgramName::Etcdutl),
@@ -56,7 +56,7 @@ fn run_client(
     client: impl AsyncFnOnce(Vec<OsString>, Vec<(String, String)>, &Binary) -> u8,
 ) -> Result<ExitCode, Refusal> {
     let host = Binary { runtime: runtime()? };
-    let mut args: Vec<_> = std::env::args_os().collect();
+    let mut args: Vec<_> = arguments::original().collect();
     if skipped > 1 {
         flags::move_command_first(&mut args[1..]);
     }

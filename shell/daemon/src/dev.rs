@@ -85,7 +85,7 @@ fn print_welcome(cluster: &Cluster) {
     let [first, second] = [0, 1].map(|member| format!("127.0.0.1:{}", PORTS[member].client));
     console::line(format_args!("Status page: http://{first}/"));
     // After `cargo run`, the binary is not on the path.
-    let binary = std::env::args_os().next().unwrap_or_default();
+    let binary = crate::arguments::original().next().unwrap_or_default();
     let binary = shell_quote(&binary.to_string_lossy());
     console::line("Try this in another terminal; etcdctl works too:");
     console::line(format_args!("  {binary} put greeting hello"));

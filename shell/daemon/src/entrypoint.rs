@@ -12,7 +12,7 @@ use quorate_core::base::error::Refusal;
 
 /// Replaces this process if the first argument is such a name.
 pub(crate) fn exec_named_binary() -> Result<(), Refusal> {
-    let mut args = env::args_os().skip(1);
+    let mut args = crate::arguments::original().skip(1);
     let first = args.next().unwrap_or_default();
     let name = Path::new(&first).file_name().and_then(|name| name.to_str());
     // A flag such as `--data-dir=/var/lib/etcd` ends like a path.

@@ -3,6 +3,7 @@
 //! The rest of this crate is the `quorate` binary. It connects the driver to the operating system:
 //! flags, logging, signals, sockets and the disk. `quorate-core` decides what the server does.
 
+mod arguments;
 mod backup;
 mod connection;
 mod console;
@@ -62,6 +63,7 @@ pub mod internal {
 /// Runs the binary. It takes over the whole process, so it is no part of the API.
 #[doc(hidden)]
 pub fn main() -> ExitCode {
+    arguments::redact_in_process_list();
     // With transparent huge pages, the kernel would merge a few used pages into a whole huge page,
     // which makes memory that the store has released resident again.
     let huge_pages = rustix::thread::disable_transparent_huge_pages(true).map_err(Into::into);
@@ -77,7 +79,7 @@ fn run(warnings: impl Iterator<Item = String>) -> Result<ExitCode, Refusal> {
     if ctl::is_called_as_etcdctl() {
         return ctl::run(ProgramName::Etcdctl);
     }
-    let mut cli = flags::parse(std::env::args_os().skip(1), std::env::vars_os())?;
+    let mut cli = flags::parse(arguments::original().skip(1), std::env::vars_os())?;
     cli.notices.extend(warnings);
     connection::resolve(&mut cli)?;
     match &cli.command {

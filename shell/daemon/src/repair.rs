@@ -70,7 +70,7 @@ pub(crate) fn restart(cause: &str) -> ! {
     // An upgrade may have replaced the file. Its path is preferred, because it names the process.
     let binary = env::current_exe().ok().filter(|path| path.exists());
     let mut command = Command::new(binary.unwrap_or_else(|| "/proc/self/exe".into()));
-    let mut args = env::args_os();
+    let mut args = crate::arguments::original();
     let error = command.arg0(args.next().unwrap_or_default()).args(args).exec();
     exit(&format!("{cause}, and the restart has failed: {error}"))
 }
