@@ -1,5 +1,6 @@
 //! Tests that the commands name the true cause of an ordinary mistake, and print text that is safe.
 
+use super::v3::{sh, started};
 use crate::support::binary;
 use crate::support::cluster::{Cluster, clean_command};
 
@@ -84,4 +85,44 @@ fn debug_output_and_errors_are_safe_for_shell_and_terminal() {
     assert!(text.contains(&format!("curl -X GET '{url}/v2/keys/a")), "{text}");
     let text = quorate(&cluster, "member add a --peer-urls \x1b[2J");
     assert!(text.contains(r"\x1b[2J") && !text.contains('\x1b'), "{text:?}");
+}
+
+#[test]
+fn ctl_deletes_only_the_keys_that_it_names() {
+    let cluster = started(Cluster::new(1));
+    for (line, left) in [
+        ("--dial-timeout=20s del a b", "/x a app app/x apple b"),
+        ("--api 3 rm a b", "/x a app app/x apple b"),
+        ("--api 3 rm -r ''", "/x a app app/x apple b"),
+        ("--api 3 rm -r app", "/x a apple b"),
+        ("--api 3 rm -r app --with-value 1", "/x a apple b"),
+        ("--api 3 rm -r app/", "/x a app apple b"),
+        ("-3 del a b", "/x b"),
+        ("del a b --range", "/x b"),
+    ] {
+        let script = format!(
+            "{{ printf '\\n%s\\n\\n\\n' \"$(printf 'put %s 1\\n' /x a app app/x apple b)\" | quorate txn
+            ctl {line} || true; }} >/dev/null 2>&1; quorate get '' --prefix --keys-only | xargs"
+        );
+        assert_eq!(sh(&cluster, &script).trim(), left, "{line}");
+    }
+}
+
+#[test]
+fn command_fails_instead_of_doing_a_part_of_its_job() {
+    let cluster = started(Cluster::new(1));
+    sh(&cluster, "ctl set /a 1; head -c 140000 /dev/zero | tr '\\0' x | quorate put large");
+    for (line, message) in [
+        ("quorate put k hello world", "put quotes around"),
+        ("printf '\\nput k hello world\\n\\n\\n' | quorate txn", "put command needs"),
+        ("quorate get a b c", "get command needs"),
+        ("ctl put /k hello world", "put quotes around"),
+        ("ctl mk /k hello world", "put quotes around"),
+        ("ctl rm /a /b", "rm takes one argument"),
+        ("quorate watch large --rev 1 -- false >/dev/null", "would exceed 128 KiB"),
+    ] {
+        let output = sh(&cluster, &format!("! {line}"));
+        assert!(output.contains(message), "{line}: {output}");
+    }
+    assert_eq!(sh(&cluster, "quorate get k; ctl ls"), "/a\n");
 }

@@ -211,15 +211,14 @@ async fn start_v2(
         Invocation::Command(group, command, parsed) => (group, command, parsed),
     };
     let settings = Settings::new(&global, environment)?;
-    execute(
-        &CommandRun { program, group, command, args: &parsed, settings: &settings, console },
-        host,
-    )
-    .await?;
+    let run = CommandRun { program, group, command, args: &parsed, settings: &settings, console };
     // etcdctl has these two names only for v3.
-    if let Some(name @ ("put" | "del")) = rest.first().map(String::as_str)
-        && is_api_implied
-    {
+    let v3_name = rest.first().filter(|name| matches!(name.as_str(), "put" | "del"));
+    if v3_name.is_some() {
+        run.refuse_surplus_arguments()?;
+    }
+    execute(&run, host).await?;
+    if let Some(name) = v3_name.filter(|_| is_api_implied) {
         console.warn(format!(
             "this changed a v2 key, which v3 clients do not see. For v3, use 'quorate {name}'; \
              for v2, 'quorate ctl {}'",

@@ -67,6 +67,12 @@ impl CommandRun<'_> {
             ("role", name) if name != "list" && count != 1 => {
                 usage_error("Please provide a role name\n")
             }
+            // Not `set` and `updatedir`: as in etcdctl, they accept more words than they use.
+            (
+                "mk" | "mkdir" | "rm" | "rmdir" | "get" | "ls" | "setdir" | "update" | "watch"
+                | "export" | "import",
+                _,
+            ) => self.refuse_surplus_arguments(),
             ("backup", _) => usage_error(&format!(
                 "'{}' does not copy data directories: back up the running cluster with \
                  'quorate backup -endpoints URLS -to FILE'\n",
@@ -134,19 +140,22 @@ impl CommandRun<'_> {
             _ => {
                 let store = KeysClient::new(self.settings.api, &cluster, user).await;
                 let store = store.map_err(RequestError::into_server_error)?;
-                self.warn_about_v3_range();
                 self.run_key_command(&store, &cluster, first).await
             }
         }
     }
 
-    /// Warns if an argument that this syntax ignores looks like the end of a v3 range.
-    fn warn_about_v3_range(&self) {
-        let takes_range_in_v3 = matches!(self.command.name, "get" | "rm" | "watch");
-        if self.settings.api == Api::V3 && takes_range_in_v3 && self.args.arguments.len() > 1 {
-            self.console
-                .hint("only the first argument counts; for etcdctl's, use -3 and not --api 3");
+    /// Refuses an argument that the command would ignore.
+    pub(crate) fn refuse_surplus_arguments(&self) -> Result<(), CliError> {
+        let count = self.command.arg_kinds.len();
+        if self.args.arguments.len() <= count {
+            return Ok(());
         }
+        let (takes, remedy) = match count {
+            1 => ("one argument", "run one command for each key; only 'ctl -3' has ranges"),
+            _ => ("a key and one value", "put quotes around a value that has spaces"),
+        };
+        Err(CliError::new(format!("Error:  {} takes {takes}\n", self.command.name)).hint(remedy))
     }
 
     /// Converts an error. Adds a hint if a v2 `get` has found no key, and the v3 API has it.

@@ -4,7 +4,7 @@
 //! same proxies.
 //!
 //! The v3 API has no directories. A name that starts with a slash stands for that path and
-//! everything below it. Any other name stands for all keys with that prefix.
+//! everything below it. Any other name stands for all keys with that prefix, except in a deletion.
 
 mod events;
 mod messages;
@@ -146,8 +146,9 @@ impl<'a, P: Platform> V3Client<'a, P> {
             (response.prev_kv, response.header.revision)
         } else {
             let operation = json!({ "request_put": put });
-            let (op, revision) = self.change_if(key, previous, &conditions, operation).await?;
-            (op.response_put.unwrap_or_default().prev_kv, revision)
+            let (mut ops, revision) =
+                self.change_if(key, previous, &conditions, &[operation]).await?;
+            (ops.pop().and_then(|op| (*op.response_put)?.prev_kv), revision)
         };
         let revision = revision.0.cast_unsigned();
         let prev_node = prev_kv.map(|kv| kv.to_node());
@@ -168,28 +169,15 @@ impl<'a, P: Platform> V3Client<'a, P> {
         recursive: bool,
         previous: &Precondition,
     ) -> Result<KeysResponse, RequestError> {
-        let range = if recursive { KeyRange::directory(key) } else { KeyRange::single(key) };
-        let mut operations = if range.directory.is_some() {
-            let trimmed = key.trim_end_matches('/');
-            vec![KeyRange::single(trimmed).json(), KeyRange::prefix(&format!("{trimmed}/")).json()]
-        } else {
-            vec![range.json()]
-        };
-        for operation in &mut operations {
-            operation["prev_kv"] = true.into();
-        }
+        let operations = Vec::from_iter(KeyRange::deleted(key, recursive).iter().map(|range| {
+            let mut range = range.json();
+            range["prev_kv"] = true.into();
+            json!({ "request_delete_range": range })
+        }));
         let conditions = conditions(&STANDARD.encode(key), previous);
-        let (deleted, revision) = if conditions.is_empty() {
-            let success: Vec<Value> =
-                operations.iter().map(|range| json!({ "request_delete_range": range })).collect();
-            let response = self.call("kv/txn", &json!({ "success": success })).await?;
-            let ops = response.responses.into_iter().filter_map(|op| *op.response_delete_range);
-            (ops.flat_map(|op| op.prev_kvs).collect::<Vec<_>>(), response.header.revision)
-        } else {
-            let operation = json!({ "request_delete_range": operations[0] });
-            let (op, revision) = self.change_if(key, previous, &conditions, operation).await?;
-            (op.response_delete_range.unwrap_or_default().prev_kvs, revision)
-        };
+        let (ops, revision) = self.change_if(key, previous, &conditions, &operations).await?;
+        let ops = ops.into_iter().filter_map(|op| *op.response_delete_range);
+        let deleted: Vec<_> = ops.flat_map(|op| op.prev_kvs).collect();
         let revision = revision.0.cast_unsigned();
         let Some(kv) = deleted.first() else {
             return Err(RequestError::of_keys_api(KEY_NOT_FOUND, "Key not found", key, revision));
@@ -217,16 +205,16 @@ impl<'a, P: Platform> V3Client<'a, P> {
         key: &str,
         previous: &Precondition,
         conditions: &[Value],
-        operation: Value,
-    ) -> Result<(ResponseOp, JsonInt), RequestError> {
+        operations: &[Value],
+    ) -> Result<(Vec<ResponseOp>, JsonInt), RequestError> {
         let read = json!({ "request_range": KeyRange::single(key).json() });
-        let txn = json!({ "compare": conditions, "success": [operation], "failure": [read] });
+        let txn = json!({ "compare": conditions, "success": operations, "failure": [read] });
         let mut response = self.call("kv/txn", &txn).await?;
         let revision = response.header.revision;
-        let op = response.responses.pop().unwrap_or_default();
         if response.succeeded {
-            return Ok((op, revision));
+            return Ok((response.responses, revision));
         }
+        let op = response.responses.pop().unwrap_or_default();
         let index = revision.0.cast_unsigned();
         let found = op.response_range.unwrap_or_default().kvs.first().map(KeyValue::to_node);
         Err(match found {

@@ -68,12 +68,9 @@ pub(crate) async fn execute<P: Platform>(
     }
 }
 
-/// Returns the command's environment. Variables cannot hold NUL, so values are truncated there.
+/// Returns the command's environment. A value with a NUL byte fails the command's start.
 fn environment(event: &KeysResponse) -> [(&'static str, OsString); 4] {
-    let text = |bytes: &[u8]| {
-        let end = bytes.iter().position(|byte| *byte == 0).unwrap_or(bytes.len());
-        OsString::from_vec(bytes[..end].to_vec())
-    };
+    let text = |bytes: &[u8]| OsString::from_vec(bytes.to_vec());
     [
         ("ETCD_WATCH_ACTION", text(event.action.as_bytes())),
         ("ETCD_WATCH_MODIFIED_INDEX", event.node.modified_index.to_string().into()),

@@ -23,6 +23,8 @@ pub(crate) struct CommandLine {
     pub(crate) program: ProgramName,
     /// Whether `quorate ctl` has chosen v3 only because of a command or flag.
     pub(crate) is_api_implied: bool,
+    /// Whether the line has `-3`, which asks for the syntax of `etcdctl` for v3.
+    pub(crate) has_dash_3: bool,
     /// Whether the line has `-h`, and not only `--help`.
     pub(crate) wants_short_help: bool,
     pub(crate) global: ParsedArgs,
@@ -81,7 +83,7 @@ impl CommandLine {
             let Some(word) = words.next() else { break };
             let text = String::from_utf8_lossy(word);
             match &*text {
-                "-3" => {}
+                "-3" => self.has_dash_3 = true,
                 "--" if self.path.is_empty() => {}
                 "help" | "h" => self.global.push("help", "true"),
                 _ if looks_like_flag(&text) => {

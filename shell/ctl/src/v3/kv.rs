@@ -14,6 +14,7 @@ use super::key_range::{open_range, prefix_range};
 use super::report::Report;
 use super::settings::WriteOut;
 use super::{CommandLine, Context, go, lookup, process};
+use crate::ProgramName;
 use crate::args::ParsedArgs;
 use crate::failure::CliError;
 
@@ -26,12 +27,6 @@ pub(super) async fn put<P: Platform>(context: &Context<'_, P>) -> Result<(), Cli
         input = Some(process::read_input().await?).filter(|value| !value.is_empty());
     }
     let request = put_request(line, input)?;
-    if line.arguments.len() > 2 {
-        context
-            .printer
-            .console
-            .hint("only the second argument is stored; quote a value with spaces");
-    }
     let response = context.client.call(RpcRequest::Put(request)).await?;
     context.printer.print(&Report::Put(&response))
 }
@@ -47,7 +42,10 @@ pub(super) fn put_request(
         ([], _) => return Err(bad_arguments(PUT_USAGE)),
         ([key], true) => (key, Bytes::new()),
         ([key], false) => (key, input.ok_or_else(|| bad_arguments(PUT_USAGE))?),
-        ([key, value, ..], false) => (key, value.clone()),
+        ([key, value], false) => (key, value.clone()),
+        (_, false) => {
+            return Err(bad_arguments(PUT_USAGE).hint("put quotes around a value that has spaces"));
+        }
         (_, true) => {
             let cause = "put command needs only 1 argument when 'ignore-value' is set";
             return Err(bad_arguments(cause));
@@ -183,6 +181,12 @@ pub(super) async fn delete<P: Platform>(context: &Context<'_, P>) -> Result<(), 
     let request = delete_request(line)?;
     if line.arguments.len() == 2 && !line.flags.is_set("range") {
         let (start, end) = (go::quote(&request.key), go::quote(&request.range_end));
+        // In the v2 syntax, `ctl del` removes one key, and a connection flag may have selected v3.
+        if line.program == ProgramName::QuorateCtl && !line.has_dash_3 {
+            return Err(bad_arguments("'quorate ctl del' takes one key")
+                .hint("delete each key with a command of its own")
+                .hint(format!("--range deletes all v3 keys from {start} to before {end}")));
+        }
         let hint =
             format!("this deletes all keys from {start} to before {end}; --range confirms it");
         context.printer.console.hint(hint);
@@ -192,9 +196,6 @@ pub(super) async fn delete<P: Platform>(context: &Context<'_, P>) -> Result<(), 
 }
 
 pub(super) fn delete_request(line: &CommandLine) -> Result<DeleteRangeRequest, CliError> {
-    if line.arguments.len() > 2 {
-        return Err(needs_key(line));
-    }
     let (key, range_end) = key_range(line)?;
     Ok(DeleteRangeRequest { key, range_end, prev_kv: line.flags.is_set("prev-kv") })
 }
@@ -211,12 +212,12 @@ pub(super) async fn compact<P: Platform>(context: &Context<'_, P>) -> Result<(),
 fn key_range(line: &CommandLine) -> Result<(Bytes, Bytes), CliError> {
     let flags = &line.flags;
     match (line.arguments.as_slice(), flags.is_set("prefix"), flags.is_set("from-key")) {
-        ([], ..) => Err(needs_key(line)),
+        ([] | [_, _, _, ..], ..) => Err(needs_key(line)),
         (_, true, true) => Err(exclusive("prefix", "from-key")),
         ([key], true, _) => Ok(prefix_range(key)),
         ([key], _, true) => Ok(open_range(key)),
         ([key], ..) => Ok((key.clone(), Bytes::new())),
-        ([key, end, ..], false, false) => Ok((key.clone(), end.clone())),
+        ([key, end], false, false) => Ok((key.clone(), end.clone())),
         _ => Err(bad_arguments(
             "too many arguments, only accept one argument when `--prefix` or `--from-key` is set",
         )),

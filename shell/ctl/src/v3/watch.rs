@@ -105,16 +105,12 @@ async fn follow<P: Platform>(
             return Ok(());
         }
         if !command.is_empty() {
-            run_for_each_event(context, &command, &response).await?;
+            run_for_each_event(&command, &response).await?;
         }
     }
 }
 
-async fn run_for_each_event<P>(
-    context: &Context<'_, P>,
-    command: &[Bytes],
-    response: &WatchResponse,
-) -> Result<(), CliError> {
+async fn run_for_each_event(command: &[Bytes], response: &WatchResponse) -> Result<(), CliError> {
     for event in &response.events {
         let kv = event.kv.clone().unwrap_or_default();
         let mut variables = vec![
@@ -129,7 +125,12 @@ async fn run_for_each_event<P>(
                 quoted if quoted.len() <= MAX_VARIABLE_BYTES => {
                     variables.push((name, quoted.into()));
                 }
-                _ => context.printer.console.hint(format!("{name} is not set: it exceeds 128 KiB")),
+                // Without the variable, the command would take the value for empty.
+                _ => {
+                    return Err(error(FAILED, format!("{name} would exceed 128 KiB"))
+                        .hint(format!("the command has not run for revision {}", kv.mod_revision))
+                        .hint("omit the command, and read the events from the output of -w json"));
+                }
             }
         }
         process::execute(command, &variables).await.map_err(|failure| {

@@ -10,7 +10,7 @@ pub(crate) struct KeyRange {
     start: Vec<u8>,
     end: Vec<u8>,
     /// Set for a directory. Its range also has unrelated keys: `/a-x` sorts between `/a` and `/a0`.
-    pub(super) directory: Option<Vec<u8>>,
+    directory: Option<Vec<u8>>,
 }
 
 impl KeyRange {
@@ -31,8 +31,18 @@ impl KeyRange {
         }
     }
 
+    /// Returns the keys that `rm` deletes: `name`, and with `recursive` the keys below its slash.
+    pub(super) fn deleted(name: &str, recursive: bool) -> Vec<Self> {
+        match name {
+            // The member refuses the empty key, which is usually an unset shell variable.
+            _ if !recursive || name.is_empty() => vec![Self::single(name)],
+            _ if name.ends_with('/') => vec![Self::prefix(name)],
+            _ => vec![Self::single(name), Self::prefix(&format!("{name}/"))],
+        }
+    }
+
     /// Returns the keys that start with `text`.
-    pub(super) fn prefix(text: &str) -> Self {
+    fn prefix(text: &str) -> Self {
         let start = text.as_bytes().to_vec();
         let mut end = start.clone();
         // UTF-8 never contains 0xff, so the last byte cannot overflow.
