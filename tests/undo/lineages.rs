@@ -48,7 +48,9 @@ fn cluster_that_formed_again_is_backed_up_beside_the_lost_one() {
     assert_prints(&cluster, "restore -from scheduled", 1, &saved[1]);
     assert_prints(&cluster, "restore -from archive", 1, "archive/lineage-1: revisions 3 to 3");
     run(&cluster, "restore -check -from archive/lineage-2", 0);
-    assert_prints(&cluster, "revert k --from archive/lineage-1 -y", 0, "is of another cluster");
+    assert_prints(&cluster, "revert k --from archive/lineage-1 -y", 1, "is of another cluster");
+    assert_eq!(run(&cluster, "get k", 0), "k\nempty\n");
+    run(&cluster, "revert k --from archive/lineage-1 -y --other-cluster", 0);
     assert_eq!(run(&cluster, "get k", 0), "k\nprecious\n");
 
     // The lost volume was only late.

@@ -22,7 +22,7 @@ const HISTORY_FLAGS: [Flag; 5] = [
     flag(&["from"], Text(""), "read this backup or backup directory; a continuous one has times"),
     flag(&["deletions"], Integer(""), "list only the revisions that deleted at least so many keys"),
 ];
-const REVERT_FLAGS: [Flag; 9] = [
+const REVERT_FLAGS: [Flag; 10] = [
     PREFIX,
     SEGMENT,
     flag(&["rev"], Integer(""), "the revision to return to"),
@@ -30,6 +30,11 @@ const REVERT_FLAGS: [Flag; 9] = [
     flag(&["time"], Text(""), "the time to return to, such as 2026-01-31T12:00:00Z; needs --from"),
     flag(&["deleted-only"], Switch, "only create missing keys; change and delete none"),
     flag(&["drop-leases"], Switch, "write a key whose lease is gone without one; it never expires"),
+    flag(
+        &["other-cluster"],
+        Switch,
+        "accept a backup of another cluster, or from before a restore",
+    ),
     flag(&["dry-run"], Switch, "list every change, and write nothing"),
     flag(&["yes", "y"], Switch, "do not ask; needed without a terminal"),
 ];

@@ -22,7 +22,7 @@ use crate::failure::CliError;
 use crate::progress::{Progress, Unit};
 use crate::v3::Context;
 use crate::v3::confirm::confirm;
-use crate::v3::error::{bad_arguments, error};
+use crate::v3::error::{FAILED, bad_arguments, error};
 use crate::v3::settings::WriteOut;
 
 /// The exit status if some keys were not reverted, or have not stayed so.
@@ -206,11 +206,17 @@ pub(in crate::v3) async fn run<P: Platform>(
     printer.line(format!(
         "{create} to create, {update} to update, {delete} to delete, {orphans} to skip"
     ))?;
-    if let Some(evidence) = foreign {
-        printer.console.warn(format!(
-            "the backup is of another cluster, or from before a restore: {evidence}"
-        ));
-        printer.console.hint("check --from and --endpoints; --deleted-only keeps all current keys");
+    if let Some(evidence) = foreign.filter(|_| !line.flags.is_set("other-cluster")) {
+        let cause =
+            format!("the backup is of another cluster, or from before a restore: {evidence}");
+        if total > 0 && !line.flags.is_set("dry-run") {
+            return Err(error(FAILED, cause)
+                .hint("nothing was changed; check --from and --endpoints")
+                .hint(
+                    "if both are right, add --other-cluster; --deleted-only keeps all current keys",
+                ));
+        }
+        printer.console.warn(cause);
     }
     if orphans > 0 {
         printer.console.hint("--drop-leases writes the skipped keys without a lease");
