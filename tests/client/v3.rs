@@ -287,6 +287,38 @@ fn lock_excludes_others_and_reports_its_loss() {
     assert_eq!(sh(&cluster, script), expected);
 }
 
+/// Prints whether the process in the file `pid` still runs, and ends it.
+const REPORT_JOB: &str = "
+    grep -qs '^State:.[^Z]' /proc/$(cat pid)/status && { kill -9 $(cat pid); echo runs; } || echo ended";
+
+#[test]
+fn lost_lock_ends_each_process_of_its_command() {
+    let mut cluster = started(Cluster::new(1));
+    // An orphan in a session of its own, which ignores SIGTERM.
+    let job = r#"(trap '' TERM; setsid sh -c 'echo $$ >pid; exec sleep 300' &)
+        until [ -s pid ]; do sleep 0.02; done
+        trap 'echo terminated; exit' TERM
+        eval "$1"; until grep -qs lost errors; do sleep 0.02; done; sleep 5 & wait"#;
+    fs::write(cluster.dir().join("job"), job).expect("a file is written");
+    let member = cluster.process(0).id();
+    for loss in ["$QUORATE del $ETCD_LOCK_KEY >/dev/null".to_owned(), format!("kill -9 {member}")] {
+        let script = format!(
+            "rm -f pid; quorate lock l --ttl 10 --command-timeout 5s -- sh job '{loss}' 2>errors \
+             || echo $?; {REPORT_JOB}"
+        );
+        assert_eq!(sh(&cluster, &script), "terminated\n1\nended\n", "{loss}");
+    }
+}
+
+#[test]
+fn command_of_a_lock_ends_with_its_client() {
+    let cluster = started(Cluster::new(1));
+    let script =
+        "{ $QUORATE lock l -- sh -c 'echo $$ >pid; kill -9 $PPID; exec sleep 110'; } 2>&- || true
+        while grep -qs '^State:.[^Z]' /proc/$(cat pid)/status; do sleep 0.02; done";
+    sh(&cluster, script);
+}
+
 #[test]
 fn client_logs_in_again_when_its_token_is_invalid() {
     let cluster = started(Cluster::new(1).with_flags(&["-bcrypt-cost=4"]));

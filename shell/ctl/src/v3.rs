@@ -13,6 +13,7 @@ mod endpoints;
 mod error;
 mod go;
 pub(crate) mod help;
+mod job;
 mod key_range;
 mod kv;
 mod lease;

@@ -79,7 +79,8 @@ pub(crate) static COMMANDS: [Command; 20] = [
     group("lease", "grant, renew and revoke leases, which give keys a TTL", &LEASE),
     Command {
         description: "With a command, the lock is held while it runs; it gets the variables \
-                      ETCD_LOCK_KEY and\n   ETCD_LOCK_REV. Otherwise, the lock is held until CTRL+C.",
+                      ETCD_LOCK_KEY and\n   ETCD_LOCK_REV, and is stopped if the lock is lost. Otherwise, the lock is held \
+                      until CTRL+C.",
         ..command("lock", "acquire a lock", "<name> [-- command [args...]]", &[Text], &flags::LOCK)
     },
     command(

@@ -20,7 +20,8 @@ use tokio::time::{Instant, sleep, timeout_at};
 
 use super::client::Client;
 use super::error::{FAILED, bad_arguments, error};
-use super::process::{self, StopSignals};
+use super::job::Job;
+use super::process::{ChildError, StopSignals};
 use super::report::Report;
 use super::watch::Watcher;
 use super::{Context, key_range, lease};
@@ -28,6 +29,13 @@ use crate::failure::CliError;
 
 const LOCK_TTL_SECONDS: i64 = 10;
 const ELECTION_TTL_SECONDS: i64 = 60;
+
+/// A command gets SIGTERM when the TTL divided by this is left. So it has ended, by SIGKILL if
+/// necessary, when the lock can pass to another client.
+const GRACE_DIVISOR: u32 = 10;
+
+/// The pause before a holder watches its key again, after a member has refused that.
+const WATCH_RETRY_INTERVAL: Duration = Duration::from_secs(1);
 
 pub(super) async fn lock<P: Platform>(context: &Context<'_, P>) -> Result<(), CliError> {
     let Some((name, command)) = context.line.arguments.split_first() else {
@@ -65,7 +73,9 @@ async fn contend<P: Platform>(
     expired: &str,
 ) -> Result<(), CliError> {
     let mut signals = StopSignals::new()?;
-    let mut renewals = pin!(contender.keep_alive());
+    let ttl = Duration::from_secs(contender.ttl.unsigned_abs());
+    let grace = if command.is_empty() { Duration::ZERO } else { ttl / GRACE_DIVISOR };
+    let mut renewals = pin!(contender.keep_alive(ttl - grace));
     let expired = || error(FAILED, expired);
     let hold = async {
         let response = tokio::select! {
@@ -75,25 +85,34 @@ async fn contend<P: Platform>(
                 acquired.ok_or_else(|| error(FAILED, "context canceled"))??.ok_or_else(expired)?
             }
         };
-        if command.is_empty() {
+        let lost = async {
+            tokio::select! {
+                biased;
+                () = &mut renewals => {}
+                () = contender.await_deletion() => {}
+            }
+        };
+        let Some((program, arguments)) = command.split_first() else {
             context.printer.print(&Report::Range { response: &response, values_only: false })?;
-            return signals.interrupt(&mut renewals).await.map_or(Ok(()), |()| Err(expired()));
-        }
+            return signals.interrupt(lost).await.map_or(Ok(()), |()| Err(expired()));
+        };
         let revision = response.header.unwrap_or_default().revision.to_string();
         let variables =
             [("ETCD_LOCK_KEY", contender.key.to_vec()), ("ETCD_LOCK_REV", revision.into())];
+        let failed = |failure: ChildError| error(failure.status, failure.cause);
+        let job = Job::start(program, arguments, &variables).map_err(failed)?;
         // A signal does not release the lock, because the command may still be running.
-        let mut child = pin!(process::execute(command, &variables));
-        let result = tokio::select! {
+        tokio::select! {
             biased;
-            result = &mut child => result,
-            () = &mut renewals => {
-                context.printer.console.hint("the lock is lost, and the command is still running");
-                let _ = child.await;
-                return Err(expired());
+            result = job.wait() => result.map_err(failed),
+            () = lost => {
+                let console = context.printer.console;
+                console.hint("the lock is lost, so the command is stopped");
+                console.hint("a longer --ttl tolerates a longer outage");
+                job.stop(grace).await;
+                Err(expired())
             }
-        };
-        result.map_err(|failure| error(failure.status, failure.cause))
+        }
     };
     let held = hold.await;
     let released = contender.release().await;
@@ -120,16 +139,15 @@ impl<'a, P: Platform> Contender<'a, P> {
         Ok(Self { client, name, key, lease: lease.id, ttl: lease.ttl, requested })
     }
 
-    /// Renews the lease. Returns as soon as it may have expired.
-    async fn keep_alive(&self) {
-        let ttl = Duration::from_secs(self.ttl.unsigned_abs());
+    /// Renews the lease. Returns once it has expired, or was last renewed more than `limit` ago.
+    async fn keep_alive(&self, limit: Duration) {
         let mut renewed = self.requested;
         loop {
             let renewal = async {
                 sleep(lease::renewal_interval(self.ttl).saturating_sub(renewed.elapsed())).await;
                 (Instant::now(), lease::renew(self.client, self.lease, self.ttl).await)
             };
-            let Some(expiry) = renewed.checked_add(ttl) else { return pending().await };
+            let Some(expiry) = renewed.checked_add(limit) else { return pending().await };
             match timeout_at(expiry, renewal).await {
                 Ok((sent, Ok(response))) if response.ttl > 0 => renewed = sent,
                 _ => return,
@@ -165,6 +183,25 @@ impl<'a, P: Platform> Contender<'a, P> {
             next_events(&mut watcher).await?;
         }
         Ok(Some(read(self.client, own).await?).filter(|response| !response.kvs.is_empty()))
+    }
+
+    /// Returns once the key is gone. If another client deletes it, the lock passes on although the
+    /// lease is still renewed.
+    async fn await_deletion(&self) {
+        let own = RangeRequest { key: self.key.clone(), ..RangeRequest::default() };
+        loop {
+            let is_watched = match read(self.client, own.clone()).await {
+                Ok(response) if response.kvs.is_empty() => return,
+                Ok(response) => {
+                    let key = (self.key.clone(), Bytes::new());
+                    next_events(&mut watch_after(self.client, &response, key)).await.is_ok()
+                }
+                Err(_) => false,
+            };
+            if !is_watched {
+                sleep(WATCH_RETRY_INTERVAL).await;
+            }
+        }
     }
 
     /// Revokes the lease, which deletes the key.

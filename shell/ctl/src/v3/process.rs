@@ -4,7 +4,7 @@ use std::ffi::OsStr;
 use std::io::{self, BufRead as _, ErrorKind, Read as _, stdin};
 use std::os::unix::ffi::OsStrExt as _;
 use std::os::unix::process::ExitStatusExt as _;
-use std::process::{Command, Stdio};
+use std::process::{Command, ExitStatus, Stdio};
 
 use bytes::Bytes;
 use tokio::signal::unix::{Signal, SignalKind, signal};
@@ -17,7 +17,8 @@ use crate::failure::CliError;
 /// The status that Go reports for a child process that a signal has ended.
 const KILLED: u8 = 255;
 
-async fn blocking<T: Send + 'static>(
+/// Runs `work` on a thread that may block.
+pub(super) async fn blocking<T: Send + 'static>(
     work: impl FnOnce() -> io::Result<T> + Send + 'static,
 ) -> io::Result<T> {
     spawn_blocking(work).await.map_err(io::Error::other)?
@@ -53,27 +54,47 @@ pub(super) struct ChildError {
     pub(super) cause: String,
 }
 
+impl ChildError {
+    pub(super) fn of_start(program: &Bytes, cause: &io::Error) -> Self {
+        let cause = match cause.kind() == ErrorKind::NotFound && !program.contains(&b'/') {
+            true => "executable file not found in $PATH".to_owned(),
+            false => cause.to_string(),
+        };
+        Self { status: FAILED, cause: format!("exec: {}: {cause}", quote(program)) }
+    }
+}
+
+/// Prepares a child process with additional environment variables.
+pub(super) fn command(
+    program: &Bytes,
+    arguments: &[Bytes],
+    variables: &[(&str, Vec<u8>)],
+) -> Command {
+    let mut command = Command::new(OsStr::from_bytes(program));
+    command.args(arguments.iter().map(|word| OsStr::from_bytes(word))).stdin(Stdio::null());
+    command.envs(variables.iter().map(|(name, value)| (name, OsStr::from_bytes(value))));
+    command
+}
+
+/// Describes the end of a child process as Go does.
+pub(super) fn outcome(program: &Bytes, status: io::Result<ExitStatus>) -> Result<(), ChildError> {
+    let status = status.map_err(|cause| ChildError::of_start(program, &cause))?;
+    let (status, cause) = match status.code() {
+        Some(0) => return Ok(()),
+        Some(code) => (u8::try_from(code).unwrap_or(FAILED), format!("exit status {code}")),
+        None => (KILLED, format!("signal: {}", status.signal().unwrap_or_default())),
+    };
+    Err(ChildError { status, cause })
+}
+
 /// Runs a command with additional environment variables, and waits for it.
 pub(super) async fn execute(
     words: &[Bytes],
     variables: &[(&str, Vec<u8>)],
 ) -> Result<(), ChildError> {
     let Some((program, arguments)) = words.split_first() else { return Ok(()) };
-    let mut command = Command::new(OsStr::from_bytes(program));
-    command.args(arguments.iter().map(|word| OsStr::from_bytes(word))).stdin(Stdio::null());
-    command.envs(variables.iter().map(|(name, value)| (name, OsStr::from_bytes(value))));
-    let (status, cause) = match blocking(move || command.status()).await {
-        Ok(status) if status.success() => return Ok(()),
-        Ok(status) => match status.code() {
-            Some(code) => (u8::try_from(code).unwrap_or(FAILED), format!("exit status {code}")),
-            None => (KILLED, format!("signal: {}", status.signal().unwrap_or_default())),
-        },
-        Err(cause) if cause.kind() == ErrorKind::NotFound && !program.contains(&b'/') => {
-            (FAILED, format!("exec: {}: executable file not found in $PATH", quote(program)))
-        }
-        Err(cause) => (FAILED, format!("exec: {}: {cause}", quote(program))),
-    };
-    Err(ChildError { status, cause })
+    let mut command = command(program, arguments, variables);
+    outcome(program, blocking(move || command.status()).await)
 }
 
 /// SIGINT and SIGTERM. Once this has been created, they no longer end the process.
