@@ -86,6 +86,7 @@ impl Catalog {
         let is_reached = match point {
             RestorePoint::Revision(revision) => revision <= span.revision,
             RestorePoint::Time(time) => time <= span.until,
+            _ if self.position.is_none() => false,
             _ => self.changes.iter().chain(&self.position).all(|batch| batch.last <= span.last),
         };
         is_reached.then_some(span)

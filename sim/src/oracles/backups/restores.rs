@@ -135,9 +135,7 @@ impl Truth<'_> {
         copy.0.extend(damaged.map(|content| (name.clone(), content)));
         stats.archives_damaged += 1;
         let what = format!("{name} is {}", if is_damaged { "damaged" } else { "deleted" });
-        let is_noticeable = is_damaged
-            || usable.position.is_none()
-            || usable.span_of(RestorePoint::Latest).is_none();
+        let is_noticeable = is_damaged || usable.span_of(RestorePoint::Latest).is_none();
         match check(&copy) {
             Err(refusal) if is_damaged && !is_named(name, &refusal) => {
                 return Err(format!("{what}, but -check says {refusal:?}"));

@@ -313,8 +313,10 @@ impl Archive {
         span
     }
 
-    /// The span of the newest base, unless any file shows that the backup went further.
+    /// The span of the newest base, unless any file shows that the backup went further. Without the
+    /// position, nothing would show the loss of the newest files.
     fn latest_span(&self) -> Option<RestorableSpan<'_>> {
+        self.position?;
         let span = self.span(self.bases.values().next_back()?);
         let known = self.headers().chain(&self.position).map(|header| header.last.index);
         let damaged = self

@@ -4,7 +4,7 @@ use alloc::string::{String, ToString as _};
 use alloc::vec::Vec;
 use core::ops::ControlFlow;
 
-use super::archive::RestorePoint;
+use super::archive::{POSITION_FILE, RestorePoint};
 use super::directory::{ArchiveFiles, scan};
 use super::fixture::{Files, MemoryDir, REVISION, base, base_header, changes, position};
 use super::history::{HistoryEvent, HistoryReader};
@@ -115,4 +115,14 @@ fn scheduled_backup_that_vanishes_after_the_listing_is_not_chosen() {
     let contents = DirContents::read("backup", |_| &dir, identify).unwrap();
     let chosen = contents.choose(RestorePoint::Latest).unwrap();
     assert_eq!(chosen, BackupSource::File(["backup/", &new].concat()));
+}
+
+#[test]
+fn latest_state_is_refused_without_the_position() {
+    let mut files = unmerged();
+    files.remove(POSITION_FILE);
+    let dir = MemoryDir::new(files);
+    let refusal = restore(&&dir, RestorePoint::Latest, load_base(&dir)).unwrap_err();
+    assert!(refusal.hints[0].starts_with("position is missing"), "{refusal:?}");
+    restore(&&dir, RestorePoint::Revision(REVISION), load_base(&dir)).unwrap();
 }
