@@ -268,7 +268,7 @@ fn time_selects_a_state_and_tokens_are_not_stored() {
 #[test]
 #[ignore = "slow"]
 fn small_files_are_merged_and_a_copy_may_keep_their_parts() {
-    use quorate_core::tools::backup::continuous::{Archive, BackupFollower};
+    use quorate_core::tools::backup::continuous::{Archive, BackupFollower, PollTimes};
     use quorate_core::tools::backup::fetch::BackupSources;
 
     let cluster = Cluster::started(1);
@@ -290,7 +290,10 @@ fn small_files_are_merged_and_a_copy_may_keep_their_parts() {
         put(&cluster, "k", "next");
         let response = agent.get(follower.next_call().expect("a call").url).call();
         let body = response.and_then(|it| it.into_body().read_to_vec()).expect("a response");
-        let step = follower.handle_body(&body.into()).expect("it continues the backup");
+        let now = UNIX_EPOCH.elapsed().expect("the clock is set").as_nanos() as i64;
+        let now = quorate_core::base::time::WallTime::from_unix_nanos(now);
+        let poll = PollTimes { sent: now, received: now };
+        let step = follower.handle_body(&body.into(), poll).expect("it continues the backup");
         for (name, content) in step.write {
             for dir in [&dir, &copy] {
                 fs::write(dir.join(&name), &content).expect("a file is written");

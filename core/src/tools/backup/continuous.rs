@@ -10,6 +10,7 @@
 mod archive;
 mod batch;
 mod catalog;
+mod clocks;
 mod directory;
 mod feed;
 #[cfg(test)]
@@ -28,6 +29,7 @@ mod tests;
 
 pub use archive::{Archive, POSITION_FILE, RestorePoint};
 pub use batch::ChangeBatch;
+pub use clocks::PollTimes;
 pub use feed::{ChangeFeed, ChangesRequest};
 pub use follower::{BackupFollower, FollowerStep};
 pub use replay::ChangeReplay;

@@ -50,7 +50,10 @@ impl Catalog {
     fn add(&mut self, name: &str, file: &bytes::Bytes) -> Option<()> {
         if let Some(stem) = name.strip_suffix(".backup") {
             let (header, revision) = (base_header(file)?, stem.rsplit('-').next()?.parse().ok()?);
-            let (index, taken) = (header.last.index, header.taken.unix_nanos());
+            let named =
+                stem.split_once("-taken-").and_then(|it| it.1.split('-').next()?.parse().ok());
+            let (index, taken) =
+                (header.last.index, named.unwrap_or_else(|| header.taken.unix_nanos()));
             self.bases.insert(index, Base { index, revision, taken, bytes: header.len });
         } else if name == POSITION_FILE {
             self.position = Some(Batch::parse(file)?);

@@ -151,7 +151,7 @@ impl FollowerOracle {
         if let (Some((first, last)), false) = (catalog.unmarked_hole(), self.has_lost_file) {
             return Err(format!("the entries {first} to {last} are missing, and no gap is marked"));
         }
-        let progress = self.check_progress(turn, &catalog)?;
+        let progress = self.check_progress(truth.now, turn, &catalog)?;
         if let Some(Batch { last, until, .. }) = catalog.position
             && let Some((next, _)) = truth.history.published(last + 1)
             && until > next + truth.clock_error
@@ -189,6 +189,7 @@ impl FollowerOracle {
     /// entries only if no member has sent them.
     fn check_progress(
         &mut self,
+        now: i64,
         turn: &FollowerTurn<'_>,
         catalog: &Catalog,
     ) -> Result<Progress, String> {
@@ -201,7 +202,9 @@ impl FollowerOracle {
                 let is_stored = it.is_empty() || catalog.end() >= Some(it.last);
                 // Only a current member knows up to when the cluster had nothing more.
                 let is_current = it.is_confirmed && !it.has_more;
-                let is_at = |(last, until)| last == it.last && (until == it.until || !is_current);
+                // A member's clock that is ahead must not extend the span into the future.
+                let expected = if it.until > now { request.sent } else { it.until };
+                let is_at = |(last, until)| last == it.last && (until == expected || !is_current);
                 if !is_stored || !position.is_some_and(is_at) {
                     return Err(format!("got the entries up to {}, but has {position:?}", it.last));
                 }

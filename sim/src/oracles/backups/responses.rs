@@ -22,7 +22,7 @@ pub(crate) struct BackupRequest {
     /// The Unix time in seconds up to which the follower says that it can restore.
     pub(super) stored: Option<i64>,
     /// In Unix nanoseconds.
-    sent: i64,
+    pub(super) sent: i64,
     /// The last index whose effect any client may have seen.
     published: u64,
     generation: u64,

@@ -89,6 +89,14 @@ impl Truth<'_> {
         let is_compared = self.compare(index, &restored.state);
         let is_compared = is_compared.map_err(|cause| format!("a restore to {point}: {cause}"))?;
         stats.restores_compared += u64::from(is_compared);
+        // The backup's clock is right here, so no error of a member's clock excuses a later entry.
+        if let (RestorePoint::Time(time), Some((first, _))) = (point, self.history.published(index))
+            && first > time + TIME_PRECISION + SECOND
+        {
+            return Err(format!(
+                "a restore to {point} has entry {index}, which took effect at {first}"
+            ));
+        }
         // The followed member may have applied the next entry long after clients saw its effect.
         if let (RestorePoint::Time(time), Some((next, _))) =
             (point, self.history.published(index + 1))

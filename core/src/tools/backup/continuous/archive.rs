@@ -11,6 +11,7 @@ use core::fmt;
 use super::batch::BatchHeader;
 use crate::base::error::Refusal;
 use crate::base::escape::escape;
+use crate::base::time::WallTime;
 use crate::base::time::rfc3339::{self, Rfc3339};
 use crate::tools::backup::lineage::Lineage;
 use crate::tools::backup::{BackupError, BackupHeader, BackupReader};
@@ -145,7 +146,7 @@ impl Archive {
     fn add_base(
         &mut self,
         name: &str,
-        (index, revision): (u64, i64),
+        BaseName { index, revision, taken }: BaseName,
         start: &[u8],
     ) -> Result<bool, BackupError> {
         let mut reader = BackupReader::checking();
@@ -155,6 +156,7 @@ impl Archive {
         if header.last.index != index || self.bases.contains_key(&index) {
             return Ok(false);
         }
+        let header = BackupHeader { taken: taken.unwrap_or(header.taken), ..header };
         self.bases.insert(index, Base { name: name.into(), header, revision });
         Ok(true)
     }
@@ -443,8 +445,26 @@ impl Archive {
     }
 }
 
-/// Returns the index and the revision.
-pub(super) fn parse_base_name(name: &str) -> Option<(u64, i64)> {
-    let (index, revision) = name.strip_suffix(".backup")?.split_once("-revision-")?;
-    Some((index.parse().ok()?, revision.parse().ok()?))
+/// What the name of a base says.
+#[derive(Clone, Copy)]
+pub(super) struct BaseName {
+    pub(super) index: u64,
+    revision: i64,
+    /// Replaces the time in the header, if the member's clock was behind.
+    taken: Option<WallTime>,
+}
+
+/// Returns `INDEX-revision-N.backup`, or `INDEX-taken-UNIX_NANOS-revision-N.backup`.
+pub(super) fn base_name(index: u64, revision: i64, taken: Option<WallTime>) -> String {
+    let taken = taken.map(|it| format!("-taken-{}", it.unix_nanos())).unwrap_or_default();
+    format!("{index:012}{taken}-revision-{revision}.backup")
+}
+
+pub(super) fn parse_base_name(name: &str) -> Option<BaseName> {
+    let (start, revision) = name.strip_suffix(".backup")?.split_once("-revision-")?;
+    let (index, taken) = match start.split_once("-taken-") {
+        Some((index, nanos)) => (index, Some(WallTime::from_unix_nanos(nanos.parse().ok()?))),
+        None => (start, None),
+    };
+    Some(BaseName { index: index.parse().ok()?, revision: revision.parse().ok()?, taken })
 }

@@ -24,7 +24,7 @@ const HEADER_LEN: usize = 8 + 4 + 11 * 8 + 2 * 4;
 
 /// An entry is *late* if it was applied more than this after the backup was last known to be current,
 /// in nanoseconds. It is twice the time between two requests.
-const MAX_TIME_ERROR: i64 = 2_000_000_000;
+pub(super) const MAX_TIME_ERROR: i64 = 2_000_000_000;
 
 #[derive(Clone, Copy, Debug, Default)]
 pub(super) struct BatchHeader {
@@ -166,15 +166,18 @@ impl ChangeBatch {
 
     /// Limits the times to what is proven, given that the cluster had none of these entries at
     /// `current`. A member that catches up applies old entries now, and cannot know their age.
-    pub(super) fn bound_times(&mut self, current: i64) {
+    ///
+    /// `latest` returns the latest time at which an entry with a given time may have been applied.
+    pub(super) fn bound_times(&mut self, current: i64, latest: impl Fn(i64) -> i64) {
         if !self.header.is_current() {
             self.header.until = current;
         }
-        let is_late = |entry: &AppliedEntry| entry.time.saturating_sub(current) > MAX_TIME_ERROR;
-        if self.entries().any(|entry| is_late(&entry)) {
+        let is_late = |time: i64| time.saturating_sub(current) > MAX_TIME_ERROR;
+        if self.entries().any(|entry| is_late(entry.time) || latest(entry.time) != entry.time) {
             let mut encoded = Vec::with_capacity(self.encoded_len());
             for mut entry in self.entries() {
-                entry.earliest = is_late(&entry).then_some(current);
+                entry.time = latest(entry.time);
+                entry.earliest = is_late(entry.time).then_some(current);
                 // A vector has room for any message.
                 let _ = entry.encode_length_delimited(&mut encoded);
             }
@@ -187,12 +190,12 @@ impl ChangeBatch {
         Fingerprint::of(&self.entries().filter(|entry| !entry.data.is_empty()).last()?)
     }
 
-    /// The file name for a base with all entries up to `index`, if this batch knows its revision.
-    pub fn base_name(&self, index: u64) -> Option<String> {
+    /// The revision after the entry `index`, if this batch knows it.
+    pub(super) fn revision_at(&self, index: u64) -> Option<i64> {
         let positions = self.entries().map(|entry| entry.position());
         let position =
             [self.header.after].into_iter().chain(positions).find(|it| it.index == index);
-        Some(format!("{index:012}-revision-{}.backup", position?.revision))
+        Some(position?.revision)
     }
 }
 

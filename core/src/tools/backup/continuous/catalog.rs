@@ -62,8 +62,16 @@ impl FileCatalog {
     }
 
     pub(super) fn add(&mut self, name: &str) {
-        self.bases.extend(parse_base_name(name).map(|(index, _)| (index, name.into())));
+        self.bases.extend(parse_base_name(name).map(|base| (base.index, name.into())));
         self.changes.extend(parse_changes_name(name).map(|(after, last)| (last, after)));
+    }
+
+    /// Adds a base. Returns the names of other bases at its index, because only one can count.
+    pub(super) fn replace_base(&mut self, index: u64, name: &str) -> Vec<String> {
+        let others = self.bases.extract_if(.., |it| it.0 == index && it.1 != name);
+        let others = others.map(|(_, name)| name).collect();
+        self.add(name);
+        others
     }
 
     pub(super) fn remove_changes(&mut self, name: &str) {

@@ -11,6 +11,7 @@ use bytes::Bytes;
 
 use super::archive::{Archive, POSITION_FILE};
 use super::batch::{BatchHeader, ChangeBatch, Fingerprint};
+use super::clocks::{ClockComparison, PollTimes};
 use super::feed::{BATCH_BYTES, CHANGES_PATH};
 use crate::base::error::Refusal;
 use crate::base::http::{Call, CallResponse};
@@ -84,6 +85,7 @@ pub struct BackupFollower {
     pub(super) successor: Option<Lineage>,
     /// The last stored batch.
     end: Option<BatchHeader>,
+    clocks: ClockComparison,
     has_base: bool,
     /// The last files, which may yet be merged.
     recent: Vec<ChangeBatch>,
@@ -124,6 +126,7 @@ impl BackupFollower {
             has_successors: false,
             successor: None,
             end: archive.end(),
+            clocks: ClockComparison::default(),
             has_base: archive.current_base().is_some(),
             recent: Vec::new(),
             round: PollRound::default(),
@@ -170,8 +173,8 @@ impl BackupFollower {
     ///
     /// # Errors
     /// As for [`handle_failure`](Self::handle_failure).
-    pub fn handle_body(&mut self, body: &Bytes) -> Result<FollowerStep, Refusal> {
-        let batch = match ChangeBatch::decode(body) {
+    pub fn handle_body(&mut self, body: &Bytes, poll: PollTimes) -> Result<FollowerStep, Refusal> {
+        let mut batch = match ChangeBatch::decode(body) {
             Ok(batch) => batch,
             Err(damage) => return self.handle_failure(&format!("it sent damaged data: {damage}")),
         };
@@ -185,9 +188,11 @@ impl BackupFollower {
             return self
                 .handle_failure("its history differs: it has other entries than the backup");
         }
-        let after = header.after;
+        let latest = self.clocks.compare(&mut batch.header, poll);
+        let (header, after) = (batch.header, header.after);
         match self.end.map(|end| end.last) {
             Some(end) if end == after && (header.is_confirmed || !header.is_empty()) => {
+                batch.bound_times(self.end.map_or(0, |end| end.until), latest);
                 Ok(self.store(batch))
             }
             _ if !header.is_confirmed => self.handle_failure("it cannot reach a quorum"),
@@ -286,8 +291,7 @@ impl BackupFollower {
         self.advance(header, step)
     }
 
-    fn store(&mut self, mut batch: ChangeBatch) -> FollowerStep {
-        batch.bound_times(self.end.map_or(0, |end| end.until));
+    fn store(&mut self, batch: ChangeBatch) -> FollowerStep {
         self.fingerprint = batch.fingerprint().or(self.fingerprint);
         let header = batch.header;
         self.is_span_stale = false;

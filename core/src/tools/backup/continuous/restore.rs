@@ -162,7 +162,8 @@ fn refuse_undated(
         dir.path()
     ))
     .hint(format!(
-        "the backup was not up to date from {from} to {to}, so it lacks the times of those changes"
+        "from {from} to {to}, the backup was not up to date, or its clock differed from the \
+         member's, so it lacks the times of those changes"
     ))
     .hint(format!(
         "choose another time, or a revision with --rev. To list them, run: quorate history --from \

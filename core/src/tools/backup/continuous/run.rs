@@ -10,13 +10,16 @@ use alloc::string::String;
 
 use bytes::Bytes;
 
+use super::archive::base_name;
+use super::batch::MAX_TIME_ERROR;
 use super::catalog::{FileCatalog, SpanScan};
+use super::clocks::PollTimes;
 use super::directory::{ArchiveDir, path_of, read_changes, write};
 use super::follower::{BackupFollower, FollowerLimits};
 use super::reserve::check_reserve;
 use crate::base::error::Refusal;
 use crate::base::http::{Call, CallResponse};
-use crate::base::time::{Duration, Instant, Now};
+use crate::base::time::{Duration, Instant, Now, WallTime};
 use crate::tools::backup::fetch::BackupSources;
 use crate::tools::backup::lineage::Lineage;
 use crate::tools::backup::{BackupHeader, refusals};
@@ -65,6 +68,8 @@ pub struct FollowRun<B> {
     /// Whether a review has more expired files to delete.
     is_deleting: bool,
     base: NextBase<B>,
+    /// When the last download began.
+    base_requested: WallTime,
     /// The pause after a failed download.
     backoff: Duration,
 }
@@ -98,6 +103,7 @@ impl<B> FollowRun<B> {
             scan: None,
             is_deleting: true,
             base: NextBase::NotDue,
+            base_requested: now.wall,
             backoff: POLL_INTERVAL,
         };
         // A full disk may have ended the last run.
@@ -131,8 +137,11 @@ impl<B> FollowRun<B> {
         response: PollResponse,
         now: Now,
     ) -> Result<NextPoll, Refusal> {
+        let elapsed = i64::try_from(now.mono.since(self.last_poll).as_nanos()).unwrap_or(i64::MAX);
+        let sent = WallTime::from_unix_nanos(now.wall.unix_nanos().saturating_sub(elapsed));
+        let poll = PollTimes { sent, received: now.wall };
         let step = match response {
-            PollResponse::Body(body) => self.follower.handle_body(&body),
+            PollResponse::Body(body) => self.follower.handle_body(&body, poll),
             PollResponse::Refused(response) => self.follower.handle_refusal(&response),
             PollResponse::Broken(cause) => self.follower.handle_failure(&cause),
         }?;
@@ -149,7 +158,7 @@ impl<B> FollowRun<B> {
             // A new span needs its base at once, even if a download for the previous one fails first.
             self.backoff = POLL_INTERVAL;
         }
-        self.name_base(dir, now.mono)?;
+        self.name_base(dir, now)?;
         let is_due = !step.write.is_empty() && now.mono >= self.next_review && self.scan.is_none();
         if is_due || step.needs_review {
             self.next_review = now.mono + self.follower.review_interval();
@@ -196,7 +205,7 @@ impl<B> FollowRun<B> {
             return Ok(None);
         }
         dir.print("taking a new base");
-        self.base = NextBase::Downloading;
+        (self.base, self.base_requested) = (NextBase::Downloading, now.wall);
         Ok(sources)
     }
 
@@ -214,7 +223,7 @@ impl<B> FollowRun<B> {
     fn name_base(
         &mut self,
         dir: &mut impl ArchiveDir<Base = B>,
-        now: Instant,
+        Now { mono: now, wall }: Now,
     ) -> Result<(), Refusal> {
         let (header, base) = match core::mem::replace(&mut self.base, NextBase::NotDue) {
             NextBase::Downloaded(header, base) if self.follower.has_reached(&header) => {
@@ -226,17 +235,20 @@ impl<B> FollowRun<B> {
             }
         };
         let index = header.last.index;
-        let base_name = |name: String| read_changes(dir, &name).ok()?.base_name(index);
-        let name = self.catalog.files_at(index).find_map(base_name);
-        let Some(name) = name.filter(|_| self.follower.is_own(&header)) else {
+        let revision_at = |name: String| read_changes(dir, &name).ok()?.revision_at(index);
+        let revision = self.catalog.files_at(index).find_map(revision_at);
+        let Some(revision) = revision.filter(|_| self.follower.is_own(&header)) else {
             let cause = format!("the stored changes cannot be applied on top of {header}");
             self.retry_base(dir, &cause, now);
             return Ok(());
         };
+        // By a member's clock that is behind, the base would pass for a state before its last changes.
+        let lag = self.base_requested.unix_nanos().saturating_sub(header.taken.unix_nanos());
+        let name = base_name(index, revision, (lag > MAX_TIME_ERROR).then_some(wall));
         let named = dir.name_base(base, &name).and_then(|()| dir.sync());
         named.map_err(|cause| unwritable(dir.path(), &cause))?;
         dir.print(&format!("the base was saved to {}", path_of(dir.path(), &name)));
-        self.catalog.add(&name);
+        delete(dir, &self.catalog.replace_base(index, &name))?;
         if self.follower.keeps_everything() {
             // No file expires, so the catalog would grow for ever.
             self.catalog.forget_before(index);

@@ -1,5 +1,6 @@
 use alloc::vec::Vec;
 
+use super::super::archive::RestorePoint;
 use super::super::catalog::FILES_PER_STEP;
 use super::super::directory::scan;
 use super::super::fixture::{Files, MemoryDir, base, base_header, batch, changes, position};
@@ -149,4 +150,26 @@ fn changes_of_another_cluster_do_not_expire() {
     let refusal = backup.try_poll(END).unwrap_err();
     assert!(refusal.hints[0].starts_with(&foreign.header.file_name()), "{refusal:?}");
     assert!(backup.dir.files.borrow().contains_key(&foreign.header.file_name()));
+}
+
+/// The member's clock stands at second 0, and the backup's is later.
+#[test]
+fn time_before_a_change_is_not_restored_with_it_if_the_members_clock_is_behind() {
+    let second = |second: i64| second * 1_000_000_000;
+    let mut backup = Backup::resume(Files::new(), Duration::MAX);
+    let respond = |backup: &mut Backup, at, after, last| {
+        backup.now.wall = WallTime::from_unix_nanos(second(at));
+        let body = PollResponse::Body(batch(after, last).encode());
+        backup.run.handle_response(&mut &backup.dir, body, backup.now).unwrap();
+    };
+    respond(&mut backup, 30, 1, 1);
+    let header = base_header(1, 0);
+    backup.run.handle_download(&mut &backup.dir, Ok((header, base(header).1)), backup.now.mono);
+    respond(&mut backup, 31, 1, 1);
+    respond(&mut backup, 40, 1, 2);
+    let archive = scan(&&backup.dir).unwrap();
+    assert!(archive.base_for("", RestorePoint::Latest).is_ok());
+    assert!(archive.base_for("", RestorePoint::Time(0)).is_err(), "the base is from second 30");
+    let entry = read_changes(&&backup.dir, &changes(1, 2).0).unwrap().entries().next().unwrap();
+    assert_eq!((entry.earliest, entry.time), (Some(0), second(40)));
 }
