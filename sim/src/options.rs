@@ -271,7 +271,8 @@ options! {
     /// Gives members a further peer URL that is dead: 1 refuses, 2 is silent, and 3 falls silent among the
     /// faults. It stays dead after them. In bootstrap runs, it is that of the machines with two addresses.
     dead_url,
-    /// Whether another cluster gets the address of a removed member, in a bootstrap run with a proxy.
+    /// In a bootstrap run with a proxy, another cluster gets the address of: 1 a removed member, 2 a
+    /// member that is down.
     reused_address,
     /// Whether members use TLS between each other.
     tls,

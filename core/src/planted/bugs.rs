@@ -472,6 +472,8 @@ bugs! {
     UseFirstUrl,
     /// A proxy follows any cluster that responds at an address from its flags.
     FollowRetiredAddress,
+    /// During an outage, a proxy follows any cluster that responds at the address of a member.
+    FollowHeirOfAddress,
     /// A proxy stays with a member that serves its list, but no request.
     StayWithUnhealthyMember,
     @regressions

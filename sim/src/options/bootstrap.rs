@@ -39,7 +39,7 @@ impl Options {
         // The addresses.
         let rng = &mut SimRng::new(seed, RngStream::UrlOptions);
         options.dead_url = rng.pick(&[0, 0, 0, 2]);
-        options.reused_address = u64::from(rng.below(4) == 0 && has_proxy);
+        options.reused_address = rng.pick(&[1, 2, 0, 0]) * u64::from(has_proxy);
 
         options.untidy_recoveries =
             u64::from(SimRng::new(seed, RngStream::LimitOptions).below(4) > 0);

@@ -1,12 +1,12 @@
 //! The state machine of a proxy: finds the cluster, polls its members, and publishes routes.
 
-use alloc::collections::BTreeSet;
+use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::format;
 use alloc::string::String;
 use alloc::sync::Arc;
 use alloc::vec::Vec;
 
-use super::affiliation::{Affiliation, ClusterName, Standing};
+use super::affiliation::{Affiliation, ClusterName, MemberListing, Standing, peer_urls_of};
 use super::endpoints::{ProxyEndpoints, is_own_address};
 use super::members::{MemberPoller, PollResult};
 use super::record::ProxyRecord;
@@ -30,6 +30,7 @@ use crate::internal::{Effects, Exit, Notice, Output};
 use crate::node::boot::{optional_file, read_file, refusals};
 use crate::peer::candidacy::Candidacy;
 use crate::raft::quorum::majority;
+use crate::state::cluster::json;
 use crate::state::cluster::list::InitialCluster;
 use crate::storage::disk_state::PROXY;
 
@@ -62,6 +63,8 @@ pub(crate) struct Proxy {
     members: Vec<Member>,
     /// The peer URLs of members at which another cluster has last responded. Those members get no requests.
     usurped: BTreeSet<Url>,
+    /// The calls that ask whether those members are back. A poll ends at the first healthy member.
+    return_checks: BTreeMap<CallId, Url>,
     /// The call that asks the last polled member whether it is healthy, and that member's client URLs.
     health_check: Option<(CallId, Vec<Url>)>,
     endpoints: ProxyEndpoints,
@@ -112,6 +115,7 @@ impl Proxy {
             poller: None,
             members: Vec::new(),
             usurped: BTreeSet::new(),
+            return_checks: BTreeMap::new(),
             health_check: None,
             endpoints: ProxyEndpoints::default(),
             why: routes.why.clone(),
@@ -265,9 +269,20 @@ impl Proxy {
             }
             return;
         }
+        if let Some(peer) = self.return_checks.remove(&call) {
+            let cluster = result.as_ref().ok().and_then(ClusterName::of);
+            let own = self.record.affiliation.as_ref().zip(cluster);
+            if own.is_some_and(|(own, cluster)| own.change_to(&cluster).is_none()) {
+                self.usurped.remove(&peer);
+                self.endpoints.set(self.client_urls(&self.members), &mut self.rng);
+                self.publish(fx);
+            }
+            return;
+        }
         if let Some(peer) = self.poller.as_ref().and_then(|poller| poller.target(call)).cloned() {
             let cluster = result.as_ref().ok().and_then(ClusterName::of);
-            let refusal = cluster.as_ref().and_then(|cluster| self.refusal(&peer, cluster));
+            let refusal = (cluster.as_ref().zip(result.as_ref().ok()))
+                .and_then(|(cluster, response)| self.refusal(&peer, cluster, response));
             if let Some(cause) = &refusal {
                 self.avoid_member_at(&peer, cause, fx);
             } else if cluster.is_some() {
@@ -275,9 +290,9 @@ impl Proxy {
             }
             let Some(poller) = &mut self.poller else { return };
             let polled = poller.handle_response(now, call, refusal.map_or(result, Err));
-            if matches!(polled, PollResult::Members(_)) {
+            if let PollResult::Members(list) = &polled {
                 let members = poller.peers().to_vec();
-                self.record_cluster(cluster, &members, fx);
+                self.record_cluster(cluster, list, &members, fx);
             }
             return self.handle_members(now, &peer, polled, fx);
         }
@@ -305,9 +320,20 @@ impl Proxy {
     }
 
     /// Why the proxy ignores the member list of `cluster` at `peer`, if it does.
-    fn refusal(&self, peer: &Url, cluster: &ClusterName) -> Option<String> {
+    fn refusal(
+        &self,
+        peer: &Url,
+        cluster: &ClusterName,
+        response: &CallResponse,
+    ) -> Option<String> {
         let ProxyRecord { peers, affiliation } = &self.record;
-        match affiliation.as_ref()?.judge((peer, cluster), peers, &self.source) {
+        let listing = MemberListing {
+            url: peer,
+            is_found: self.found.contains(peer),
+            cluster,
+            peers: &peer_urls_of(&json::decode_members(&response.body).unwrap_or_default()),
+        };
+        match affiliation.as_ref()?.judge(&listing, peers, &self.source) {
             Standing::Own => None,
             // The address may have been retired since the last poll, so the other members count first.
             Standing::Successor(cause) => {
@@ -315,7 +341,8 @@ impl Proxy {
             }
             Standing::Stranger(cause) => Some(format!(
                 "{cause}; start the members of this proxy's cluster, and remove this address from \
-                 the flags or the SRV records. To serve the other cluster, stop the proxy and delete {}",
+                 the flags or the SRV records. To serve the other cluster, as after a restore of fewer \
+                 members, stop the proxy and delete {}",
                 self.config.real_path(PROXY)
             )),
         }
@@ -331,10 +358,11 @@ impl Proxy {
         }
     }
 
-    /// Saves the cluster whose list, with the peer URLs `members`, the proxy has accepted.
+    /// Saves the cluster whose `list`, with the peer URLs `members`, the proxy has accepted.
     fn record_cluster(
         &mut self,
         cluster: Option<ClusterName>,
+        list: &[Member],
         members: &[Url],
         fx: &mut Effects<'_>,
     ) {
@@ -346,9 +374,9 @@ impl Proxy {
                 fx.out.push(Output::Notice(Notice::ProxyClusterChanged { former, next }));
                 self.usurped.clear();
             }
-            let urls = [members, peers, &core::mem::take(&mut self.found)];
+            let urls = [&peers[..], &core::mem::take(&mut self.found)];
             *affiliation =
-                Some(Affiliation::after(affiliation.take(), cluster, urls, &self.source));
+                Some(Affiliation::after(affiliation.take(), cluster, list, urls, &self.source));
         }
         self.record.set_peers(members);
         self.save(fx);
@@ -397,6 +425,13 @@ impl Proxy {
                         let check =
                             Call::get(format!("{peer}/version"), TlsRole::Peer, HEALTH_TIMEOUT);
                         self.health_check = Some((fx.http(check), urls));
+                    }
+                }
+                for url in &self.usurped {
+                    if !self.return_checks.values().any(|asked| asked == url) {
+                        let check =
+                            Call::get(format!("{url}/members"), TlsRole::Peer, HEALTH_TIMEOUT);
+                        self.return_checks.insert(fx.http(check), url.clone());
                     }
                 }
                 let found = self.client_urls(&members);

@@ -73,6 +73,11 @@ impl PeerSource {
         matches!(self, Self::List(listed) if listed.iter().any(|url| urls.contains(url)))
     }
 
+    /// Whether the flags list no other peer URLs than these.
+    pub(super) fn lists_only(&self, urls: &[Url]) -> bool {
+        matches!(self, Self::List(listed) if listed.iter().all(|url| urls.contains(url)))
+    }
+
     /// Starts a search. Returns the peer URLs at once if the flags list them.
     pub(super) fn start_search(
         &mut self,

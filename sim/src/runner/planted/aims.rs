@@ -16,6 +16,7 @@ pub const fn world_of(bug: Bug) -> WorldKind {
         | KeepExpiredToken
         | NeverFailOver
         | FollowRetiredAddress
+        | FollowHeirOfAddress
         | StayWithUnhealthyMember => WorldKind::Bootstrap,
         LogSessionsAmongEtcd | CheckpointAmongEtcd | ApplyOwnRules | KeepShortTtl
         | FinishUnasked | ReportLatestVersion | SendEmptyDatabase | OmitLeaseHeader
@@ -88,7 +89,8 @@ pub(super) fn suits(bug: Bug, it: &Options) -> bool {
         CountPreVotes | VoteDespiteLeader | CompareTermsOnly | KeepOverwritten => it.members > 1,
         ForgetReplayedMembers => it.catch_up_bytes > 0 && it.kill_mean_ms > 0,
         UseFirstUrl => it.dead_url > 0,
-        FollowRetiredAddress => it.reused_address > 0,
+        FollowRetiredAddress => it.reused_address == 1,
+        FollowHeirOfAddress => it.reused_address == 2,
         StayWithUnhealthyMember => it.proxy > 0 && it.service_fault > 0,
         ForceUnasked => it.forced_starts > 0,
         SkipLazyWrite => it.operations > 0,

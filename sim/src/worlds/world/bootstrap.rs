@@ -96,8 +96,10 @@ impl Operator {
         self.await_outcomes().await?;
         self.world.lock().supervisor().start_script = 0;
         self.check_cluster().await?;
-        if options.reused_address > 0 {
-            self.reuse_address().await?;
+        match options.reused_address {
+            0 => {}
+            1 => self.reuse_retired_address().await?,
+            _ => self.reuse_member_address().await?,
         }
         let traffic = self.begin_traffic();
         for routine in [options.first_routine, options.second_routine] {

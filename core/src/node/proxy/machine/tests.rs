@@ -193,8 +193,24 @@ fn proxy_avoids_a_listed_member_whose_address_another_cluster_has() {
 }
 
 #[test]
-fn proxy_follows_a_restore_at_the_last_addresses() {
-    for restored in ["bcd", "c", "dxy"] {
+fn proxy_does_not_follow_the_heir_of_a_member_address() {
+    // The last flags are meant for a cluster that has not started yet.
+    for (first, later) in [("abc", "abc"), ("", ""), ("abc", "bcd"), ("abc", "z")] {
+        for heir in ["c", "dxy", "ab"] {
+            let mut site = Site::with_retired_founder(first);
+            site.hosts.clear();
+            site.run_cluster(2, 2, heir);
+            site.start(later);
+            assert_eq!(site.serve(), "", "{first}, {later}, {heir}");
+            site.run_cluster(1, 1, "bcd");
+            assert_eq!(site.serve(), "bcd");
+        }
+    }
+}
+
+#[test]
+fn proxy_follows_a_restore_at_most_of_the_last_addresses() {
+    for restored in ["bcd", "cd", "cdx"] {
         let mut site = Site::with_retired_founder("abc");
         site.hosts.clear();
         site.run_cluster(2, 2, restored);
@@ -215,6 +231,16 @@ fn proxy_follows_changed_flags_once_its_cluster_is_gone() {
         site.run_cluster(1, 1, "");
         assert_eq!(site.serve(), other);
     }
+}
+
+#[test]
+fn proxy_follows_a_restore_of_one_member_once_its_flags_list_only_that() {
+    let mut site = Site::with_retired_founder("abc");
+    site.hosts.clear();
+    site.run_cluster(2, 2, "c");
+    assert_eq!(site.serve(), "");
+    site.start("c");
+    assert_eq!(site.serve(), "c");
 }
 
 #[test]
