@@ -176,6 +176,11 @@ fn has_tls(urls: &[Url]) -> bool {
 }
 
 impl TlsConfig {
+    /// Whether a CA or a certificate is set.
+    pub(crate) fn has_files(&self) -> bool {
+        self.authorities.is_some() || self.own != CertSource::Nothing
+    }
+
     /// Whether a listener among `urls` requires certificates only because of the trusted CA.
     pub(crate) fn is_demand_implied(&self, urls: &[Url]) -> bool {
         self.demand && self.demanded_by.is_none() && has_tls(urls)

@@ -23,7 +23,7 @@ use crate::base::retry::Retry;
 use crate::base::rng::{Rng, RngStream};
 use crate::base::time::{Duration, Instant};
 use crate::base::tls::TlsRole;
-use crate::base::url::Url;
+use crate::base::url::{Scheme, Url};
 use crate::config::{Config, ProxyMode};
 use crate::interface::Routes;
 use crate::internal::{Effects, Exit, Notice, Output};
@@ -489,9 +489,20 @@ impl Proxy {
         let voters = members.iter().filter(|member| !member.learner);
         voters
             .filter(|member| !member.peer_urls.iter().any(|url| self.usurped.contains(url)))
-            .flat_map(client_urls_of)
+            .flat_map(|member| self.private_urls(client_urls_of(member)))
             .filter(|url| !is_own_address(url, &self.config.listen_client_urls))
             .collect()
+    }
+
+    /// Drops the plain ones among a member's client URLs, if both sides have TLS. The proxy chooses
+    /// among the URLs at random, and would send some passwords in clear. A Unix socket is private too.
+    fn private_urls(&self, mut urls: Vec<Url>) -> Vec<Url> {
+        if self.config.security.peer.has_files()
+            && urls.iter().any(|url| url.scheme() == Scheme::Https)
+        {
+            urls.retain(|url| url.scheme() == Scheme::Https || url.socket_path().is_some());
+        }
+        urls
     }
 
     /// Handles a failure to forward a request to `url`.

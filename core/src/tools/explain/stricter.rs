@@ -139,6 +139,15 @@ const RULES: &[Rule] = &[
         locks_out: "its clients of the API that is turned off",
         remedy: "move them to gRPC, or remove that setting from the proxy",
     },
+    Rule {
+        name: "proxy-tls",
+        // The dry run does not keep the members' client URLs.
+        applies: |it| (!it.is_proxy || !it.config.security.peer.has_files()).then_some(false),
+        rule: "a proxy with TLS ignores the http URLs of a member that also advertises https",
+        locks_out: "all its clients, if the proxy cannot connect to those https URLs",
+        remedy: "add the CA of the members' client certificates to -peer-trusted-ca-file, and give \
+                 the proxy a -peer-cert-file that the members accept",
+    },
 ];
 
 /// The rules that apply, or may apply. `state` is the member's data, if it could be read.

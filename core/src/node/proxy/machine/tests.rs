@@ -289,3 +289,25 @@ fn proxy_leaves_a_member_that_responds_but_is_unhealthy() {
         assert_eq!(in_use(&site) != Some(host), leaves, "{unreached:?}");
     }
 }
+
+#[test]
+fn proxy_with_tls_uses_no_plain_url_of_a_member_that_has_https() {
+    let member = |urls: &str| Member {
+        client_urls: urls.split(',').map(String::from).collect(),
+        ..Member::listed("a", &[], "token")
+    };
+    let members = [member("http://a:1,https://a:2"), member("http://b:1")];
+    for (ca, expected) in
+        [(None, "http://a:1,https://a:2,http://b:1"), (Some("ca.pem"), "https://a:2,http://b:1")]
+    {
+        let settings = Settings::new().flag("proxy", "on");
+        let settings =
+            ca.into_iter().fold(settings, |all, ca| all.flag("peer-trusted-ca-file", ca));
+        let config = Arc::new(Config::validate(settings, [0; 32]).unwrap());
+        let (mut ops, mut calls, mut out) = (DiskOps::default(), 0, Vec::new());
+        let fx = &mut Effects::new(&mut ops, &mut calls, &mut out);
+        let proxy = Proxy::new(config, [0; 32], &InitialCluster::default(), fx);
+        let urls = Vec::from_iter(expected.split(',').map(|url| Url::parse(url).unwrap()));
+        assert_eq!(proxy.client_urls(&members), urls);
+    }
+}
