@@ -1,6 +1,7 @@
 //! Tests that a proxy forwards the v3 API, sends a call to at most one member, and lets no write
 //! through if it is read-only.
 
+use std::io::{BufRead as _, BufReader, Read as _, Write as _};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
@@ -10,6 +11,7 @@ use quorate_core::api::v3::{RpcMethod, RpcRequest, RpcResponse};
 use crate::support::cluster::Cluster;
 use crate::support::grpc::{GrpcClient, frame};
 use crate::support::proxy::{Proxy, listener};
+use crate::support::raw;
 use crate::v3::gateway::WebSocket;
 
 const RANGE: &str = r#"{"key":"aw=="}"#;
@@ -61,6 +63,33 @@ async fn proxy_forwards_grpc_while_another_stream_is_not_read() {
     assert_eq!(range.next().await.map(drop), Err("0 ".to_owned()), "the trailers arrive");
     let failed = client.call(&request(RpcMethod::Range, "{}")).await.map(drop);
     assert_eq!(failed, Err("3 etcdserver: key is not provided".to_owned()));
+}
+
+#[test]
+fn proxy_keeps_each_json_message_in_one_chunk() {
+    let cluster = Cluster::started(1);
+    let proxy = start_proxy(&cluster, "on");
+    let mut stream = raw::connect(&proxy.url(""));
+    let length = WATCH.len();
+    write!(
+        stream,
+        "POST /v3/watch HTTP/1.1\r\nHost: 127.0.0.1\r\nContent-Length: {length}\r\n\r\n{WATCH}"
+    )
+    .unwrap();
+    let mut reader = BufReader::new(stream);
+    reader.by_ref().lines().find(|line| line.as_ref().unwrap().is_empty());
+    let mut next_message = || {
+        let size = reader.by_ref().lines().next().unwrap().unwrap();
+        let mut chunk = vec![0; usize::from_str_radix(&size, 16).unwrap() + "\r\n".len()];
+        reader.read_exact(&mut chunk).unwrap();
+        serde_json::from_slice::<serde_json::Value>(&chunk).expect("the chunk is one message")
+    };
+    assert_eq!(next_message()["result"]["created"], true);
+    for size in [1, 2000, 200_000, 1] {
+        let value = "AAAA".repeat(size);
+        cluster.post_v3(0, "kv/put", &serde_json::json!({"key": "aw==", "value": value})).ok();
+        assert_eq!(next_message()["result"]["events"][0]["kv"]["value"], value);
+    }
 }
 
 #[test]

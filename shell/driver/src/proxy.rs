@@ -5,6 +5,7 @@
 //! module streams the bodies in both directions.
 
 mod grpc;
+mod lines;
 mod pipe;
 mod replay;
 mod tunnel;
@@ -17,6 +18,7 @@ use hyper::header::{
 use hyper::http::request::Parts;
 use hyper::http::response;
 use hyper::{Request, StatusCode};
+use quorate_core::api::budget::Account;
 use quorate_core::api::limits;
 use quorate_core::api::v2::keys;
 use quorate_core::api::v3::forward::{HttpPlan, PROXY_HEADER};
@@ -36,6 +38,7 @@ use crate::http::{
 use crate::platform::{ConnectInfo, Endpoint, Platform};
 use crate::shutdown::TaskGroup;
 pub(crate) use grpc::{CallBody, Upstream};
+use lines::LineBody;
 use pipe::{ForwardError, ProxyBody, forward_body};
 use replay::Replay;
 use tunnel::Tunnel;
@@ -212,7 +215,9 @@ impl<P: Platform> Forwarder<P> {
                 let body = TimeoutBody::new(body, self.platform.clone(), timeouts.read_timeout);
                 let body = ProxyBody { body, _connection: connection, _request: sender };
                 let long_poll = outgoing.plan.waits || keys::is_watch(&request.head);
-                let response = relay_response(&head, body, long_poll);
+                let account = request.body.reservation.account();
+                let lines = outgoing.plan.has_json_lines.then(|| account.responses());
+                let response = relay_response(&head, body, long_poll, lines);
                 if is_unapplied_reply(head.status.as_u16(), head.headers.contains_key(RETRY_AFTER))
                 {
                     AttemptResult::Refused(response)
@@ -228,20 +233,26 @@ impl<P: Platform> Forwarder<P> {
     }
 }
 
+/// `lines` is set if each line must be one chunk, and pays for the incomplete one.
 fn relay_response<P: Platform>(
     head: &response::Parts,
     body: ProxyBody<P>,
     long_poll: bool,
+    lines: Option<Account>,
 ) -> ServerResponse {
     let mut headers = forwarded_headers(&head.headers);
     let declared = headers.remove(CONTENT_LENGTH);
     let declared = declared.and_then(|length| length.to_str().ok()?.parse().ok());
     let length = body.body.size_hint().exact().filter(|length| *length > 0).or(declared);
+    let chunks: Box<dyn BodyStream> = match lines {
+        Some(account) => Box::new(LineBody::new(body, &account)),
+        None => Box::new(body),
+    };
     ServerResponse {
         v2_keys: None,
         reply: Reply { status: head.status.as_u16(), headers: Vec::new(), body: Bytes::new() },
         proxied_headers: header_list(&headers),
-        streamed: Some(StreamedBody { chunks: Box::new(body), length, long_poll }),
+        streamed: Some(StreamedBody { chunks, length, long_poll }),
     }
 }
 

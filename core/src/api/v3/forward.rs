@@ -9,6 +9,7 @@ use alloc::vec::Vec;
 
 use prost::Message as _;
 
+use super::method::Streaming;
 use super::{GrpcCode, RpcMethod, RpcRequest, Status, gateway};
 use crate::base::http::{self, Method, RequestHead, websocket};
 use crate::base::url::Url;
@@ -149,6 +150,9 @@ pub struct HttpPlan {
     pub is_upgrade: bool,
     /// Whether the member may take any time to respond, so that a vanished client must be noticed.
     pub waits: bool,
+    /// Whether the response is a stream of JSON messages, one a line. Clients parse each HTTP chunk as
+    /// one message, so the proxy must neither split nor join them.
+    pub has_json_lines: bool,
 }
 
 /// Decides about an HTTP request. `method` is set if the request calls the JSON gateway.
@@ -169,6 +173,7 @@ pub fn plan_http(routes: &Routes, head: &RequestHead, method: Option<RpcMethod>)
         checked,
         is_upgrade: may_upgrade && websocket::is_upgrade(head),
         waits: method.is_some_and(waits),
+        has_json_lines: method.is_some_and(|method| method.streams() != Streaming::None),
     }
 }
 
