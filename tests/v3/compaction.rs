@@ -52,6 +52,13 @@ fn periodic_auto_compaction_drops_old_revisions() {
     await_compacted(&cluster, first);
 }
 
+#[test]
+fn duration_in_revision_mode_is_periodic() {
+    let mut cluster = with_retention("revision", "1s");
+    await_compacted(&cluster, write(&cluster, 2));
+    cluster.await_log(0, "so compaction is periodic");
+}
+
 /// Revision mode checks whether to compact every five minutes, and when a member becomes leader.
 #[test]
 fn revision_auto_compaction_retains_recent_revisions() {

@@ -38,6 +38,7 @@ impl Settings {
         lines.extend(self.kept_v2_keys_notice());
         lines.extend(self.default_advertise_notice());
         lines.extend(self.corruption_notice());
+        lines.extend(self.retention_notice());
         lines
     }
 
@@ -48,6 +49,17 @@ impl Settings {
                 if self.former_name_in_use(successor).is_some() { successor } else { former };
             let ignored = display_name(ignored, self.given_as(ignored)?.source);
             Some(format!("{ignored} is ignored: {} is given", self.location(successor)))
+        })
+    }
+
+    fn retention_notice(&self) -> Option<String> {
+        self.has_duration_in_revision_mode().then(|| {
+            format!(
+                "{} is the duration {}, so compaction is periodic although {} is revision",
+                self.location("auto-compaction-retention"),
+                self.value("auto-compaction-retention"),
+                self.location("auto-compaction-mode")
+            )
         })
     }
 

@@ -94,15 +94,35 @@ impl Default for V3Config {
     }
 }
 
-/// Parses the retention. A number without a unit is hours or revisions. In revision mode a duration
-/// retains everything, because etcd reads its nanoseconds as the number of revisions.
+/// Refuses a retention that would silently keep all history, or none.
+pub(super) fn check_retention(settings: &Settings) -> Result<(), Refusal> {
+    let retention = settings.value("auto-compaction-retention");
+    let is_fraction = retention.contains('.') && retention.parse::<f64>().is_ok();
+    if !retention.starts_with('-') && !is_fraction {
+        return Ok(());
+    }
+    let setting = settings.location("auto-compaction-retention");
+    Err(flag_error(&format!("{setting} is {retention}, which is no length of history"))
+        .hint("set a positive duration such as 1h or 30m, or a whole number of hours or revisions")
+        .hint("to keep all history, set it to 0"))
+}
+
+impl Settings {
+    /// Whether the retention is a duration, although the mode counts revisions.
+    pub(crate) fn has_duration_in_revision_mode(&self) -> bool {
+        self.value("auto-compaction-mode") == "revision"
+            && matches!(V3Config::read(self).history, Retention::Time(_))
+    }
+}
+
+/// Parses the retention. A number without a unit is hours or revisions. A duration is one in either
+/// mode: etcd would read its nanoseconds as the number of revisions, and never compact.
 fn history(mode: &str, retention: &str) -> Retention {
     match (mode, grammar::number(retention)) {
         (_, Ok(0)) => Retention::All,
         ("revision", Ok(count)) => {
             i64::try_from(count).map_or(Retention::All, Retention::Revisions)
         }
-        ("revision", Err(_)) => Retention::All,
         (_, Ok(hours)) => {
             Retention::Time(HOUR.saturating_mul(u32::try_from(hours).unwrap_or(u32::MAX)))
         }
@@ -118,19 +138,27 @@ mod tests {
     use super::*;
 
     #[test]
-    fn retention_is_parsed_as_in_etcd() {
+    fn retention_is_parsed_by_its_unit_and_mode() {
         let minutes = |minutes: u64| Retention::Time(Duration::from_secs(60 * minutes));
         for (mode, retention, expected) in [
             ("periodic", "0", Retention::All),
             ("periodic", "8", minutes(480)),
             ("periodic", "1h30m", minutes(90)),
             ("periodic", "0.5h", minutes(30)),
-            ("periodic", "-1h", Retention::All),
             ("revision", "1000", Retention::Revisions(1000)),
             ("revision", "0", Retention::All),
-            ("revision", "1h", Retention::All),
+            ("revision", "1h", minutes(60)),
         ] {
             assert_eq!(history(mode, retention), expected, "{mode} {retention}");
+        }
+    }
+
+    #[test]
+    fn negative_retention_and_fraction_without_a_unit_are_refused() {
+        for (retention, is_valid) in [("-1h", false), ("0.5", false), ("0.5h", true), ("0s", true)]
+        {
+            let settings = Settings::new().flag("auto-compaction-retention", retention);
+            assert_eq!(crate::Config::validate(settings, [0; 32]).is_ok(), is_valid, "{retention}");
         }
     }
 

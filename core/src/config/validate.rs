@@ -55,6 +55,7 @@ impl Config {
         check_supported(&settings)?;
         exposure::check(&settings)?;
         super::v3::check_password_cost(&settings)?;
+        super::v3::check_retention(&settings)?;
         settings.log_rotation()?;
         let security = Security::read(&settings)?;
         let listen_peer_urls = urls(&settings, "listen-peer-urls");

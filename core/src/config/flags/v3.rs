@@ -31,7 +31,8 @@ pub const V3: &[Flag] = &[
         "MODE",
         Grammar::OneOf(&["periodic", "revision"]),
         "periodic",
-        "Unit of -auto-compaction-retention: 'periodic' for time, 'revision' for revisions.",
+        "Unit of a number in -auto-compaction-retention: 'periodic' for hours, 'revision' for \
+         revisions. A duration such as 1h is always periodic.",
     ),
     Flag::new(
         "auto-compaction-retention",

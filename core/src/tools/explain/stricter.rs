@@ -130,6 +130,13 @@ const RULES: &[Rule] = &[
         remedy: "list all host names of the clients in -host-whitelist",
     },
     Rule {
+        name: "retention-unit",
+        applies: |it| Some(!it.is_proxy && it.config.first_start.has_duration_in_revision_mode()),
+        rule: "-auto-compaction-retention with a unit compacts in revision mode too",
+        locks_out: "clients that read or watch revisions which are older than that",
+        remedy: "set the time that they need; to keep all history, set it to 0",
+    },
+    Rule {
         name: "proxy-apis",
         applies: |it| {
             let exposure = it.config.exposure();
