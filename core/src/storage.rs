@@ -21,6 +21,7 @@ pub mod layout;
 pub(crate) mod origin;
 pub(crate) mod path_mapper;
 pub mod peers;
+pub(crate) mod revision_ages;
 pub(crate) mod roster;
 pub(crate) mod saved_flags;
 pub mod snap;

@@ -52,6 +52,24 @@ fn periodic_auto_compaction_drops_old_revisions() {
     await_compacted(&cluster, first);
 }
 
+/// The test gives each run less time than the retention, but the result does not depend on that.
+#[test]
+#[ignore = "slow"]
+fn periodic_auto_compaction_continues_across_restarts() {
+    let mut cluster = with_retention("periodic", "4s");
+    let old = json!({"key": "aw==", "revision": write(&cluster, 2)}).to_string();
+    for _ in 0..20 {
+        std::thread::sleep(std::time::Duration::from_millis(1500));
+        if post(&cluster, "range", &old).status == 400 {
+            return;
+        }
+        cluster.kill(0);
+        cluster.start(0);
+        cluster.await_ready();
+    }
+    panic!("the old revision is not compacted");
+}
+
 #[test]
 fn duration_in_revision_mode_is_periodic() {
     let mut cluster = with_retention("revision", "1s");

@@ -208,7 +208,7 @@ impl Replica {
             leases: Leases::new(&config.bounds),
             expiry: KeyExpiry::new(now),
             sessions: SessionExpiry::default(),
-            space: Space::new(config, now.mono),
+            space: Space::new(config, now.mono, fx.ops),
             lifecycle,
             stray_flags: booted.stray_flags,
             cx,
@@ -457,7 +457,7 @@ impl Replica {
 
         clients.resume_deferred(cx, space);
         leases.serve(cx, &mut clients.reads, fx);
-        space.compactor.compact_if_due(cx);
+        space.compactor.compact_if_due(cx, fx.ops);
         self.sessions.remove_expired(cx);
         clients.finish_transfers(cx);
         space.sweep(cx, clients.counters.puts, |record| self.snapshots.record_dropped(record));

@@ -33,6 +33,8 @@ pub(crate) enum DurableFileKind {
     Roster,
     /// Why this member is out of service.
     Quarantine,
+    /// The samples of periodic compaction.
+    RevisionAges,
 }
 
 impl DurableFileKind {
@@ -43,6 +45,7 @@ impl DurableFileKind {
             Self::Origin => Owner::Origin,
             Self::Roster => Owner::Roster,
             Self::Quarantine => Owner::Quarantine,
+            Self::RevisionAges => Owner::Space,
         }
     }
 
@@ -60,6 +63,7 @@ impl DurableFileKind {
             Self::Peers => "writing the peers file failed",
             Self::Origin => "writing the origin file failed",
             Self::Roster => "writing the roster failed",
+            Self::RevisionAges => "writing the ages of the revisions failed",
             Self::Quarantine => &format!("cannot use {}", cx.config.layout().path(OUT_OF_SERVICE)),
         };
         cx.exit_on_disk_error(context, error);

@@ -314,6 +314,7 @@ impl Replica {
             }
             Some(Owner::StateOrigin) => self.corruption.origin.handle_read(done),
             Some(Owner::RootReset) => self.lifecycle.root_reset.handle_read(cx, done, fx),
+            Some(Owner::Space) => self.space.compactor.handle_disk(cx, done, fx.ops),
             // The other parts start no disk operations.
             Some(_) => {}
         }

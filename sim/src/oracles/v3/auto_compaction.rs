@@ -3,6 +3,8 @@
 //!
 //! Each compaction is checked in the loop iteration in which the leader proposes it.
 
+use std::collections::BTreeMap;
+
 use quorate_core::proto::log::Proposal;
 use quorate_core::state::entry::request::EntryRequest;
 
@@ -28,14 +30,14 @@ pub(in crate::oracles) struct AutoCompaction {
     /// Whether a working leader accepts every proposal.
     is_reliable: bool,
     processes: Vec<Process>,
+    /// The true time at which a member has first reached each revision. Samples outlive a process.
+    reached: BTreeMap<i64, u64>,
     proposed: u64,
 }
 
 #[derive(Clone, Debug, Default)]
 struct Process {
     cursor: LogCursor,
-    /// Each revision that the process has reached, with the true time.
-    reached: Vec<(u64, i64)>,
     has_led: bool,
     wait: Option<Wait>,
 }
@@ -61,6 +63,7 @@ impl AutoCompaction {
                 + options.v3_tenants
                 == 0,
             processes: vec![Process::default(); options.hosts()],
+            reached: BTreeMap::new(),
             proposed: 0,
         }
     }
@@ -95,9 +98,7 @@ impl AutoCompaction {
         let fail = |detail| Err(Violation::safety(NAME, node, detail));
         let revision = keys.revision();
         let process = &mut self.processes[node];
-        if process.reached.last().is_none_or(|(_, last)| *last != revision) {
-            process.reached.push((now, revision));
-        }
+        self.reached.entry(revision).or_insert(now);
         let is_new_leader = raft.is_leader && !std::mem::replace(&mut process.has_led, true);
         process.wait.take_if(|wait| !raft.is_leader || now > wait.until + MAX_GAP);
         // By revisions, only the first compaction of a process falls within a run.
@@ -108,10 +109,8 @@ impl AutoCompaction {
         for target in process.cursor.take_appended(machine).filter_map(automatic_target) {
             self.proposed += 1;
             // Clocks drift by up to 2 %.
-            let is_old = |(at, reached): &(u64, i64)| {
-                *reached == target && at + self.period / 100 * 97 <= now
-            };
-            if self.period > 0 && !process.reached.iter().rev().any(is_old) {
+            let is_old = |at: &u64| at + self.period / 100 * 97 <= now;
+            if self.period > 0 && !self.reached.get(&target).is_some_and(is_old) {
                 return fail(format!("compacts to {target}, a revision within the retention"));
             }
             if self.period == 0 && target != revision - self.revisions {

@@ -14,6 +14,7 @@ use alloc::vec::Vec;
 
 use serde::{Deserialize, Serialize};
 
+use crate::base::disk::DiskOps;
 use crate::base::id::MemberId;
 use crate::base::note::Note;
 use crate::base::owner::Owner;
@@ -73,10 +74,10 @@ pub(crate) struct Space {
 }
 
 impl Space {
-    pub(crate) fn new(config: &Config, now: Instant) -> Self {
+    pub(crate) fn new(config: &Config, now: Instant, ops: &mut DiskOps) -> Self {
         Self {
             quota: Quota::new(config.storage.quota),
-            compactor: Compactor::new(config.v3.history, now),
+            compactor: Compactor::new(config.v3.history, now, ops),
             sweep: None,
             earlier_puts: 0,
             repacker: Repacker::default(),
