@@ -21,6 +21,7 @@ const CONSENT: Offer = Offer {
     has_listed_cluster_id: true,
     has_other_founder: true,
     has_most_founders: true,
+    has_other_name: false,
 };
 
 type Situations = Vec<(&'static str, Facts)>;
@@ -196,6 +197,13 @@ fn applicants() -> Situations {
         (
             "The same, with the default token, and few of the listed members",
             ask(Search { has_own_token: false, ..search(&[stranger]) }),
+        ),
+        (
+            "The same, with the default token, and other names at the listed URLs",
+            ask(Search {
+                has_own_token: false,
+                ..search(&[Offer { has_other_name: true, has_most_founders: false, ..CONSENT }])
+            }),
         ),
         (
             "The leader agrees to replace a silent member, whose peer URL leads here",

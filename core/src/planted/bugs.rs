@@ -423,6 +423,8 @@ bugs! {
     AdmitClientCertificate,
     /// With the default token, `-auto-join` enters the first cluster whose leader responds.
     JoinAnyCluster,
+    /// With the default token, `-auto-join` recognizes its founders by their addresses alone.
+    IgnoreFounderNames,
     /// A sole founder forms its cluster while members with another cluster ID dial it.
     IgnoreForeignCall,
     /// A restarted founder takes any other cluster with its ID for the earlier one.

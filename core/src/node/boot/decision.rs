@@ -303,8 +303,13 @@ pub(super) fn doubt(search: &Search, offer: &Offer) -> Option<Doubt> {
     // The peer has checked the token. But many clusters share the default, and one address of the list
     // may have passed to any of them.
     plant!(JoinAnyCluster, return None);
-    let is_meant =
-        search.has_own_token || offer.has_listed_cluster_id || offer.has_most_founders || is_listed;
+    // The cluster ID and the entry follow from addresses alone, so another name outweighs them. But a
+    // learner that has never started was added for this very process.
+    let has_addresses = (offer.has_listed_cluster_id || is_listed) && !offer.has_other_name;
+    let is_meant = search.has_own_token
+        || offer.has_most_founders
+        || has_addresses
+        || offer.entry == Entry::UnstartedLearner;
     (!is_meant).then_some(Doubt::OtherMembers)
 }
 

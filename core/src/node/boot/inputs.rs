@@ -354,7 +354,7 @@ impl BootSequence {
                 } else if let Some((own, peers)) = srv.take_partial_list()
                     && let Some(Role::Applicant(applicant, _)) = self.role_mut()
                 {
-                    applicant.set_list(&own, peers.chunks(1));
+                    applicant.set_list(&own, peers.chunks(1).map(|url| ("", url)));
                     applicant.is_list_partial = true;
                 }
             }

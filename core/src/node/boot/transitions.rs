@@ -158,7 +158,7 @@ impl BootSequence {
                 })?;
             }
             let own = listed.unwrap_or(&bootstrap.advertise_peer_urls);
-            applicant.set_list(own, list.iter().map(|(_, urls)| urls));
+            applicant.set_list(own, list.iter());
             let is_existing = matches!(bootstrap.members, MemberSource::Existing(_));
             if listed.is_none() || is_existing || self.rejoin.is_some() {
                 return self.await_place(now, fx);
@@ -223,7 +223,9 @@ impl BootSequence {
     ) -> Result<(), Failure> {
         let SrvList { list, local_name, state } = listed;
         if let Some(Role::Applicant(applicant, _)) = self.role_mut() {
-            applicant.set_list(list.try_require(&local_name)?, list.iter().map(|(_, urls)| urls));
+            // The names in such a list are provisional.
+            let founders = list.iter().map(|(_, urls)| ("", urls));
+            applicant.set_list(list.try_require(&local_name)?, founders);
             if state == ClusterState::Existing || self.rejoin.is_some() {
                 return self.await_place(now, fx);
             }

@@ -51,6 +51,7 @@ pub(super) fn suits(bug: Bug, it: &Options) -> bool {
         | JoinAfterRefusal
         | KeepNestedSetAside => it.auto_joins(),
         JoinAnyCluster => it.auto_joins() && it.neighbours > 0,
+        IgnoreFounderNames => it.default_token > 0 && it.neighbours > 0,
         ReadyBeforePromotion | DropRemovedAtOnce => it.routines > 0,
         WaitDespiteAllLogs | IgnoreNewerLog => Outage::of(it) == Some(Outage::Rollback),
         LeadWithStalledDisk | ResignAmongSlowDisks | ExpireWhileRenewing => has_sick_disks,

@@ -30,6 +30,7 @@ fn offers() -> impl Iterator<Item = Offer> {
                 has_listed_cluster_id,
                 has_other_founder,
                 has_most_founders,
+                has_other_name,
             ]| Offer {
                 source,
                 is_consent,
@@ -38,6 +39,7 @@ fn offers() -> impl Iterator<Item = Offer> {
                 has_listed_cluster_id,
                 has_other_founder,
                 has_most_founders,
+                has_other_name,
             },
         )
     })
@@ -89,6 +91,10 @@ fn auto_join_needs_evidence_for_each_step() {
                         && !offer.has_other_founder
                         && offer.entry == Entry::Absent;
                 assert!(!is_stranger || search.has_own_token, "reused addresses: {search:?}");
+                let has_only_addresses = offer.has_other_name
+                    && !offer.has_most_founders
+                    && offer.entry != Entry::UnstartedLearner;
+                assert!(!has_only_addresses || search.has_own_token, "other names: {search:?}");
             }
             decision => panic!("{decision:?} for {search:?}"),
         }

@@ -187,6 +187,7 @@ impl Pods {
             has_listed_cluster_id: true,
             has_other_founder: !self.are_twins,
             has_most_founders: true,
+            has_other_name: false,
         };
         let search = Search {
             offers: Vec::from_iter((rest_sign == DataSign::Data).then_some(offer)),

@@ -249,6 +249,9 @@ pub struct Offer {
     pub has_other_founder: bool,
     /// Whether it lists more than half of the founders.
     pub has_most_founders: bool,
+    /// Whether the token is the default, and it has another name than the flags at one of their URLs.
+    /// Such a member counts as no founder.
+    pub has_other_name: bool,
 }
 
 /// Why a member is asked for a place.

@@ -11,6 +11,7 @@ use core::slice;
 use super::listing::{JoinInfo, listed_in};
 use super::observations::{BootQuery, MAX_CALLERS, Observations, Target};
 use crate::base::id::{CallId, ClusterId, MemberId};
+use crate::base::member::Member;
 use crate::base::time::{Duration, Instant};
 use crate::base::url::Url;
 use crate::config::flags::DEFAULT_CLUSTER_TOKEN;
@@ -38,8 +39,8 @@ pub(crate) struct Applicant {
     rejoin: Option<RejoinCause>,
     /// The ID of a removed member, if its files name it.
     pub(crate) old_id: Option<MemberId>,
-    /// The peer URLs of each member in the list or in the SRV records.
-    pub(super) founders: Vec<Vec<Url>>,
+    /// The members in the list or in the SRV records.
+    pub(super) founders: Vec<ListedFounder>,
     /// Whether some SRV records are still being resolved.
     pub(crate) is_list_partial: bool,
     pub(super) contacts: BTreeMap<Url, Contact>,
@@ -49,6 +50,13 @@ pub(crate) struct Applicant {
     started: Instant,
     last_report: Instant,
     first_consent: Option<Instant>,
+}
+
+#[derive(Debug)]
+pub(super) struct ListedFounder {
+    /// Empty if it is unknown, as in SRV records.
+    name: String,
+    urls: Vec<Url>,
 }
 
 /// Why a URL is asked, and what is remembered of its earlier responses.
@@ -99,14 +107,22 @@ impl Applicant {
         }
     }
 
-    /// Sets the peer URLs of this member, of which the first ones stay, and those of each founder.
-    pub(crate) fn set_list<'a>(&mut self, own: &[Url], founders: impl Iterator<Item = &'a [Url]>) {
+    /// Sets the peer URLs of this member, of which the first ones stay, and the name and URLs of each
+    /// founder. A name is empty if the source has none.
+    pub(crate) fn set_list<'a>(
+        &mut self,
+        own: &[Url],
+        founders: impl Iterator<Item = (&'a str, &'a [Url])>,
+    ) {
         if self.request.urls.is_empty() {
             self.request.urls = own.to_vec();
         }
         self.is_list_partial = false;
-        self.founders = founders.map(<[Url]>::to_vec).collect();
-        for url in [self.request.urls.clone(), self.founders.concat()].concat() {
+        self.founders = founders
+            .map(|(name, urls)| ListedFounder { name: name.into(), urls: urls.into() })
+            .collect();
+        let listed = self.founders.iter().flat_map(|founder| &founder.urls);
+        for url in Vec::from_iter(self.request.urls.iter().chain(listed).cloned()) {
             self.add_contact(url, Reason::Founder);
         }
     }
@@ -244,7 +260,7 @@ impl Applicant {
                 ApplicationStage::Failed => Application::Failed,
                 ApplicationStage::Granted(_) => Application::Granted,
             },
-            has_own_token: self.token.as_deref() != Some(DEFAULT_CLUSTER_TOKEN),
+            has_own_token: self.has_own_token(),
             has_seen_data: self.has_seen_data(),
             are_founders_empty: founding.is_some_and(are_founders_empty),
             may_start_late: self.rejoin.is_none() && now < late_start_until,
@@ -317,24 +333,52 @@ impl Applicant {
             has_listed_cluster_id: info.cluster == self.listed_cluster_id(),
             has_other_founder: self.has_other_founder(info),
             has_most_founders: shared * 2 > expected,
+            has_other_name: self.other_name_in(info).is_some(),
         }
     }
 
-    fn other_founders(&self) -> impl Iterator<Item = &Vec<Url>> {
-        self.founders.iter().filter(|urls| !urls.iter().any(|url| self.is_own(url)))
+    fn has_own_token(&self) -> bool {
+        self.token.as_deref() != Some(DEFAULT_CLUSTER_TOKEN)
+    }
+
+    fn other_founders(&self) -> impl Iterator<Item = &ListedFounder> {
+        self.founders.iter().filter(|it| !it.urls.iter().any(|url| self.is_own(url)))
+    }
+
+    /// Whether `member` is not the one that the flags call `name`, although it has that one's address.
+    /// Addresses are reused, so without a token of its own, only the names tell two deployments apart.
+    fn is_other_member(&self, member: &Member, name: &str) -> bool {
+        plant!(IgnoreFounderNames, return false);
+        !self.has_own_token() && !name.is_empty() && !member.name.is_empty() && member.name != name
+    }
+
+    fn is_member(&self, founder: &ListedFounder, info: &ClusterInfo) -> bool {
+        info.member_at(&founder.urls).is_some_and(|it| !self.is_other_member(it, &founder.name))
+    }
+
+    /// A name in the flags, and the member that has its address under another name.
+    pub(super) fn other_name_in<'a>(
+        &'a self,
+        info: &'a ClusterInfo,
+    ) -> Option<(&'a str, &'a Member)> {
+        let others = self.other_founders().map(|it| (&it.name, &it.urls));
+        others.chain([(&self.request.name, &self.request.urls)]).find_map(|(name, urls)| {
+            let member = info.member_at(urls).filter(|it| self.is_other_member(it, name))?;
+            Some((name.as_str(), member))
+        })
     }
 
     fn has_other_founder(&self, info: &ClusterInfo) -> bool {
-        self.other_founders().any(|urls| info.member_at(urls).is_some())
+        self.other_founders().any(|founder| self.is_member(founder, info))
     }
 
     pub(super) fn founders_in(&self, info: &ClusterInfo) -> usize {
-        self.founders.iter().filter(|urls| info.member_at(urls).is_some()).count()
+        self.founders.iter().filter(|founder| self.is_member(founder, info)).count()
     }
 
     /// The ID of the cluster that the founders form.
     pub(super) fn listed_cluster_id(&self) -> ClusterId {
         let token = self.token.as_deref().unwrap_or(DEFAULT_CLUSTER_TOKEN);
-        ClusterId::derive(self.founders.iter().map(|urls| MemberId::derive(urls, token)))
+        ClusterId::derive(self.founders.iter().map(|it| MemberId::derive(&it.urls, token)))
     }
 }

@@ -126,9 +126,10 @@ impl Process {
     fn applicant(token: &str, founders: &str, rejoin: Option<RejoinCause>) -> Self {
         let settings =
             Settings::new().flag("auto-join", "true").flag("initial-cluster-token", token);
+        let settings = settings.flag("name", "c:1");
         let mut applicant =
             Applicant::new(&Config::validate(settings, [0; 32]).unwrap(), rejoin, START);
-        applicant.set_list(&[url('c')], list(founders).iter().map(|(_, urls)| urls));
+        applicant.set_list(&[url('c')], list(founders).iter());
         applicant.old_id = rejoin.map(|_| id('c', token));
         let founder = rejoin.is_none().then(|| founder(token, founders));
         let mut process = Self::new(Role::Applicant(Box::new(applicant), founder));
@@ -457,6 +458,29 @@ fn forced_start_is_refused_only_by_a_quorum_of_its_own_cluster() {
     assert!(!is_refused("ab", |it| it.with("votes", "false")));
     assert!(!is_refused("ab", |_| reply_with(DEFAULT, 'a', "ab", "abc").nonce(1).confirmed()));
     assert!(!is_refused("ab", |it| it.nonce(2)));
+}
+
+#[test]
+fn default_token_counts_a_founder_only_under_its_name() {
+    // The cluster has two of the addresses, all of them, or only that of this process.
+    for (members, renamed, applies) in [
+        ("abx", "ab", false),
+        ("abx", "b", false),
+        ("abc", "abc", false),
+        ("acx", "ac", false),
+        ("abc", "b", true),
+        ("abc", "c", true),
+    ] {
+        for token in [DEFAULT, "own"] {
+            let mut offer = reply_with(token, 'a', members, members).confirmed();
+            renamed.chars().for_each(|host| offer.member(host).name = format!("prod-{host}"));
+            let mut c = Process::applicant(token, "abc", None);
+            c.hear(BootQuery::Place, 'a', offer);
+            let expected = applies || token != DEFAULT;
+            assert_eq!(c.after(3).decide() == Apply(0), expected, "{token} {members} {renamed}");
+            assert!(expected || c.text().contains("is called prod-"), "{}", c.text());
+        }
+    }
 }
 
 #[test]

@@ -438,6 +438,16 @@ fn describe_doubt(
             "they join it by themselves only once all of them run without data, and without \
              -initial-cluster-state existing",
         ),
+        Doubt::OtherMembers if let Some((listed, member)) = applicant.other_name_in(info) => {
+            format!(
+                "it may belong to another cluster: its member at {} is called {}, not {listed}, and \
+             -initial-cluster-token is the default. Correct the addresses in -initial-cluster. If that \
+             cluster is the right one, use its names in -initial-cluster and -name, or add this member \
+             with 'quorate member add'",
+                join_urls(&member.peer_urls),
+                member.name
+            )
+        }
         Doubt::OtherMembers => format!(
             "it may belong to another cluster: its cluster ID is {}, not {}, and it has only {} of the \
              {} listed members. Correct the list. If that cluster is the right one, add this member \

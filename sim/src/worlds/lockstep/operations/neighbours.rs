@@ -58,6 +58,7 @@ impl Operator<'_> {
                 &[new, new + 1],
                 &[voter, new, new + 1],
             )?;
+            self.refuse_other_names(new)?;
         }
         self.add_root_user()?;
         // The clients of the workload have no password.
@@ -86,6 +87,22 @@ impl Operator<'_> {
         for &host in hosts {
             other.hosts[host].flags = Some(pod_flags(&other, host, listed));
         }
+        self.expect_no_member(subject, other)
+    }
+
+    /// Starts a founder of another deployment, whose other addresses the members now have.
+    fn refuse_other_names(&mut self, host: usize) -> Result<(), Failure> {
+        let mut other = self.neighbour(0);
+        let entry =
+            |name: &str, host: usize| format!("{name}{host}={}", peer_url(&other.options, host));
+        let list = self.hosts.iter().map(|it| entry("staging", *it)).chain([entry("m", host)]);
+        let flags =
+            pod_flags(&other, host, &[]).flag("initial-cluster", Vec::from_iter(list).join(","));
+        other.hosts[host].flags = Some(flags);
+        self.expect_no_member("a founder whose list has other names", other)
+    }
+
+    fn expect_no_member(&mut self, subject: &str, mut other: World) -> Result<(), Failure> {
         self.operate(&mut other, |this, other| {
             match this.run_beside(other, VISIT_TIME, has_member)? {
                 true => Err(this.violation(format!("{subject} has become a member"))),
