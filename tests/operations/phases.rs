@@ -168,6 +168,8 @@ fn silent_peer_allows_readiness_only_in_a_cluster_that_is_declared_new() {
         ("-initial-cluster-state=new", true),
         ("-initial-cluster-state=auto", false),
         ("-auto-join", false),
+        // The state is omitted.
+        ("-auto-join=false", false),
     ] {
         let mut cluster = Cluster::new(2);
         let silent = TcpListener::bind(cluster.peer_address(1)).unwrap();

@@ -166,6 +166,11 @@ impl Config {
         self.parsed().given_peer_urls.as_deref()
     }
 
+    /// Whether `-initial-cluster-state` was given.
+    pub(crate) fn has_initial_cluster_state(&self) -> bool {
+        self.first_start.text("initial-cluster-state").is_some()
+    }
+
     /// `-initial-cluster`, if it was given and is not empty. It may be malformed, and may contain
     /// passwords, so it must never appear in a message.
     pub(crate) fn given_initial_cluster(&self) -> Option<&str> {

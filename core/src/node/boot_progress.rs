@@ -85,12 +85,15 @@ impl BootProgress {
     }
 }
 
-/// Whether the flags can only mean a new cluster. `auto` and `-auto-join` also fit a rebuilt member.
+/// Whether the flags can only mean a new cluster. `auto` and `-auto-join` also fit a rebuilt member, and
+/// so does an omitted state, which no operator has chosen.
 fn is_declared_new(config: &Config) -> bool {
+    let has_state = config.has_initial_cluster_state();
     config.auto_join_token().is_none()
         && config.bootstrap().is_ok_and(|bootstrap| match bootstrap.members {
-            MemberSource::New(_) | MemberSource::Discovery(_) => true,
-            MemberSource::Srv(srv) => srv.state == ClusterState::New,
+            MemberSource::Discovery(_) => true,
+            MemberSource::New(_) => has_state,
+            MemberSource::Srv(srv) => has_state && srv.state == ClusterState::New,
             MemberSource::Auto(_) | MemberSource::Existing(_) => false,
         })
 }
