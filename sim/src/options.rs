@@ -274,6 +274,8 @@ options! {
     /// In a bootstrap run with a proxy, another cluster gets the address of: 1 a removed member, 2 a
     /// member that is down.
     reused_address,
+    /// Whether two machines of a bootstrap run each form a cluster alone, and then get one list.
+    lone_members,
     /// Whether members use TLS between each other.
     tls,
     /// Mean time between two faults of a host's certificate. The first is at time 0.

@@ -6,7 +6,8 @@ use std::process;
 use serde_json::json;
 
 use crate::support::address::unique_address;
-use crate::support::cluster::Cluster;
+use crate::support::binary;
+use crate::support::cluster::{Cluster, clean_command};
 use crate::support::membership::{id_of, list_members};
 use crate::support::process::Signal;
 use crate::support::service_manager::MockSystemd;
@@ -159,4 +160,49 @@ fn single_member_cluster_warns_about_other_listed_members() {
     for text in ["WARN", &cluster.peer_list(&[1]), &cluster.peer_list(&[2]), &data_dir] {
         assert!(line.contains(text), "{text}: {line}");
     }
+}
+
+#[test]
+fn lone_members_do_not_serve_one_list_as_separate_clusters() {
+    let mut cluster = Cluster::new(3);
+    for member in 0..3 {
+        cluster.start_with_args(member, &["-initial-cluster", &cluster.peer_list(&[member])]);
+        cluster.await_member(member);
+    }
+    cluster.put(0, "/key", "v2");
+    cluster.post_v3(1, "kv/put", &json!({"key": "aw==", "value": "dg=="})).ok();
+    let restart = |cluster: &mut Cluster, member| {
+        cluster.kill(member);
+        cluster.start(member);
+    };
+    let assert_refused = |cluster: &mut Cluster, member| {
+        assert_eq!(cluster.process(member).wait().code(), Some(1));
+        let log = cluster.process(member).log();
+        assert!(log.contains("conflicting cluster ID") && log.contains("quorate join"), "{log}");
+        cluster.mark_exited(member);
+    };
+
+    let mut explain = clean_command(binary());
+    explain.arg("explain").args(cluster.command(1).get_args());
+    let output = explain.args(["-initial-cluster", &cluster.initial_cluster()]).output().unwrap();
+    let report = String::from_utf8_lossy(&output.stdout);
+    assert!(report.contains("would refuse to start: conflicting cluster ID"), "{report}");
+
+    restart(&mut cluster, 1);
+    assert_refused(&mut cluster, 1);
+    // The cluster of the third machine has no keys.
+    restart(&mut cluster, 0);
+    cluster.await_member(0);
+    cluster.get_quorum(0, "/key").ok();
+    restart(&mut cluster, 2);
+    assert_refused(&mut cluster, 2);
+
+    // The printed remedy.
+    std::fs::remove_dir_all(cluster.data_dir(1)).unwrap();
+    let mut join = clean_command(binary());
+    join.args(["join", "-endpoints", &cluster.url(0, "")]).args(cluster.command(1).get_args());
+    join.args(["-initial-cluster", &cluster.initial_cluster()]);
+    cluster.start_with(1, join);
+    cluster.await_member(1);
+    cluster.get_quorum(1, "/key").ok();
 }

@@ -2,8 +2,9 @@
 
 use quorate_core::base::id::MemberId;
 use quorate_core::internal::boot_decision::{
-    Application, Caller, Confirmation, Decision, Entry, Facts, Founding, Listing, Offer,
-    OfferSource, OwnUrl, Peer, PeerState, Place, RefusalCause, Search, Survivor, WaitCause, decide,
+    Application, Caller, Confirmation, Decision, Entry, Facts, Founding, ListedPeer, Listing,
+    Offer, OfferSource, OwnUrl, Peer, PeerState, Place, RefusalCause, Search, Survivor, WaitCause,
+    decide,
 };
 
 use crate::support::generated::assert_generated;
@@ -30,6 +31,7 @@ type Situations = Vec<(&'static str, Facts)>;
 fn generated_decision_table_is_up_to_date() {
     let sections = [
         ("A member with data", restarts()),
+        ("A member that has never had a peer, with a longer list", lone_restarts()),
         ("With `-force-new-cluster`", forced_starts()),
         ("An empty initial member", founders()),
         ("An empty member with the state `existing`", joiners()),
@@ -57,6 +59,17 @@ fn restarts() -> Situations {
             restart(OwnUrl::Silent, true),
         ),
         ("Neither", restart(OwnUrl::Silent, false)),
+    ]
+}
+
+fn lone_restarts() -> Situations {
+    let alone = |peer, has_keys| Facts::Alone { peers: vec![peer], has_keys };
+    let other = |may_have_keys| ListedPeer::OtherCluster { may_have_keys };
+    vec![
+        ("The listed peers are silent or empty", alone(ListedPeer::NoOtherCluster, false)),
+        ("A listed peer has formed another cluster", alone(other(true), true)),
+        ("The same, and neither cluster has keys", alone(other(false), false)),
+        ("The same, and only this member has keys", alone(other(false), true)),
     ]
 }
 

@@ -13,6 +13,7 @@ mod transfer;
 use alloc::string::ToString as _;
 use alloc::vec::Vec;
 
+use crate::api::v2::KEYS_DIR;
 use crate::base::fitness::Fitness;
 use crate::base::http::{Method, Reply, RequestHead, reply};
 use crate::base::json::JsonWriter;
@@ -31,6 +32,8 @@ use crate::peer::members as headers;
 use crate::peer::records::STATE_REPAIRING;
 use crate::peer::transfer::{FILE_PREFIX, STATUS_PATH};
 use crate::state::cluster::version::{NOT_DECIDED, Version};
+use crate::state::v2::store::StoreImage;
+use crate::state::v3::keyspace::KeyspaceImage;
 pub use hash::{HASH_PATH, HashQuery, hash_reply, parse_hash_request};
 pub use releases::check_release;
 
@@ -89,6 +92,8 @@ pub fn handle(head: &RequestHead, view: &View, now: WallTime) -> Option<Reply> {
 /// - `X-Quorate-Known`: the incarnations that it has recorded for its peers
 /// - `X-Quorate-Unlisted`: the members that contact it but are not in its member list
 /// - `X-Quorate-Revision`: the v3 revision that it has applied
+/// - `X-Quorate-No-Keys`: set if it has neither v2 nor v3 keys
+/// - `X-Quorate-Process`: the ID of its process, while it starts alone despite a longer list
 /// - `X-Quorate-Votes`: `false` if it has lost data, and so counts in no quorum
 /// - `X-Quorate-Links`: the peers with which it has streams in both directions
 /// - `X-Quorate-Log`: the summary of its log
@@ -127,7 +132,15 @@ pub fn members(view: &View) -> Reply {
     if view.status().is_some_and(|status| status.is_listening) {
         reply.headers.push(("X-Quorate-Listening", "true".into()));
     }
-    if view.formed {
+    let lone_start = view.status().and_then(|status| status.lone_start.as_ref());
+    // Until a member is ready, its view may lack keys that its log has.
+    let is_empty = || view.ready && !has_keys(&view.keys, &view.store);
+    if lone_start.map_or_else(is_empty, |it| !it.has_keys) {
+        reply.headers.push(("X-Quorate-No-Keys", "true".into()));
+    }
+    if let Some(lone_start) = lone_start {
+        reply.headers.push(("X-Quorate-Process", lone_start.process.clone()));
+    } else if view.formed {
         let known = view.peers.iter().map(|(id, known)| (*id, known.incarnation));
         reply.headers.push(("X-Quorate-Known", headers::encode_known(known)));
         reply.headers.push(("X-Quorate-Revision", view.keys.revision().to_string()));
@@ -145,6 +158,11 @@ pub fn members(view: &View) -> Reply {
     // The headers of this member's introduction: its incarnation and the cluster's nonce.
     reply.headers.extend(view.said.headers());
     reply
+}
+
+/// Whether a state has keys in either API.
+pub(crate) fn has_keys(v3: &KeyspaceImage, v2: &StoreImage) -> bool {
+    !v3.is_empty() || v2.has_children(KEYS_DIR)
 }
 
 /// `GET /version`: the etcd release whose peer protocol this member speaks, and the cluster version.

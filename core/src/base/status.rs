@@ -18,6 +18,14 @@ use super::repair::{OfferedEntries, StoredRecords};
 use super::transfer::{EtcdSnapshotOrder, Transfers};
 use super::url_choice::UrlChoice;
 
+/// What a member that has never had a peer tells the others on its list, before it serves.
+#[derive(Clone, Debug)]
+pub(crate) struct LoneStart {
+    /// The random ID of the process, by which it recognizes its own response.
+    pub(crate) process: String,
+    pub(crate) has_keys: bool,
+}
+
 /// What a member reports about itself. `View` has an accessor for each field.
 #[derive(Clone, Default)]
 pub(crate) struct MemberStatus {
@@ -66,6 +74,8 @@ pub(crate) struct MemberStatus {
     pub(crate) offered_entries: Option<Arc<OfferedEntries>>,
     /// The member's IDs, while a start with `-force-new-cluster` has not removed its peers yet.
     pub(crate) forcing: Option<LogOwner>,
+    /// Set from when a member that has never had a peer asks the others on its list, until it is ready.
+    pub(crate) lone_start: Option<LoneStart>,
     /// Whether the member is a founder that still listens for the members of an earlier cluster.
     pub(crate) is_listening: bool,
     /// What a member without a cluster waits for, and the remedy.

@@ -67,6 +67,7 @@ pub(crate) use outcome::{BootOutcome, BootRepairs, BootResult, RestoredSnapshot,
 use sources::srv::SrvRefresh;
 use stage::BootStage;
 pub(crate) use survey::BootWait;
+pub(crate) use survey::lone::{LoneMember, listed_peer_urls};
 use survey::{BootSurvey, Role};
 
 /// The state machine of a booting node. If a handler returns a [`Failure`], the node exits.
@@ -205,6 +206,7 @@ impl BootSequence {
     pub(crate) fn local_ids(&self) -> Option<LogOwner> {
         match (&self.stage, self.survey.as_ref().map(|survey| &survey.role)) {
             (BootStage::Joining, Some(Role::Joiner(joiner))) => joiner.announced_ids(),
+            (_, Some(Role::Alone(lone))) => Some(lone.owner()),
             (BootStage::CheckingVersion(_, joined), _) => self.identity.map(|_| joined.owner),
             (stage, _) => stage.local_ids(),
         }
@@ -217,7 +219,12 @@ impl BootSequence {
 
     /// The members of the cluster that is being formed or joined.
     pub(crate) fn members(&self) -> Vec<Member> {
-        self.stage.members()
+        self.lone_member().map_or_else(|| self.stage.members(), |lone| [lone.local.clone()].into())
+    }
+
+    /// This member, while it asks the others on its list because it has never had a peer.
+    pub(crate) fn lone_member(&self) -> Option<&LoneMember> {
+        if let Role::Alone(lone) = &self.survey.as_ref()?.role { Some(lone) } else { None }
     }
 
     /// The configuration, with any bootstrap flags that the directory has supplied.
@@ -275,10 +282,15 @@ impl BootSequence {
         self.survey.as_ref().is_some_and(|survey| survey.is_listening())
     }
 
-    /// Whether this member knows of a cluster: it is joining one, or writing its initial WAL, which
-    /// may already be durable.
+    /// Whether this member knows of a cluster: it is joining one, is the only member of one, or is
+    /// writing its initial WAL, which may already be durable.
     pub(crate) const fn has_cluster(&self) -> bool {
-        matches!(self.stage, BootStage::WritingJoinedMembers(..) | BootStage::CreatingLog(_))
+        matches!(
+            self.stage,
+            BootStage::WritingJoinedMembers(..)
+                | BootStage::RestartingAlone(_)
+                | BootStage::CreatingLog(_)
+        )
     }
 
     /// Whether all founders are there, so that only a listening time delays the new cluster.

@@ -148,6 +148,7 @@ fn view_before_start(boot: &BootSequence, fitness: Fitness) -> View {
         // already announce v3 support.
         said: Introduction {
             incarnation: boot.incarnation(),
+            nonce: boot.lone_member().and_then(|lone| lone.nonce),
             knows_v3: true,
             ..Introduction::default()
         },
@@ -160,6 +161,7 @@ fn view_before_start(boot: &BootSequence, fitness: Fitness) -> View {
         stored_records: boot.stored_records(),
         offered_entries: boot.offered_entries(),
         forcing: boot.forcing(),
+        lone_start: boot.lone_member().map(|lone| lone.start.clone()),
         is_listening: boot.is_listening(),
         boot_wait: boot.wait().map(BootWait::report),
         fitness,

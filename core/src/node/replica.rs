@@ -55,7 +55,7 @@ use crate::base::note::Note;
 use crate::base::owner::{Owner, PendingResults};
 use crate::base::phase::OutageEvidence;
 use crate::base::rng::{Rng, RngStream};
-use crate::base::status::MemberStatus;
+use crate::base::status::{LoneStart, MemberStatus};
 use crate::base::time::{Duration, Instant, Now};
 use crate::config::{Config, RuntimeFlags};
 use crate::interface::View;
@@ -137,6 +137,9 @@ pub(crate) struct Replica {
     /// See [`BootOutcome::stray_flags`]. Only the status reads it.
     #[serde(skip)]
     stray_flags: Option<String>,
+    /// See [`BootOutcome::lone_start`]. It stands in for the state until the member is ready.
+    #[serde(skip)]
+    lone_start: Option<LoneStart>,
 }
 
 impl Replica {
@@ -211,6 +214,7 @@ impl Replica {
             space: Space::new(config, now.mono, fx.ops),
             lifecycle,
             stray_flags: booted.stray_flags,
+            lone_start: booted.lone_start,
             cx,
         };
         plant!(ReadTooEarly, replica.cx.ready = true);
@@ -551,6 +555,7 @@ impl Replica {
                 .stray_flags
                 .clone()
                 .filter(|_| ready && cx.state.cluster.has_had_one_member()),
+            lone_start: self.lone_start.clone().filter(|_| !cx.ready),
             nearer_limit: self.space.nearer_limit(cx),
             extended_quota: self.space.extended_quota,
             transfers: self.snapshots.transfers().unwrap_or_default(),

@@ -52,6 +52,12 @@ pub(crate) const VOTES_HEADER: &str = "x-quorate-votes";
 /// The header with the v3 revision of the responding member.
 pub(crate) const REVISION_HEADER: &str = "x-quorate-revision";
 
+/// The header that only a member without any v2 or v3 key sends. etcd and releases up to 0.9.6 never do.
+pub(crate) const NO_KEYS_HEADER: &str = "x-quorate-no-keys";
+
+/// The header with the ID of the process, while a member starts alone despite a longer list.
+pub(crate) const PROCESS_HEADER: &str = "x-quorate-process";
+
 /// The header with the comma-separated IDs of the peers that the responding member is linked with.
 pub(crate) const LINKS_HEADER: &str = "x-quorate-links";
 

@@ -476,6 +476,10 @@ bugs! {
     FollowRetiredAddress,
     /// During an outage, a proxy follows any cluster that responds at the address of a member.
     FollowHeirOfAddress,
+    /// A member that has never had a peer serves although another cluster runs at a listed URL.
+    ServeBesideListedCluster,
+    /// A listed cluster without keys stops such a member, although that has keys.
+    YieldToEmptyCluster,
     /// A proxy stays with a member that serves its list, but no request.
     StayWithUnhealthyMember,
     @regressions

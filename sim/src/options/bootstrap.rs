@@ -40,6 +40,7 @@ impl Options {
         let rng = &mut SimRng::new(seed, RngStream::UrlOptions);
         options.dead_url = rng.pick(&[0, 0, 0, 2]);
         options.reused_address = rng.pick(&[1, 2, 0, 0]) * u64::from(has_proxy);
+        options.lone_members = u64::from(rng.below(5) == 0);
 
         options.untidy_recoveries =
             u64::from(SimRng::new(seed, RngStream::LimitOptions).below(4) > 0);

@@ -46,6 +46,8 @@ pub(crate) enum Outcome {
     Removed,
     /// It belongs to another cluster, such as that of the discovery service.
     Service,
+    /// It is a cluster of one with a longer list. It serves, or exits because of another cluster there.
+    Alone,
 }
 
 /// What the current process of a host has shown.
@@ -199,7 +201,7 @@ impl Guide {
             self.outcomes[host] = Outcome::Member(id);
         }
         match self.outcomes[host] {
-            Outcome::Service | Outcome::Removed => Ok(()),
+            Outcome::Service | Outcome::Alone | Outcome::Removed => Ok(()),
             Outcome::Member(expected) if id == expected => self.check_cluster_id(cluster),
             _ => Err(self.unexpected(host, &format!("is member {id:x} of cluster {cluster:x}"))),
         }
@@ -216,6 +218,9 @@ impl Guide {
     pub(crate) fn on_exit(&self, host: usize, exit: &Exit) -> Result<(), String> {
         let is_expected = match (&self.outcomes[host], exit) {
             (Outcome::Removed, Exit::Stopped(StopCause::Removed)) => exit.code() == 0,
+            (Outcome::Alone, Exit::Refused(refusal, _)) => {
+                exit.code() == 1 && refusal.message.starts_with("conflicting cluster ID")
+            }
             (Outcome::Refused(status, text), Exit::Refused(refusal, _)) => {
                 exit.code() == *status
                     && refusal.message.contains(text)
@@ -243,7 +248,7 @@ impl Guide {
         let Observed { is_serving, endpoints, .. } = &self.observed[host];
         let urls = self.members().map(|(host, _)| &self.deployment.machines[host].client_url);
         match self.outcomes[host] {
-            Outcome::Member(_) | Outcome::Service => *is_serving,
+            Outcome::Member(_) | Outcome::Service | Outcome::Alone => *is_serving,
             Outcome::Proxy => {
                 !endpoints.is_empty() && endpoints.iter().eq(BTreeSet::from_iter(urls))
             }

@@ -8,6 +8,7 @@
 //! | `founders` | three founders and a later voter or learner; lost disks, a volume that returns, forced starts |
 //! | `pods` | two processes with `-auto-join`, beside the rest of their cluster |
 //! | `restarts` | two waiting founders that restart with other flags |
+//! | `lone` | three members that have never had a peer, and restart with one list |
 //! | `offers` | every combination of facts about one offer, in single decisions without any order |
 //!
 //! Each module asserts the kinds of facts and the causes of a wait that it reaches. **None reaches**:
@@ -19,6 +20,7 @@
 
 mod coverage;
 mod founders;
+mod lone;
 mod offers;
 mod pods;
 mod restarts;
@@ -49,6 +51,7 @@ where
 fn models_reach_all_facts_and_waits_but_those_in_the_header() {
     let unreached =
         Reached::of(&[Kind::Restart, Kind::FoundUnasked], &[WaitCause::MoveUnannounced]);
-    let parts = [founders::reached(), pods::reached(), offers::reached(), unreached];
+    let parts =
+        [founders::reached(), pods::reached(), lone::reached(), offers::reached(), unreached];
     assert_eq!(Reached::union(parts), Reached::all());
 }

@@ -237,6 +237,15 @@ impl BootSequence {
             (Decision::Restart, BootStage::Restarting(stored)) => {
                 BootStage::Loading(Recovery::begin(&self.config, *stored, fx))
             }
+            (Decision::Restart, BootStage::RestartingAlone(loaded)) => {
+                self.finish_restart(*loaded, fx);
+                if let (Some(BootResult::Member(booted)), Role::Alone(lone)) =
+                    (&mut self.result, survey.role)
+                {
+                    booted.lone_start = Some(lone.start);
+                }
+                BootStage::Finished
+            }
             (Decision::Restart, BootStage::AboutToForce(force)) => {
                 let cause = refusals::peers_have_quorum(force.loaded.owner, &[], &[]).message;
                 let data_dir = self.config.data_dir.clone();

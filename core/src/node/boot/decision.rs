@@ -23,8 +23,8 @@ pub(crate) mod facts;
 pub(crate) mod flags;
 
 use facts::{
-    Application, Caller, Confirmation, Entry, Facts, Founding, Listing, Offer, OfferSource, OwnUrl,
-    Peer, PeerState, Place, Search, Survivor,
+    Application, Caller, Confirmation, Entry, Facts, Founding, ListedPeer, Listing, Offer,
+    OfferSource, OwnUrl, Peer, PeerState, Place, Search, Survivor,
 };
 use outcome::Decision::{self, Refuse, Wait};
 use outcome::{Doubt, RefusalCause, WaitCause};
@@ -39,6 +39,8 @@ pub fn decide(facts: &Facts) -> Decision {
         Facts::Restart { own_url, has_moved_unannounced } => {
             restart(*own_url, *has_moved_unannounced)
         }
+        // The one exception: the list may show that each machine has a cluster of its own.
+        Facts::Alone { peers, has_keys } => restart_alone(peers, *has_keys),
         Facts::Force { own_url: OwnUrl::Unheard, .. } => Wait(WaitCause::FirstResponses),
         Facts::Force { own_url, may_restart, survivors, is_peer_forced, has_listened } => {
             // The cluster works, and forcing would split it.
@@ -76,6 +78,21 @@ const fn restart(own_url: OwnUrl, has_moved_unannounced: bool) -> Decision {
         OwnUrl::SameMember => Refuse(RefusalCause::AlreadyRunning),
         OwnUrl::Unheard => Wait(WaitCause::FirstResponses),
         OwnUrl::Silent | OwnUrl::ThisProcess | OwnUrl::OtherProcess => Decision::Restart,
+    }
+}
+
+/// A member that has never had a peer must not serve beside another cluster on its list: clients would
+/// take the two for one. It lists itself before it asks, so of two such starts, at least one sees the other.
+fn restart_alone(peers: &[ListedPeer], has_keys: bool) -> Decision {
+    plant!(ServeBesideListedCluster, return Decision::Restart);
+    plant!(YieldToEmptyCluster, let has_keys = false);
+    // A new machine that was started too early must not take the only copy of the data out of service.
+    let objects = |peer: &ListedPeer| matches!(peer, ListedPeer::OtherCluster { may_have_keys } if *may_have_keys || !has_keys);
+    match peers.iter().position(objects) {
+        Some(peer) => Refuse(RefusalCause::OtherCluster(peer)),
+        None if peers.contains(&ListedPeer::Unheard) => Wait(WaitCause::FirstResponses),
+        // Silence is no evidence: the list may have grown ahead of the cluster.
+        None => Decision::Restart,
     }
 }
 

@@ -14,6 +14,7 @@ use super::sources::discovering::DiscoveryDecision;
 use super::stage::{BootPath, BootStage};
 use super::steps::first_log::InitialWal;
 use super::survey::Role;
+use super::survey::lone::LoneMember;
 use super::table::BootPlan;
 use super::{BootResult, BootSequence, optional_file, refusals, table};
 use crate::base::disk::{DiskError, Op, OpOutput, OpResult, Ticket};
@@ -34,6 +35,7 @@ use crate::state::cluster::identity::Identity;
 use crate::storage::checkpoint::Completion;
 use crate::storage::join_members;
 use crate::storage::origin::{ClusterOrigin, OriginKind};
+use crate::storage::wal::WalEvent;
 
 impl BootSequence {
     /// Handles the result of a disk operation.
@@ -118,6 +120,13 @@ impl BootSequence {
             BootStage::AboutToForce(mut force) => {
                 force.handle_disk(&self.config, None, &done, fx.ops)?;
                 self.stage = BootStage::AboutToForce(force);
+            }
+            BootStage::RestartingAlone(mut loaded) => {
+                // A full disk does not stop a restart: the replica retries.
+                if let WalEvent::Fault(error) = loaded.wal.handle(&done, fx.ops) {
+                    return Err(refusals::disk(&self.config.data_dir, &error).into());
+                }
+                self.stage = BootStage::RestartingAlone(loaded);
             }
             BootStage::Discovering(discovering) => {
                 let discovering = discovering.handle_disk(&self.config, now, done, fx)?;
@@ -220,7 +229,13 @@ impl BootSequence {
             Some(LoadResult::Member(loaded)) if loader.stored.is_forced => {
                 self.stage = self.survey_as_forcer(now, &loader.stored, *loaded)?;
             }
-            Some(LoadResult::Member(loaded)) => self.finish_restart(*loaded, fx),
+            Some(LoadResult::Member(loaded)) => match LoneMember::of(&self.config, &loaded) {
+                Some(lone) => {
+                    self.begin_survey(now, Role::Alone(lone));
+                    self.stage = BootStage::RestartingAlone(loaded);
+                }
+                None => self.finish_restart(*loaded, fx),
+            },
             Some(LoadResult::Blank(segments)) => self.start_over(now, segments, fx)?,
         }
         Ok(())

@@ -6,6 +6,7 @@ use alloc::vec::Vec;
 
 use crate::base::id::{LogId, LogOwner};
 use crate::base::member::Member;
+use crate::base::status::LoneStart;
 use crate::raft::{Conf, ConfState, HardState, Log};
 use crate::state::cluster::identity::{Identity, Nonce};
 use crate::state::cluster::list::InitialCluster;
@@ -28,6 +29,8 @@ pub(crate) struct BootOutcome {
     pub(crate) origin: ClusterOrigin,
     /// If the member has formed its cluster alone: how its flags now describe a larger one.
     pub(crate) stray_flags: Option<String>,
+    /// Set if the member has asked the others on its list, because it has never had a peer.
+    pub(crate) lone_start: Option<LoneStart>,
     /// Whether the identity file says that this directory has been part of a migration from etcd.
     pub(crate) is_marked_migrating: bool,
     /// Whether this start created the log, so no data can have been lost.

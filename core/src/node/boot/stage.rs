@@ -8,6 +8,7 @@ use super::directory::earlier_start::EarlierStartReader;
 use super::directory::lost_identity::IdentityRepair;
 use super::directory::probe::DirProbe;
 use super::directory::recovery::Recovery;
+use super::directory::restore::LoadedMember;
 use super::directory::stored_member::{StoredMember, StoredMemberReader};
 use super::directory::takeover::{Preflight, SourceReader, Takeover, TakeoverPlan};
 use super::sources::discovering::DiscoveryBoot;
@@ -85,6 +86,8 @@ pub(super) enum BootStage {
     Restarting(Box<StoredMember>),
     /// Loads the snapshot and the WAL.
     Loading(Box<Recovery>),
+    /// Awaits the decision for a member that has never had a peer, but whose list names others.
+    RestartingAlone(Box<LoadedMember>),
     /// Awaits the decision for `-force-new-cluster`.
     AboutToForce(Box<ForceNewCluster>),
     /// Writes the removals of the other members.
@@ -161,6 +164,7 @@ impl BootStage {
                 | Self::Forming(..)
                 | Self::Joining
                 | Self::Restarting(_)
+                | Self::RestartingAlone(_)
                 | Self::AboutToForce(_)
         )
     }

@@ -8,6 +8,7 @@ pub(super) mod applicant;
 pub(super) mod founder;
 pub(super) mod joiner;
 pub(super) mod listing;
+pub(super) mod lone;
 mod observations;
 mod refusal_text;
 mod requests;
@@ -40,6 +41,7 @@ use applicant::{Applicant, ApplicationStage};
 use founder::{Founder, OtherList};
 use joiner::Joiner;
 use listing::JoinInfo;
+use lone::LoneMember;
 use observations::{BootQuery, MAX_CALLERS, Observations, Target};
 use restart::{Forcer, Restarter};
 pub(crate) use wait_text::BootWait;
@@ -61,6 +63,7 @@ const LOG_INTERVAL: Duration = Duration::from_secs(5);
 #[derive(Debug)]
 pub(super) enum Role {
     Restarter(Restarter),
+    Alone(LoneMember),
     Forcer(Box<Forcer>),
     Founder(Founder),
     /// A founder with `-initial-cluster-form majority`.
@@ -144,6 +147,7 @@ impl BootSurvey {
     fn update_targets(&mut self, now: Instant) {
         let mut targets = match &self.role {
             Role::Restarter(restarter) => restarter.targets(),
+            Role::Alone(lone) => lone.targets(),
             Role::Forcer(forcer) => forcer.targets(&self.seen),
             Role::Joiner(joiner) => joiner.targets(),
             Role::Applicant(applicant, _) => applicant.targets(),
@@ -299,6 +303,7 @@ impl BootSurvey {
         let seen = &self.seen;
         match &self.role {
             Role::Restarter(restarter) => restarter.facts(seen),
+            Role::Alone(lone) => lone.facts(seen),
             Role::Forcer(forcer) => forcer.facts(seen, self.forced_ticks_left() == 0),
             Role::Founder(_) => Facts::Found(self.founding(now).expect("the role is a founder's")),
             Role::HastyFounder => Facts::FoundUnasked,

@@ -10,8 +10,9 @@ use alloc::vec::Vec;
 
 use super::{
     CONFIRMED_BY_QUORUM, CONFIRMED_HEADER, KNOWN_HEADER, LINKS_HEADER, LISTENING_HEADER,
-    LOG_HEADER, MEMBER_HEADER, REVISION_HEADER, STATE_FORCING, STATE_FORMING, STATE_HEADER,
-    UNCONFIRMED_AS_MIXED, UNLISTED_HEADER, VOTES_HEADER, find_incarnation, parse_links,
+    LOG_HEADER, MEMBER_HEADER, NO_KEYS_HEADER, PROCESS_HEADER, REVISION_HEADER, STATE_FORCING,
+    STATE_FORMING, STATE_HEADER, UNCONFIRMED_AS_MIXED, UNLISTED_HEADER, VOTES_HEADER,
+    find_incarnation, parse_links,
 };
 use crate::base::http::CallResponse;
 use crate::base::http::call_error::CallError;
@@ -83,6 +84,10 @@ pub(crate) struct ClusterInfo {
     pub(crate) can_vote: bool,
     /// The responder's v3 revision.
     pub(crate) revision: Option<i64>,
+    /// False if the responder has said that it has no keys.
+    pub(crate) may_have_keys: bool,
+    /// See [`PROCESS_HEADER`].
+    pub(crate) process: Option<String>,
     /// The peers with which it has streams in both directions.
     pub(crate) links: Option<BTreeSet<MemberId>>,
     pub(crate) log: Option<LogSummary>,
@@ -196,6 +201,8 @@ impl MembersReport {
                     confirmed_by,
                     can_vote: header(VOTES_HEADER).is_none(),
                     revision: header(REVISION_HEADER).and_then(|it| it.parse().ok()),
+                    may_have_keys: header(NO_KEYS_HEADER).is_none(),
+                    process: header(PROCESS_HEADER).map(String::from),
                     links: header(LINKS_HEADER).map(parse_links),
                     log,
                     offers_standby: header(STANDBY_HEADER).is_some(),

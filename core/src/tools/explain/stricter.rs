@@ -1,6 +1,7 @@
 //! The rules that are stricter than in release 0.9.6, and the clients that each would lock out.
 //!
-//! A rule that stops a member needs no row: the dry run predicts its refusal.
+//! A rule that stops a member needs no row: the dry run predicts its refusal. The exception is a
+//! refusal that depends on which peers will run at the next start.
 
 use alloc::vec::Vec;
 
@@ -9,6 +10,7 @@ use serde::Serialize;
 use crate::api::v2::KEYS_DIR;
 use crate::base::url::Scheme;
 use crate::config::{Config, ProxyMode, V2Keys};
+use crate::node::boot::listed_peer_urls;
 use crate::state::machine::State;
 
 /// A rule that may lock out clients of the explained member or proxy.
@@ -17,7 +19,7 @@ use crate::state::machine::State;
 pub struct StricterRule {
     /// A constant name, for scripts.
     pub name: &'static str,
-    /// False if the rule depends on data that could not be read.
+    /// False if the rule depends on data that could not be read, or on other servers.
     pub is_certain: bool,
     /// The rule.
     pub rule: &'static str,
@@ -128,6 +130,18 @@ const RULES: &[Rule] = &[
                a client URL",
         locks_out: "browsers behind a reverse proxy or tunnel on this machine that has another name",
         remedy: "list all host names of the clients in -host-whitelist",
+    },
+    Rule {
+        name: "lone-member",
+        applies: |it| {
+            let is_alone = it.data(|state| state.cluster.has_had_one_member());
+            (is_alone == Some(false) || listed_peer_urls(it.config).is_empty()).then_some(false)
+        },
+        rule: "a member that has never had a peer does not start while another cluster runs at a URL \
+               of its -initial-cluster",
+        locks_out: "all its clients, if such a cluster responds at its next start",
+        remedy: "keep one of the clusters, and add the other machines to it with quorate join; if \
+                 this member is meant to be alone, list only itself",
     },
     Rule {
         name: "retention-unit",

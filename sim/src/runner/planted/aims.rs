@@ -17,6 +17,8 @@ pub const fn world_of(bug: Bug) -> WorldKind {
         | NeverFailOver
         | FollowRetiredAddress
         | FollowHeirOfAddress
+        | ServeBesideListedCluster
+        | YieldToEmptyCluster
         | StayWithUnhealthyMember => WorldKind::Bootstrap,
         LogSessionsAmongEtcd | CheckpointAmongEtcd | ApplyOwnRules | KeepShortTtl
         | FinishUnasked | ReportLatestVersion | SendEmptyDatabase | OmitLeaseHeader
@@ -92,6 +94,7 @@ pub(super) fn suits(bug: Bug, it: &Options) -> bool {
         UseFirstUrl => it.dead_url > 0,
         FollowRetiredAddress => it.reused_address == 1,
         FollowHeirOfAddress => it.reused_address == 2,
+        ServeBesideListedCluster | YieldToEmptyCluster => it.lone_members > 0,
         StayWithUnhealthyMember => it.proxy > 0 && it.service_fault > 0,
         ForceUnasked => it.forced_starts > 0,
         SkipLazyWrite => it.operations > 0,

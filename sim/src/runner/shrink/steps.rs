@@ -30,6 +30,7 @@ const SIMPLER_VALUES: &[(&str, &[u64])] = &[
     ("dead_addresses", &[0]),
     ("dead_url", &[0]),
     ("reused_address", &[0]),
+    ("lone_members", &[0]),
     ("extra", &[0]),
     ("real_service", &[0]),
     ("discovery_errors", &[0]),

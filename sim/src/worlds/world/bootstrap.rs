@@ -4,6 +4,7 @@
 //! try the error cases. The oracles are the [`Guide`] and `service`.
 
 mod client;
+mod lone_members;
 mod outage;
 mod overlap;
 mod recoveries;
@@ -100,6 +101,9 @@ impl Operator {
             0 => {}
             1 => self.reuse_retired_address().await?,
             _ => self.reuse_member_address().await?,
+        }
+        if options.lone_members > 0 {
+            self.list_lone_members().await?;
         }
         let traffic = self.begin_traffic();
         for routine in [options.first_routine, options.second_routine] {

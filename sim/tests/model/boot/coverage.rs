@@ -15,6 +15,7 @@ use quorate_core::internal::boot_decision::{Decision, Facts, WaitCause, decide};
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub(super) enum Kind {
     Restart,
+    Alone,
     Force,
     Found,
     FoundUnasked,
@@ -45,7 +46,7 @@ impl Reached {
 
     pub(super) fn all() -> Self {
         Self::of(
-            &variants!(Kind: Restart Force Found FoundUnasked Join AutoJoin Removed Damaged),
+            &variants!(Kind: Restart Alone Force Found FoundUnasked Join AutoJoin Removed Damaged),
             &variants!(WaitCause: FirstResponses Listening FoundersMissing CallerMayHaveData
                 VotersMissing QuorumMissing Admission OwnUrlInUse OwnUrlSilent MoveUnannounced),
         )
@@ -72,6 +73,7 @@ impl Coverage {
         let mut reached = self.0.lock().expect("no model panics here");
         reached.kinds.insert(match facts {
             Facts::Restart { .. } => Kind::Restart,
+            Facts::Alone { .. } => Kind::Alone,
             Facts::Force { .. } => Kind::Force,
             Facts::Found(_) => Kind::Found,
             Facts::FoundUnasked => Kind::FoundUnasked,

@@ -14,7 +14,14 @@ pub enum Facts {
         /// Whether name and URLs have changed, and no peer lists the new URLs or has removed the member.
         has_moved_unannounced: bool,
     },
-    /// The same, with a `-force-new-cluster` that is not left over from an earlier start.
+    /// The data is that of a member that has never had a peer, but the list names others.
+    Alone {
+        /// The first response at each of their URLs.
+        peers: Vec<ListedPeer>,
+        /// Whether this member has keys.
+        has_keys: bool,
+    },
+    /// The directory has a member's data, and a `-force-new-cluster` that is not left over from an earlier start.
     Force {
         /// Where the member's recorded peer URLs lead.
         own_url: OwnUrl,
@@ -76,6 +83,20 @@ pub enum OwnUrl {
     OtherProcess,
     /// To a running member with this directory's member ID and nonce.
     SameMember,
+}
+
+/// What a member that has never had a peer finds at a URL of its list.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+pub enum ListedPeer {
+    /// No call has ended yet.
+    Unheard,
+    /// No process, or one that is empty, still loads its files, or belongs to this member's cluster.
+    NoOtherCluster,
+    /// A member of another cluster. It serves, or asks its own list.
+    OtherCluster {
+        /// False if it has said that it has no keys.
+        may_have_keys: bool,
+    },
 }
 
 /// A running peer of a forced start.

@@ -156,6 +156,7 @@ impl LoadedMember {
             is_marked_migrating: false,
             is_first_start: false,
             stray_flags: None,
+            lone_start: None,
             wal: self.wal,
             snap_dir: self.snap_dir,
             segments: self.segments,

@@ -1,7 +1,8 @@
 //! Recognizes a member that has formed a cluster alone, but whose flags now describe another one.
 //!
 //! A package may start a member before it is configured. The member ignores its later bootstrap flags,
-//! and serves a store of its own. It keeps serving, as etcd does, but its status reports the mistake.
+//! and serves a store of its own. Unless a listed peer [stops it](crate::node::boot::survey::lone), it
+//! keeps serving, and its status reports the mistake.
 
 use alloc::format;
 use alloc::string::String;

@@ -147,6 +147,7 @@ impl InitialWal {
             is_marked_migrating: false,
             is_first_start: true,
             stray_flags: None,
+            lone_start: None,
             origin: self.origin,
             wal,
             snap_dir: SnapshotDir::with_max_files(self.max_snapshots, &[], &[], ops),

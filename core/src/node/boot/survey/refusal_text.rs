@@ -5,10 +5,12 @@ use alloc::vec::Vec;
 
 use super::founder::Founder;
 use super::joiner::{Joiner, Locator};
+use super::lone::LoneMember;
 use super::observations::BootQuery;
 use super::{BootSurvey, Role};
 use crate::base::error::Refusal;
 use crate::base::id::LogOwner;
+use crate::base::url::Url;
 use crate::internal::CallErrorKind;
 use crate::node::boot::decision::outcome::RefusalCause;
 use crate::node::boot::refusals;
@@ -26,6 +28,10 @@ impl BootSurvey {
         Some(match (&self.role, cause) {
             (Role::Restarter(it), RefusalCause::AlreadyRunning) => {
                 refusals::already_running(it.recorded.id, it.original(seen)?, dir)
+            }
+            (Role::Alone(it), RefusalCause::OtherCluster(peer)) => {
+                let (url, _) = seen.rows(BootQuery::Members).nth(peer)?;
+                separate_cluster(it, url, seen.evidence(BootQuery::Members, peer), dir)
             }
             (Role::Forcer(it), RefusalCause::PeerForced) => {
                 refusals::peer_is_forced(it.owner, it.rival?)
@@ -89,6 +95,34 @@ impl BootSurvey {
             "start at least one of these members; to form a new cluster, use -initial-cluster-state new",
         )
     }
+}
+
+fn separate_cluster(lone: &LoneMember, url: &Url, info: &ClusterInfo, dir: &str) -> Refusal {
+    let (remote, local) = (info.cluster, lone.cluster);
+    let ids = match remote == local {
+        true => format!("two clusters have the ID {local}"),
+        false => format!("{remote} != {local}"),
+    };
+    let keys = if lone.start.has_keys { "has keys" } else { "has no keys" };
+    Refusal::new(format!("conflicting cluster ID to the target cluster ({ids}). Exiting."))
+        .hint(format!(
+            "-initial-cluster lists {}, where another cluster runs: {}",
+            url.without_userinfo(),
+            describe_members(&info.members)
+        ))
+        .hint(format!(
+            "{dir} holds a single-member cluster that {keys}. It was first started or restored \
+             without this list"
+        ))
+        .hint("if this member's data is in another directory, start it with that -data-dir")
+        .hint(format!(
+            "to continue with the other cluster, move {dir} aside, and start this member with \
+             'quorate join -endpoints URL' and its usual flags"
+        ))
+        .hint(
+            "to continue with this member's keys instead, stop the other cluster, start this member \
+             again, and add the other machines in the same way",
+        )
 }
 
 fn other_cluster(founder: &Founder, info: &ClusterInfo) -> Refusal {

@@ -71,7 +71,7 @@ impl BootSurvey {
         match (query, &self.role) {
             // As often as a running member dials, because a founder listens only briefly.
             (BootQuery::Dial, _) => Some(Duration::from_millis(100)),
-            (BootQuery::Identity, _) | (_, Role::Forcer(_)) => None,
+            (BootQuery::Identity, _) | (_, Role::Forcer(_) | Role::Alone(_)) => None,
             (_, Role::Applicant(it, _)) if it.token.is_none() => None,
             (_, Role::Restarter(_)) => Some(Duration::from_secs(1)),
             (BootQuery::Confirmed, _) => Some(Duration::from_millis(500)),

@@ -115,7 +115,9 @@ impl BootSurvey {
             (Role::Applicant(applicant, _), ..) => self.obstacles_to_admission(applicant, cause),
             (Role::Joiner(joiner), ..) => self.obstacles_to_joining(joiner),
             (Role::Restarter(restarter), ..) => Vec::from_iter(self.unannounced_move(restarter)),
-            (Role::Founder(_) | Role::HastyFounder | Role::Forcer(_), ..) => Vec::new(),
+            (Role::Founder(_) | Role::HastyFounder | Role::Forcer(_) | Role::Alone(_), ..) => {
+                Vec::new()
+            }
         };
         let lists_differ = !self.differences().is_empty();
         BootWait { cause, missing, remedy, is_founder: self.founder().is_some(), lists_differ }
