@@ -213,7 +213,7 @@ fn requests() -> Vec<(&'static str, RpcRequest)> {
         ("administer", RpcRequest::Defragment(Default::default())),
         ("administer", RpcRequest::Hash(Default::default())),
         ("administer", RpcRequest::HashKv(Default::default())),
-        ("administer", RpcRequest::Snapshot(Default::default())),
+        ("snapshot", RpcRequest::Snapshot(Default::default())),
         ("administer", RpcRequest::Downgrade(Default::default())),
         (
             "cluster",
@@ -288,6 +288,7 @@ fn permissions_follow_the_auth_state_of_both_apis() {
             let expected = match *kind {
                 "open" => true,
                 "both" => allows("read") && allows("write"),
+                "snapshot" => allows("administer") && allows("cluster"),
                 kind => allows(kind),
             };
             let denial = denial(request, &caller, &view);
