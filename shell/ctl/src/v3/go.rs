@@ -3,6 +3,9 @@
 use std::fmt::Write as _;
 use std::num::{IntErrorKind, ParseIntError};
 
+use unicode_properties::GeneralCategoryGroup::{Other, Separator};
+use unicode_properties::UnicodeGeneralCategory as _;
+
 /// The escapes that consist of a backslash and one character.
 const SHORT_ESCAPES: [(u8, u8); 9] = [
     (0x07, b'a'),
@@ -40,12 +43,12 @@ pub(super) fn quote(bytes: &[u8]) -> String {
     quoted
 }
 
+/// Like `unicode.IsPrint`.
 fn is_printable(c: char) -> bool {
     if c.is_ascii() {
         return !c.is_ascii_control();
     }
-    // Rust escapes the same categories as Go, and also a combining mark that begins a string.
-    String::from_iter(['a', c]).escape_debug().count() == 2
+    !matches!(c.general_category_group(), Other | Separator)
 }
 
 /// Parses the string literal at the start of `text`. Returns its value and the remaining text.
