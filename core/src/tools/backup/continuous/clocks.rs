@@ -48,8 +48,10 @@ impl ClockComparison {
                 header.until = sent;
             }
         }
-        // The clock may have been set at any moment between the two readings.
-        let lag = previous.into_iter().chain(self.last).map(|reading| reading.lag).max();
+        // The clock may have been set at any moment between the two readings. Without both, the
+        // member's times prove nothing.
+        let readings = previous.zip(self.last.filter(|_| header.is_current()));
+        let lag = readings.map(|(previous, last)| previous.lag.max(last.lag));
         let earliest = previous.map_or(i64::MIN, |it| it.sent.saturating_sub(MAX_TIME_ERROR));
         move |time: i64| {
             let corrected = lag.map(|lag| time.saturating_add(lag)).filter(|it| *it >= earliest);
@@ -77,6 +79,7 @@ mod tests {
     #[test]
     fn stored_times_hold_by_both_clocks() {
         let clocks = &mut ClockComparison::default();
+        assert_eq!(poll(clocks, 98, 98, 50), (98, 98), "no earlier reading");
         assert_eq!(poll(clocks, 100, 100, 99), (100, 99), "equal clocks");
         assert_eq!(poll(clocks, 110, 80, 75), (80, 105), "behind");
         assert_eq!(poll(clocks, 120, 120, 85), (120, 115), "set right after the entry");

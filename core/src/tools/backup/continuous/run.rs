@@ -235,15 +235,21 @@ impl<B> FollowRun<B> {
             }
         };
         let index = header.last.index;
-        let revision_at = |name: String| read_changes(dir, &name).ok()?.revision_at(index);
-        let revision = self.catalog.files_at(index).find_map(revision_at);
-        let Some(revision) = revision.filter(|_| self.follower.is_own(&header)) else {
+        let find = |name: String| {
+            let batch = read_changes(dir, &name).ok()?;
+            let time = batch.entries().find(|it| it.index == index).map(|it| it.time);
+            Some((batch.revision_at(index)?, time))
+        };
+        let found = self.catalog.files_at(index).find_map(find);
+        let Some((revision, last_time)) = found.filter(|_| self.follower.is_own(&header)) else {
             let cause = format!("the stored changes cannot be applied on top of {header}");
             self.retry_base(dir, &cause, now);
             return Ok(());
         };
         // By a member's clock that is behind, the base would pass for a state before its last changes.
-        let lag = self.base_requested.unix_nanos().saturating_sub(header.taken.unix_nanos());
+        // Those may be much later than the request, if the first members did not respond.
+        let latest = self.base_requested.unix_nanos().max(last_time.unwrap_or(i64::MIN));
+        let lag = latest.saturating_sub(header.taken.unix_nanos());
         let name = base_name(index, revision, (lag > MAX_TIME_ERROR).then_some(wall));
         let named = dir.name_base(base, &name).and_then(|()| dir.sync());
         named.map_err(|cause| unwritable(dir.path(), &cause))?;
