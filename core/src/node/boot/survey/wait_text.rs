@@ -441,11 +441,15 @@ fn describe_doubt(
              -initial-cluster-state existing",
         ),
         Doubt::OtherMembers if let Some((listed, member)) = applicant.other_name_in(info) => {
+            let own = info.member_at(&applicant.request.urls);
+            let remedy = match own.filter(|own| own.name != applicant.request.name) {
+                Some(own) => format!("and set -name to that of member {}", own.id),
+                None => "or add this member with 'quorate member add'".into(),
+            };
             format!(
                 "it may belong to another cluster: its member at {} is called {}, not {listed}, and \
-             -initial-cluster-token is the default. Correct the addresses in -initial-cluster. If that \
-             cluster is the right one, use its names in -initial-cluster and -name, or add this member \
-             with 'quorate member add'",
+                 -initial-cluster-token is the default. Correct the addresses in -initial-cluster. If \
+                 that cluster is the right one, use its names in -initial-cluster, {remedy}",
                 join_urls(&member.peer_urls),
                 member.name
             )
