@@ -150,6 +150,7 @@ mod security {
     mod access;
     mod both_apis;
     mod certificates;
+    pub(crate) mod peer_secret;
     mod restrictions;
     mod root_password;
     mod tls;
@@ -185,6 +186,7 @@ mod storage {
     mod layout;
     mod lost_files;
     mod mapped_values;
+    mod raise;
     mod repair;
     pub(crate) mod salvage;
     mod scheduled_backups;

@@ -132,6 +132,12 @@ impl KeyspaceModel {
         })
     }
 
+    /// Continues from a higher revision, without any history.
+    #[cfg_attr(test, allow(dead_code))]
+    pub(crate) const fn raise_to(&mut self, revision: i64) {
+        (self.now.revision, self.now.compacted) = (revision, revision);
+    }
+
     /// Sets the remaining TTL of a lease. The ID 0 counts down all that have one, to at least 1.
     fn checkpoint(&mut self, id: i64, seconds: i64) {
         for (lease, ttls) in Arc::make_mut(&mut self.now.leases) {

@@ -17,6 +17,7 @@ pub mod message;
 pub(crate) mod poll;
 pub mod records;
 pub(crate) mod report;
+pub(crate) mod secret;
 pub mod snapshot;
 pub mod state;
 pub mod stream;

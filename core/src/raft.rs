@@ -283,8 +283,8 @@ impl Raft {
                 self.handle_vote(now, from, term, pre, last);
             }
             // A late grant of an earlier pre-vote could depose the leader elected since then.
-            Body::VoteResponse { pre: true, granted: true } if term != self.term + 1 => {}
-            Body::VoteResponse { pre, granted } => {
+            Body::VoteResponse { pre: true, granted: true, .. } if term != self.term + 1 => {}
+            Body::VoteResponse { pre, granted, .. } => {
                 self.handle_vote_response(now, from, pre, granted);
             }
             Body::Snapshot(snapshot) => self.handle_snapshot(now, from, snapshot),
@@ -315,7 +315,7 @@ impl Raft {
         }
         let leader = match *body {
             Body::Vote { transfer: false, .. } if self.in_lease(now) => return false,
-            Body::Vote { pre: true, .. } | Body::VoteResponse { pre: true, granted: true } => {
+            Body::Vote { pre: true, .. } | Body::VoteResponse { pre: true, granted: true, .. } => {
                 return true;
             }
             Body::Append { .. } | Body::Heartbeat { .. } | Body::Snapshot(_) => Some(from),
@@ -342,7 +342,8 @@ impl Raft {
                 self.send(from, Gate::HardState, response);
             }
             Body::Vote { pre: true, .. } => {
-                let rejection = Body::VoteResponse { pre: true, granted: false };
+                let rejection =
+                    Body::VoteResponse { pre: true, granted: false, despite_loss: false };
                 self.send(from, Gate::HardState, rejection);
             }
             _ => {}

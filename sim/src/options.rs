@@ -454,7 +454,8 @@ options! {
     takeovers,
     /// Whether the operator begins takeovers without the flag, on a wrong mount, or unchecked.
     careless_takeovers,
-    /// When v3 auth is enabled: 1 at once, 2 once a Quorate member has joined; 0 for never.
+    /// When v3 auth is enabled: 1 at once, 2 once a Quorate member has joined; 0 for never. In a
+    /// bootstrap run, 1 enables v2 auth before the routines.
     auth,
     /// Whether a client raises alarms.
     alarms,

@@ -35,10 +35,12 @@ pub mod monotonic;
 mod old_copies;
 mod on_clients;
 mod on_hosts;
+mod peer_secret;
 pub mod plain_reads;
 mod proposals;
 mod publications;
 mod quorum_check;
+mod raise;
 mod releases;
 pub mod repetition;
 mod replicated_state;
@@ -80,6 +82,7 @@ use crate::options::Options;
 use crate::report::excuses::Excuse;
 use crate::report::stats::Stats;
 pub use crate::report::{Kind, Violation};
+pub(crate) use peer_secret::open_peer_port;
 
 /// The loop iterations between two recounts. A wrong total stays wrong, so a few of them find it.
 const RECOUNT_INTERVAL: u64 = 1000;
@@ -120,6 +123,8 @@ pub struct Oracles {
     fallback: fallback::Fallback,
     restarts: restarts::Restarts,
     restores: restores::Restores,
+    raises: raise::Raises,
+    peer_secrets: peer_secret::PeerSecrets,
     pub(crate) backups: backups::BackupHistory,
     salvages: salvage::Salvages,
     /// The seconds to which members may have raised a lease's TTL, once their cluster has migrated.
@@ -170,6 +175,8 @@ impl Oracles {
             fallback: fallback::Fallback::default(),
             restarts: restarts::Restarts::default(),
             restores: restores::Restores::default(),
+            raises: raise::Raises::default(),
+            peer_secrets: peer_secret::PeerSecrets::default(),
             backups: backups::BackupHistory::default(),
             salvages: salvage::Salvages::default(),
             raised_ttl: None,
@@ -217,6 +224,7 @@ impl Oracles {
     /// had to be served.
     pub(crate) const fn count_checks(&self, stats: &mut Stats) {
         stats.service_requests = self.service.checked;
+        stats.enforced_secrets = self.peer_secrets.was_enforced as u64;
         stats.salvages_compared = self.salvages.compared;
         stats.salvages_with_losses = self.salvages.compared_incomplete;
     }
@@ -255,6 +263,7 @@ impl Oracles {
         false_alarms::on_note(node, note)?;
         self.publications.on_note(node, note, self.committed_log.last_index());
         self.old_copies.on_note(node, machine, note)?;
+        self.raises.on_note(node, note);
         match note {
             Note::BecameLeader { term, .. } => {
                 self.ttl.on_elected(
@@ -263,6 +272,13 @@ impl Oracles {
                     self.committed_log.configurations().all_quorate(),
                     machine,
                 );
+                let configs = self.committed_log.configurations();
+                if let Some(config) = configs.latest().filter(|_| configs.all_quorate()) {
+                    let is_voter = |host| {
+                        self.membership.member(host).is_some_and(|id| config.voters.contains(&id))
+                    };
+                    self.raises.on_elected(config.voters.len(), is_voter);
+                }
                 let verdict = self.durability.on_elected(node, *term, machine);
                 self.excuse_undetected_loss(node, verdict)?;
                 self.election.on_elected(node, *term)?;
@@ -632,6 +648,8 @@ impl Oracles {
         self.backups.on_publish(node, view, self.time);
         self.v3.model.on_publish(view);
         self.releases.on_publish(node, view);
+        self.raises.on_publish(node, view)?;
+        self.peer_secrets.on_publish(node, view)?;
         self.replicated.on_publish(node, view)?;
         self.compare_salvages()?;
         self.v3.admission.on_publish(node, view, self.time)?;

@@ -6,6 +6,7 @@ use std::cell::Cell;
 use std::ops::Range;
 use std::sync::Arc;
 
+use quorate_core::api::peer::secret;
 use quorate_core::base::time::Now;
 use quorate_core::interface::View;
 use quorate_core::internal::{Input, Output, Thresholds};
@@ -27,6 +28,8 @@ struct CopyingWrapper {
     view: Option<Arc<View>>,
     /// The applied index before which no copy is made.
     paused_until: u64,
+    /// The driver's report with the secret that the member may draw.
+    peer_port: Option<Input>,
 }
 
 impl CopyingWrapper {
@@ -65,6 +68,9 @@ fn round_trip(node: &Node) -> Option<Node> {
 impl NodeWrapper for CopyingWrapper {
     fn handle(&mut self, node: &mut Node, now: Now, input: Input, out: &mut Vec<Output>) {
         let woken = matches!(input, Input::Wake);
+        if let Input::PeerPort { spare, admits_strangers } = input {
+            self.peer_port = Some(Input::PeerPort { spare, admits_strangers });
+        }
         let before = out.len();
         node.step(now, input, out);
         for output in &out[before..] {
@@ -73,13 +79,19 @@ impl NodeWrapper for CopyingWrapper {
             }
         }
         self.iterations += u32::from(woken);
+        // A copy has only the hash of a peer secret. That suffices for a replay, but not for real peers.
+        let may_copy =
+            |view: &View| view.applied >= self.paused_until && secret::held(view).is_none();
         if woken
-            && self.view.as_ref().is_none_or(|view| view.applied >= self.paused_until)
+            && self.view.as_deref().is_none_or(may_copy)
             && self.iterations >= Self::ITERATIONS
             && let Some(copy) = round_trip(node)
         {
             *node = copy;
             self.iterations = 0;
+            if let Some(Input::PeerPort { spare, admits_strangers }) = self.peer_port {
+                node.step(now, Input::PeerPort { spare, admits_strangers }, out);
+            }
         }
     }
 }

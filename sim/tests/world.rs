@@ -54,6 +54,8 @@ const RARE_COUNTERS: &[&str] = &[
     "client_joins",
     "foreign_founders",
     "restored_clusters",
+    "raises",
+    "secret_loans",
     "late_mounts",
     "promotions",
     "promotions_refused",

@@ -274,13 +274,19 @@ fn explain_predicts_the_next_start_of_a_running_member() {
     enable_auth(&cluster);
     assert_eq!(
         stricter_rules(&explain(&["-host-whitelist=*"])),
-        ["v2-keys-need-root", "passwords"]
+        ["v2-keys-need-root", "passwords", "peer-secret"]
     );
-    assert_eq!(stricter_rules(&explain(&["-host-whitelist=*", "-enable-v2"])), ["passwords"]);
+    assert_eq!(
+        stricter_rules(&explain(&["-host-whitelist=*", "-enable-v2"])),
+        ["passwords", "peer-secret"]
+    );
     // This refusal precedes the reading of the data.
     let report = explain(&["-host-whitelist=*", "-ca-file=ca.pem"]);
     assert_eq!(report["decision"], "refuse", "{report:#}");
-    assert_eq!(stricter_rules(&report), ["v2-keys-need-root?", "guest-recursion?", "passwords?"]);
+    assert_eq!(
+        stricter_rules(&report),
+        ["v2-keys-need-root?", "guest-recursion?", "passwords?", "peer-secret?"]
+    );
 }
 
 #[test]

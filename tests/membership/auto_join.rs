@@ -424,8 +424,8 @@ fn with_auth_and_a_ca_for_both_ports_only_an_added_member_joins() {
     cluster.await_ready();
     cluster.put(0, "/key", "kept");
     enable_auth(&cluster);
-    cluster.await_log(0, "its peer port accepts the certificates of clients");
-    assert!(cluster.get(0, "/debug/vars").body.contains("set -peer-cert-allowed-cn"));
+    cluster.await_log(0, "callers of the peer port must now prove that they are members");
+    assert!(!cluster.get(0, "/debug/vars").body.contains("set -peer-cert-allowed-cn"));
     let leases = format!("{}/leases/internal", cluster.peer_url(0));
     assert_eq!(cluster.client.post(&leases, "").expect("a reply").status, 401);
     let id = cluster.get(0, "/v2/members").header("x-etcd-cluster-id").expect("an ID").to_owned();

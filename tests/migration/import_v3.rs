@@ -199,7 +199,7 @@ fn etcd_snapshot_is_restored_with_higher_revisions() {
         let actual = post(&ours, member, READS[0]);
         assert_eq!(actual["kvs"], expected["kvs"]);
         let revision = actual["header"]["revision"].as_str().expect("a number");
-        assert!(revision.len() == 10 && revision.starts_with("10000000"), "{revision}");
+        assert!(revision.parse::<u64>().is_ok_and(|it| it > 1 << 32), "{revision}");
     }
     let url = ours.url(0, "/v3/kv/range");
     let old = ours

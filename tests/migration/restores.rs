@@ -51,6 +51,13 @@ fn keys(cluster: &Cluster, member: usize, token: &str) -> (i64, Value) {
     (revision.expect("a revision"), response["kvs"].take())
 }
 
+/// Asserts that a restored member has the keys of the backup, at a raised revision.
+#[track_caller]
+fn assert_restored((revision, keys): (i64, Value), backup: &(i64, Value)) {
+    assert_eq!(keys, backup.1);
+    assert!(revision > backup.0 + 1_000_000_000, "{revision}");
+}
+
 /// Waits for the health that etcd 3.5 and 3.6 report: they serve no v2 keys.
 fn await_health(cluster: &Cluster) {
     for member in cluster.running() {
@@ -118,7 +125,7 @@ fn start_takes_over_a_restore_and_refuses_it_beside_its_own_data() {
     assert!(dir.join("member/snap/db").exists() && !cluster.member_file(0, "identity").exists());
     cluster.start(0);
     cluster.await_ready();
-    assert_eq!(keys(&cluster, 0, ""), good);
+    assert_restored(keys(&cluster, 0, ""), &good);
     let members = cluster.get(0, "/v2/members");
     assert_eq!(members.header("x-etcd-cluster-id"), explained["cluster"].as_str());
     assert!(dir.join("member/imported/snap/db").exists() && !dir.join("member/snap/db").exists());
@@ -137,7 +144,7 @@ fn start_takes_over_a_restore_and_refuses_it_beside_its_own_data() {
             command.args(flags);
             cluster.start_with(0, command);
             cluster.await_ready();
-            assert_eq!(keys(&cluster, 0, ""), good, "{flags:?}");
+            assert_restored(keys(&cluster, 0, ""), &good);
         }
     }
 }
@@ -149,6 +156,8 @@ fn restored_members_form_a_cluster_and_refuse_an_empty_one() {
     let client = etcd::client();
     let source = Cluster::started(1);
     ctl(&client, &source, "", "put state good");
+    // This must not be taken for the mark of a bump.
+    ctl(&client, &source, "", "compact 2");
     let file = save(&client, &source, "");
     let mut cluster = Cluster::new(3);
     for member in [0, 1] {
@@ -165,8 +174,9 @@ fn restored_members_form_a_cluster_and_refuse_an_empty_one() {
     etcd_restore(&client, &cluster, 2, &file, &[]);
     cluster.start(2);
     cluster.await_ready();
-    for member in 0..3 {
-        assert_eq!(keys(&cluster, member, ""), keys(&source, 0, ""));
+    assert_restored(keys(&cluster, 0, ""), &keys(&source, 0, ""));
+    for member in 1..3 {
+        assert_eq!(keys(&cluster, member, ""), keys(&cluster, 0, ""));
     }
 }
 
@@ -223,7 +233,7 @@ fn check_exchange(server: &Path, tools: &Path) {
     restore_ok(&restored, 0, &file);
     restored.start(0);
     restored.await_ready();
-    assert_eq!(root_keys(&restored, 0), (expected.0 + 1_000_000_000, expected.1.clone()));
+    assert_restored(root_keys(&restored, 0), &expected);
 
     let mut taken_over = Cluster::new(1);
     etcd_restore(&etcdutl, &taken_over, 0, &file, &["--bump-revision=500", "--mark-compacted"]);

@@ -11,7 +11,7 @@ use std::process::Command;
 
 use serde_json::{Value, json};
 
-use crate::storage::backup::restore_ok;
+use crate::storage::backup::restore_with_history;
 use crate::storage::salvage::assert_prints;
 use crate::support::cluster::Cluster;
 use crate::support::generated::{read, root};
@@ -165,6 +165,11 @@ fn data_of_0_9_6_opens() {
     assert_opens("0.9.6");
 }
 
+#[test]
+fn data_of_0_10_0_opens() {
+    assert_opens("0.10.0");
+}
+
 fn assert_opens(release: &str) {
     let mut restarted = Cluster::new(1);
     let files = restarted.dir().to_owned();
@@ -196,7 +201,7 @@ fn assert_opens(release: &str) {
 
     for backup in ["backup", "salvaged.backup"] {
         let mut restored = Cluster::new(1);
-        restore_ok(&restored, 0, &files.join(backup));
+        restore_with_history(&restored, 0, &files.join(backup));
         restored.start_and_await_all();
         assert_responses(&restored, &of_member);
     }

@@ -4,11 +4,17 @@
 
 use std::path::{Path, PathBuf};
 
-use crate::storage::backup::restore_ok;
+use serde_json::json;
+
+use crate::security::peer_secret::await_closed;
+use crate::security::v3_users::{enable_auth, log_in};
+use crate::storage::backup::{backup_ok, restore_ok, restore_with_history};
 use crate::support::backup::backup_command;
 use crate::support::binary;
 use crate::support::cluster::{Cluster, dir_contents};
 use crate::support::dataset::{self, Dataset, PacedWriter};
+use crate::support::membership;
+use crate::support::refusal::run;
 use crate::support::require;
 use crate::support::wait::wait_until;
 use crate::support::writer::{ACKED_DIR, BackgroundWriter};
@@ -16,6 +22,9 @@ use crate::support::writer::{ACKED_DIR, BackgroundWriter};
 const MEMBERS: [usize; 3] = [0, 1, 2];
 /// More bytes than a leader keeps for slow followers. A follower that misses them gets a snapshot.
 const LAG_BYTES: u64 = 48_000_000;
+
+const LATER_FORMAT: &str =
+    "the data directory has format 4, but this version of quorate supports only formats up to 3";
 
 pub(crate) fn previous_binary() -> PathBuf {
     require::path_in("QUORATE_EARLIER", "an earlier release")
@@ -176,7 +185,7 @@ fn data_dir_and_backup_of_an_earlier_release_load_completely() {
 
     replace(&mut cluster, 0, &binary());
     let mut from_backup = Cluster::new(1);
-    restore_ok(&from_backup, 0, &file);
+    restore_with_history(&from_backup, 0, &file);
     from_backup.start(0);
     from_backup.await_ready();
     for cluster in [cluster, from_backup] {
@@ -197,4 +206,58 @@ fn earlier_release_refuses_a_new_directory() {
     start(&mut cluster, 0, &previous_binary());
     assert_eq!(cluster.process(0).wait().code(), Some(1));
     assert!(dir_contents(&cluster.data_dir(0)) == before, "a refused start has changed the files");
+}
+
+#[test]
+#[ignore = "needs an earlier release"]
+fn upgrade_with_auth_closes_the_peer_ports_and_ends_the_way_back() {
+    let (earlier, current) = (previous_binary(), binary());
+    let mut cluster = started(3, &earlier);
+    enable_auth(&cluster);
+    let put = |cluster: &Cluster, member| {
+        let token = log_in(cluster, member, "root");
+        cluster.post_v3_as(member, &token, "kv/put", &json!({"key": "aw=="})).ok();
+    };
+    for (member, executable) in
+        [(0, &current), (1, &current), (1, &earlier), (1, &current), (2, &current)]
+    {
+        replace(&mut cluster, member, executable);
+        MEMBERS.into_iter().for_each(|member| put(&cluster, member));
+    }
+    MEMBERS.into_iter().for_each(|member| await_closed(&cluster, member));
+
+    cluster.terminate(2);
+    run(cluster.command_for(&earlier, 2)).assert_refused(1, LATER_FORMAT);
+}
+
+#[test]
+#[ignore = "needs an earlier release"]
+fn raised_cluster_refuses_an_earlier_release_by_name() {
+    let old = started(1, &binary());
+    let file = old.dir().join("backup");
+    backup_ok(&old, 0, &file);
+    let mut cluster = Cluster::new(2).with_initial(&[0]);
+    restore_ok(&cluster, 0, &file);
+    let mut command = cluster.command_for(&previous_binary(), 0);
+    command.args(["-initial-cluster", &cluster.initial_cluster()]);
+    run(command).assert_refused(1, LATER_FORMAT);
+
+    cluster.start(0);
+    cluster.await_ready();
+    wait_until("v3 is enabled", || accepts_v3(&cluster, 0));
+    membership::add(&cluster, 0, 1);
+    let mut command = cluster.command_for(&previous_binary(), 1);
+    command.args([
+        "-initial-cluster",
+        &cluster.peer_list(&[0, 1]),
+        "-initial-cluster-state",
+        "existing",
+    ]);
+    cluster.start_with(1, command);
+    for member in [0, 1] {
+        cluster.await_log(member, "is too old");
+    }
+    assert_eq!(cluster.terminate(1).code(), Some(0));
+    membership::join(&mut cluster, 1, &[0, 1]);
+    cluster.await_member(1);
 }

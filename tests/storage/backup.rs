@@ -18,7 +18,7 @@ use crate::support::backup::{backup_command, restore_command};
 use crate::support::cluster::{Cluster, clean_command};
 use crate::support::interrupt::kill_while_staging;
 use crate::support::process::{Process, Signal};
-use crate::support::refusal::{assert_refused, is_absent};
+use crate::support::refusal::{assert_refused, is_absent, succeed};
 use crate::support::wait::{wait_for, wait_until};
 use crate::support::{QUORATE, binary};
 
@@ -27,10 +27,15 @@ pub(crate) fn backup(endpoints: &str, to: &Path, flags: &[&str]) -> Output {
     backup_command(&binary(), endpoints, to).args(flags).output().expect("the command runs")
 }
 
-fn backup_ok(cluster: &Cluster, member: usize, to: &Path) -> String {
+pub(crate) fn backup_ok(cluster: &Cluster, member: usize, to: &Path) -> String {
     let output = backup(&cluster.url(member, ""), to, &[]);
     assert!(output.status.success(), "{output:?}");
     String::from_utf8(output.stdout).expect("text")
+}
+
+/// Restores a member with the revisions and the history of the backup.
+pub(crate) fn restore_with_history(cluster: &Cluster, member: usize, from: &Path) -> String {
+    succeed(restore_command(cluster, member, from).args(["-bump-revision", "0"]))
 }
 
 pub(crate) fn restore_ok(cluster: &Cluster, member: usize, from: &Path) -> String {
@@ -133,12 +138,12 @@ fn backup_under_writes_restores_the_same_keys_and_indexes() {
     assert_eq!(listing.len(), retained, "exactly the writes up to the backup's index");
     assert!(retained >= before, "the backup has all earlier writes");
     assert_eq!(new.get_quorum(0, "/expires").at("/node/expiration"), expires);
-    // Indexes continue, and watches find events from before the backup.
+    // Indexes are raised, and a watch from before that is told to read again.
     let next = new.put(1, "/next", "1").at("/node/createdIndex").as_u64();
     assert!(next > Some(backup_index), "{next:?} is not after {backup_index}");
     let event =
         new.get_local(0, &format!("/written?wait=true&recursive=true&waitIndex={}", indexes[9]));
-    assert_eq!(event.at("/node/modifiedIndex"), indexes[9]);
+    assert_eq!(event.at("/errorCode"), 401);
     // The restored cluster tolerates the loss of a member, which then rejoins.
     new.kill(0);
     new.put(1, "/without", "1");
@@ -474,7 +479,7 @@ fn restore_with_a_bump_cancels_watches_of_earlier_revisions() {
         assert!(String::from_utf8_lossy(&output.stderr).contains(message), "{output:?}");
         assert!(!output.status.success() && is_absent(&new.data_dir(0)));
     }
-    let unbumped = restore_ok(&new, 2, &file);
+    let unbumped = restore_with_history(&new, 2, &file);
     assert!(
         unbumped.contains("revision is 2, as in the backup: a client that has seen"),
         "{unbumped}"

@@ -94,15 +94,18 @@ fn single_member_without_its_log_is_refused_and_restored() {
 }
 
 #[test]
-fn single_member_with_a_truncated_log_starts_only_after_the_printed_command() {
+fn single_member_with_a_truncated_log_starts_only_after_the_printed_commands() {
     for has_wal_dir in [false, true] {
         let mut cluster = single_member(has_wal_dir);
         cluster.put(0, "/lost", &"x".repeat(20_000));
         cluster.kill(0);
         shell(&cluster, 0, r#"truncate -s 10000 "$WAL"/*.wal"#);
         let exit = assert_refused(&cluster, 0, "has 10000 bytes, but it had");
-        shell(&cluster, 0, printed(&exit.output, "last resort"));
-        assert_restarts_with_key(&mut cluster);
+        let mut salvage = exec_command(printed(&exit.output, "recent backup"));
+        salvage.current_dir(cluster.dir()).output().expect("there is a shell");
+        shell(&cluster, 0, "mv salvaged.backup backup");
+        restore(&mut cluster, printed_command(&exit.output, "restore -from"));
+        assert!(cluster.put(0, "/new", "yes").index() > 1_000_000_000, "the index is raised");
     }
 }
 
@@ -118,9 +121,8 @@ fn printed_commands_work_on_a_path_with_a_blank_and_a_quote() {
     let mut salvage = exec_command(printed(&exit.output, "recent backup"));
     let output = salvage.current_dir(cluster.dir()).output().expect("there is a shell");
     assert!(cluster.dir().join("salvaged.backup").exists(), "{output:?}");
-    shell(&cluster, 0, printed(&exit.output, "last resort"));
-    shell(&cluster, 0, r#"mv "it's here" "$DATA""#);
-    assert_restarts_with_key(&mut cluster);
+    shell(&cluster, 0, "mv salvaged.backup backup");
+    restore(&mut cluster, printed_command(&exit.output, "restore -from"));
 }
 
 #[test]

@@ -66,10 +66,8 @@ fn damaged_log_in_wal_dir_is_salvaged_up_to_the_damage_or_beyond() {
     assert_prints("verify", &dir, 0, &["is intact", "3 v3 keys"]);
     let file = damage(&log, "wal", "broken");
     let start = refusal::run(cluster.command(0));
-    assert!(
-        start.output.contains(&format!(": quorate salvage {} -to ", dir.display())),
-        "{start:?}"
-    );
+    let remedy = format!(": quorate salvage {} -wal-dir {} -to ", dir.display(), log.display());
+    assert!(start.output.contains(&remedy), "{start:?}");
 
     let before = [&dir, &log].map(|dir| dir_contents(dir));
     assert_prints("verify", &dir, 1, &[&format!("damaged: {}", file.display()), "quorate salvage"]);

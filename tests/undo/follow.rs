@@ -19,9 +19,11 @@ use crate::support::undo::{
 use crate::support::v3_client::base64;
 use crate::support::wait::{wait_for, wait_until};
 
+/// Restores without a raise, so that the revision shows which state it is.
 fn restore(source: &Cluster, flags: &[&str]) -> Cluster {
     let cluster = Cluster::new(1);
-    let output = restore_command(&cluster, 0, &archive(source)).args(flags).output();
+    let mut command = restore_command(&cluster, 0, &archive(source));
+    let output = command.args(["-bump-revision", "0"]).args(flags).output();
     assert!(output.as_ref().is_ok_and(|it| it.status.success()), "{flags:?}: {output:?}");
     cluster.launch()
 }

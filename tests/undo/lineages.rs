@@ -109,6 +109,7 @@ fn backup_directories_of_each_release_are_restored_and_continued() {
     for release in [
         "0.3.0", "0.4.0", "0.5.0", "0.6.0", "0.6.1", "0.6.2", "0.7.0", "0.7.1", "0.7.2", "0.7.3",
         "0.7.4", "0.7.5", "0.8.0", "0.9.0", "0.9.1", "0.9.2", "0.9.3", "0.9.4", "0.9.5", "0.9.6",
+        "0.10.0",
     ] {
         let mut cluster = Cluster::new(1);
         let packed = root().join(format!("tests/data/releases/{release}-backups.tar.gz"));

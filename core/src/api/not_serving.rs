@@ -23,6 +23,12 @@ pub fn not_serving_cause(view: &View) -> String {
     if view.is_out_of_service() {
         return "this member is out of service; see its log".into();
     }
+    if let Some(cause) = view.status().and_then(|status| status.raise_wait.clone()) {
+        return cause;
+    }
+    if view.store.safeguards().is_raise_pending && view.leader.is_some() {
+        return "the leader has yet to raise the revisions; see quorate status".into();
+    }
     if view.ready {
         return "this member has caught up, and waits for its promotion to a voter; see quorate \
                 status for what is missing"

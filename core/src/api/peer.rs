@@ -8,6 +8,7 @@ pub mod leases;
 pub mod promotion;
 pub(crate) mod refusal;
 mod releases;
+pub mod secret;
 mod transfer;
 
 use alloc::string::ToString as _;
@@ -97,6 +98,7 @@ pub fn handle(head: &RequestHead, view: &View, now: WallTime) -> Option<Reply> {
 /// - `X-Quorate-Votes`: `false` if it has lost data, and so counts in no quorum
 /// - `X-Quorate-Links`: the peers with which it has streams in both directions
 /// - `X-Quorate-Log`: the summary of its log
+/// - `X-Quorate-Secret-Report`: whether it needs the peer secret, and the hash of the one that it has
 pub fn members(view: &View) -> Reply {
     if view.stored_records().is_some() {
         let mut reply =
@@ -154,6 +156,11 @@ pub fn members(view: &View) -> Reply {
     }
     if let Some(Ok(summary)) = view.log_summary().map(serde_json::to_string) {
         reply.headers.push(("X-Quorate-Log", summary));
+    }
+    if let Some(Ok(report)) =
+        view.status().and_then(|it| it.peer_secret.report.as_ref()).map(serde_json::to_string)
+    {
+        reply.headers.push(("X-Quorate-Secret-Report", report));
     }
     // The headers of this member's introduction: its incarnation and the cluster's nonce.
     reply.headers.extend(view.said.headers());

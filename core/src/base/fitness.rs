@@ -19,8 +19,8 @@ pub(crate) enum Impairment {
     DataUnverified,
     /// The member's state differs from that of the majority.
     OutOfService,
-    /// The member has not yet applied everything that clients may have read from it, or the
-    /// entries that enable auth for `-root-password-file`.
+    /// The member has not yet applied everything that clients may have read from it, the
+    /// entries that enable auth for `-root-password-file`, or a pending raise of the revisions.
     CatchingUp,
     /// Not even one more entry fits into the log.
     LogExhausted,

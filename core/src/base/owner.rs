@@ -13,6 +13,7 @@ pub(crate) enum Owner {
     Founders,
     Versions,
     LearnerLinks,
+    PeerSecret,
     // What is on the disk?
     Log,
     Snapshots,

@@ -14,6 +14,7 @@ use super::id::{LogId, LogOwner, MemberId};
 use super::links::LinkStatus;
 use super::log_summary::LogSummary;
 use super::migration::MigrationStatus;
+use super::peer_secret::SecretStatus;
 use super::repair::{OfferedEntries, StoredRecords};
 use super::transfer::{EtcdSnapshotOrder, Transfers};
 use super::url_choice::UrlChoice;
@@ -68,6 +69,9 @@ pub(crate) struct MemberStatus {
     pub(crate) migration: Option<MigrationStatus>,
     /// Whether the member serves backups, although it has reached no quorum since its start.
     pub(crate) is_survivor: bool,
+    pub(crate) peer_secret: SecretStatus,
+    /// Why this leader cannot raise the revisions, and the remedy.
+    pub(crate) raise_wait: Option<String>,
     /// `None` unless the member cannot start, and waits for a repair.
     pub(crate) stored_records: Option<Arc<StoredRecords>>,
     /// The log of such a member, or of one without a leader.

@@ -173,6 +173,8 @@ impl From<internal::Input> for Input {
             | New::Stream { .. }
             | New::Abandoned { .. }
             | New::ClientPort { .. }
+            | New::SecretLoan(_)
+            | New::PeerPort { .. }
             | New::UrlTried { .. }) => {
                 let opaque = CheckpointResult(Box::new(Disguised::Input(newer)));
                 // The IDs of tasks begin at 1.
@@ -220,6 +222,11 @@ impl Notice {
     pub fn into_note(self) -> Option<Note> {
         Some(match self {
             Self::ReplayingLog { .. }
+            | Self::Raised { .. }
+            | Self::RaiseWaits { .. }
+            | Self::ForcedWithoutRaise
+            | Self::PeerSecretRequired
+            | Self::PeerSecretObstacle { .. }
             | Self::ProxyMemberUsurped { .. }
             | Self::ProxyClusterChanged { .. }
             | Self::ProxyListUnsaved { .. }
@@ -370,6 +377,7 @@ impl From<internal::Timer> for Timer {
             | New::Origin
             | New::LogComparison
             | New::Roster
+            | New::PeerSecret
             | New::Scrubber => Self::DiskRetry,
             New::Peers => Self::Remember,
             New::Stop => Self::Stop,

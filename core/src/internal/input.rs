@@ -13,6 +13,7 @@ use crate::base::http::CallResponse;
 use crate::base::http::call_error::CallError;
 use crate::base::id::{CallId, ClientId, MemberId};
 use crate::base::links::StreamDirection;
+use crate::base::peer_secret::PeerSecret;
 use crate::base::url::Url;
 use crate::interface::{LinkEvent, ListenError, Request};
 use crate::raft::Message;
@@ -151,6 +152,15 @@ pub enum Input {
     ClientPort {
         /// Whether it has opened.
         is_open: bool,
+    },
+    /// A caller has shown this member a peer secret that it does not hold.
+    SecretLoan(PeerSecret),
+    /// Describes the peer port of a running member, again after each change.
+    PeerPort {
+        /// A random secret, in case this member has to draw one. The node's own randomness is recorded.
+        spare: PeerSecret,
+        /// Whether a caller can reach the port without a certificate that only members have.
+        admits_strangers: bool,
     },
     /// The driver has tried a URL of a peer. The next view has the
     /// [current URL](super::current_url).

@@ -27,6 +27,29 @@ pub enum Notice {
         /// Names that log, and the entries that are lost.
         warning: String,
     },
+    /// The cluster may have lost writes, and has raised its revisions.
+    Raised {
+        /// The new v3 revision.
+        revision: i64,
+        /// The new v2 index.
+        index: u64,
+    },
+    /// The leader cannot raise the revisions, so the cluster does not serve.
+    RaiseWaits {
+        /// The cause and the remedy.
+        cause: String,
+    },
+    /// A forced start has raised no revision, because etcd could not apply that.
+    ForcedWithoutRaise,
+    /// The peer port has begun to require the peer secret.
+    PeerSecretRequired,
+    /// Auth is on, but the peer secret is not enforced, or the leader has lost it.
+    PeerSecretObstacle {
+        /// Continues a sentence whose subject is this member.
+        problem: String,
+        /// How to solve it.
+        remedy: String,
+    },
     /// The peers have a quorum, so a start with `-force-new-cluster` continues as an ordinary one.
     ForceDeclined {
         /// Names the cluster and this member.
@@ -108,6 +131,11 @@ impl Notice {
                 Some(Note::WaitingToForm { missing: missing.clone() })
             }
             Self::NewestLogWins { .. }
+            | Self::Raised { .. }
+            | Self::RaiseWaits { .. }
+            | Self::ForcedWithoutRaise
+            | Self::PeerSecretRequired
+            | Self::PeerSecretObstacle { .. }
             | Self::ForceDeclined { .. }
             | Self::FoundersAbsent { .. }
             | Self::BootstrapResumed { .. }

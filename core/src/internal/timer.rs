@@ -25,6 +25,8 @@ pub enum Timer {
     Founders,
     /// The leader asks the other members for their versions.
     Version,
+    /// The member saves the peer secret, or the leader asks who has it.
+    PeerSecret,
 
     // What is on the disk?
     /// The log checks whether a full disk has space again.

@@ -30,6 +30,7 @@ pub mod forming;
 mod inputs;
 mod outcome;
 pub(crate) mod refusals;
+mod secret;
 pub(crate) mod sources;
 mod stage;
 mod steps;
@@ -64,6 +65,7 @@ use crate::storage::origin::{self, ClusterOrigin, MemberFlags};
 use decision::outcome::WaitCause;
 use directory::earlier_start::FlagRecord;
 pub(crate) use outcome::{BootOutcome, BootRepairs, BootResult, RestoredSnapshot, RestoredState};
+pub(crate) use secret::BootSecret;
 use sources::srv::SrvRefresh;
 use stage::BootStage;
 pub(crate) use survey::BootWait;
@@ -96,6 +98,7 @@ pub(crate) struct BootSequence {
     join_version: Option<Version>,
     /// See [`BootOutcome::is_marked_migrating`].
     is_marked_migrating: bool,
+    pub(crate) secret: BootSecret,
     /// The origin file that a restart has read.
     origin: Option<ClusterOrigin>,
     is_origin_damaged: bool,
@@ -107,7 +110,7 @@ pub(crate) struct BootSequence {
 
 impl BootSequence {
     /// Creates the state machine. `seed` is used for retry jitter.
-    pub(crate) const fn new(config: Arc<Config>, seed: [u8; 32]) -> Self {
+    pub(crate) fn new(config: Arc<Config>, seed: [u8; 32]) -> Self {
         Self {
             config,
             seed,
@@ -122,6 +125,7 @@ impl BootSequence {
             has_proxy_file: false,
             join_version: None,
             is_marked_migrating: false,
+            secret: BootSecret::default(),
             origin: None,
             is_origin_damaged: false,
             has_lost_identity: false,
@@ -134,6 +138,7 @@ impl BootSequence {
     pub(crate) fn take_result(&mut self) -> Option<BootResult> {
         if let Some(BootResult::Member(booted)) = &mut self.result {
             booted.is_marked_migrating = self.is_marked_migrating;
+            booted.secret = self.secret;
             booted.stray_flags = self.stray_flags.take();
             if let Some(origin) = self.origin.take() {
                 booted.origin = origin;

@@ -15,7 +15,7 @@ use crate::base::time::{Duration, Instant};
 use crate::config::Config;
 use crate::interface::{Request, RequestFailure, Response, View};
 use crate::internal::{Effects, Output};
-use crate::node::boot::{BootSequence, BootWait};
+use crate::node::boot::{BootSecret, BootSequence, BootWait};
 use crate::node::replica;
 use crate::state::cluster::identity::{Incarnation, Introduction};
 use crate::state::v3::auth::Users;
@@ -45,6 +45,7 @@ struct PublishedState {
     unlisted: BTreeSet<MemberId>,
     wait: Option<BootWait>,
     fitness: Fitness,
+    secret: BootSecret,
     /// A view keeps the offered entries in memory, so it must go when the repair withdraws them.
     offers_entries: bool,
 }
@@ -123,6 +124,7 @@ impl EarlyRequests {
             unlisted: boot.unlisted_contacts(),
             wait: boot.wait().cloned(),
             fitness,
+            secret: boot.secret,
             offers_entries: boot.offered_entries().is_some_and(|offer| !offer.copies.is_empty()),
         });
         if self.published != published {
@@ -150,6 +152,7 @@ fn view_before_start(boot: &BootSequence, fitness: Fitness) -> View {
             incarnation: boot.incarnation(),
             nonce: boot.lone_member().and_then(|lone| lone.nonce),
             knows_v3: true,
+            knows_safeguards: true,
             ..Introduction::default()
         },
         formed: boot.has_cluster(),
@@ -160,6 +163,7 @@ fn view_before_start(boot: &BootSequence, fitness: Fitness) -> View {
     .with_status(MemberStatus {
         stored_records: boot.stored_records(),
         offered_entries: boot.offered_entries(),
+        peer_secret: boot.secret.status(),
         forcing: boot.forcing(),
         lone_start: boot.lone_member().map(|lone| lone.start.clone()),
         is_listening: boot.is_listening(),

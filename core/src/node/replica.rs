@@ -60,7 +60,7 @@ use crate::base::time::{Duration, Instant, Now};
 use crate::config::{Config, RuntimeFlags};
 use crate::interface::View;
 use crate::interface::progress::Progress;
-use crate::internal::{Effects, Exit, Output, Timer};
+use crate::internal::{Effects, Exit, Notice, Output, Timer};
 use crate::node::boot::{BootOutcome, RestoredState};
 use crate::peer::headers::LocalMember;
 use crate::raft::{Body, InitialState, Message, Raft, RaftSettings};
@@ -77,6 +77,7 @@ use disk::start_files::StartFiles;
 use membership::founders::FounderDialer;
 use membership::learner_links::LearnerLinks;
 use membership::origin::OriginCheck;
+use membership::peer_secret::SecretKeeper;
 use membership::peers::KnownPeers;
 use membership::priorities::Priorities;
 use membership::versions::Versions;
@@ -112,6 +113,7 @@ pub(crate) struct Replica {
     deferred_exit: Option<Exit>,
     snapshots: Snapshots,
     peers: KnownPeers,
+    secret: SecretKeeper,
     origin: OriginCheck,
     founders: FounderDialer,
     learner_links: LearnerLinks,
@@ -191,6 +193,7 @@ impl Replica {
             start_files: StartFiles::open(config, fx.ops),
             snapshots,
             peers,
+            secret: SecretKeeper::new(booted.secret),
             repair: Repair::default(),
             origin: OriginCheck::default(),
             founders: FounderDialer::new(config),
@@ -261,12 +264,17 @@ impl Replica {
         self.run_housekeeping(now, fx);
         self.propose_requests(now, fx);
         self.apply_committed(fx);
+        if let Some((id, response)) = self.secret.release(&self.cx) {
+            self.clients.proposals.complete(&mut self.cx, id, response);
+        }
         if self.clients.proposals.observe_term(&self.cx) {
             self.propose_requests(now, fx);
         }
         // After applying, so that each entry of the setup follows the last one at once.
         self.lifecycle.auth_setup.advance(&mut self.cx);
         // Before the state is sent to a client or a peer.
+        let knows_auth = self.lifecycle.knows_auth(&self.cx);
+        self.secret.advance(&mut self.cx, &self.peers, knows_auth, fx);
         self.check_corruption(now, fx);
         // After applying, so that snapshots and reads see the newest state.
         self.write_files(fx);
@@ -334,6 +342,10 @@ impl Replica {
     /// Does the work that no client has requested.
     fn run_housekeeping(&mut self, now: Now, fx: &mut Effects<'_>) {
         let cx = &mut self.cx;
+        // First, because the gate drops all other proposals until then.
+        if let Some(cause) = cx.log_raise(now.wall) {
+            fx.out.push(Output::Notice(Notice::RaiseWaits { cause }));
+        }
         self.lifecycle.publish_attributes(cx, &self.data_loss);
         plant!(ExpireByOwnClock if !cx.raft.leads(), cx.state.store.expire(now.wall.unix_nanos()));
         cx.update_links();
@@ -387,6 +399,7 @@ impl Replica {
             nonce: self.cx.state.cluster.nonce,
             server: None,
             knows_v3: true,
+            knows_safeguards: true,
             boots: self.data_loss.durable_boots(),
             evidence: None,
         }
@@ -394,6 +407,9 @@ impl Replica {
 
     /// Proposes the writes and the membership change that clients are waiting for.
     fn propose_requests(&mut self, now: Now, fx: &mut Effects<'_>) {
+        if self.cx.owes_raise() {
+            return;
+        }
         let backpressure = self.snapshots.backpressure(&self.cx);
         for message in self.clients.forwarded.release(&self.cx, backpressure) {
             self.step_raft(message, fx);
@@ -488,7 +504,10 @@ impl Replica {
         let may_send = self.data_loss.may_send();
         for mut outgoing in cx.raft.take_messages().collect::<Vec<_>>() {
             migration::translate_for_etcd(cx, &mut outgoing.message);
-            if may_send && self.peers.is_compatible(outgoing.message.to) {
+            if let Body::VoteResponse { despite_loss, .. } = &mut outgoing.message.body {
+                *despite_loss = cx.raise.votes_despite_loss;
+            }
+            if may_send && self.peers.is_compatible(cx, outgoing.message.to) {
                 self.data_loss.record_sent(&outgoing.message);
                 self.log.durability.hold(outgoing);
             }
@@ -565,6 +584,8 @@ impl Replica {
             corruption: self.corruption.status(),
             migration: cx.migration_status(self.corruption.comparison.last_match()),
             is_survivor: cx.is_survivor(),
+            peer_secret: self.secret.status.clone(),
+            raise_wait: cx.raise_wait().cloned(),
             offered_entries: self.repair.entry_offer.entries.clone(),
             ..MemberStatus::default()
         };
@@ -645,6 +666,7 @@ impl Replica {
             (self.data_loss.deadline(), Timer::DataLoss),
             (self.directory.deadline(), Timer::DirectoryCheck),
             (self.peers.deadline(), Timer::Peers),
+            (self.secret.deadline(), Timer::PeerSecret),
             (self.origin.deadline(), Timer::Origin),
             (self.founders.deadline(), Timer::Founders),
             (self.log_comparison.deadline(), Timer::LogComparison),
@@ -717,6 +739,7 @@ impl Replica {
     pub(crate) fn is_copyable(&self) -> bool {
         // The file with root's new password has a checksum, so its hash cannot be redacted.
         !self.lifecycle.root_reset.is_reading()
+            && !self.secret.is_delaying()
             && !self.cx.raft.is_installing()
             && !self.clients.has_deferred_writes()
             && self.snapshots.is_copyable()

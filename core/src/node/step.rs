@@ -168,8 +168,13 @@ fn handle_booting(
             boot.record_foreign_call(now.mono, from, &urls);
             Ok(())
         }
+        Input::SecretLoan(loan) => {
+            boot.secret.borrow(loan);
+            Ok(())
+        }
         // These concern only a running member or a proxy.
         Input::Stranger { .. }
+        | Input::PeerPort { .. }
         | Input::Link { .. }
         | Input::Stream { .. }
         | Input::ClientPort { .. }
@@ -258,6 +263,8 @@ fn handle_proxying(
         // These concern only a member. Some may be left over from the boot phase.
         Input::Peer { .. }
         | Input::Met { .. }
+        | Input::SecretLoan(_)
+        | Input::PeerPort { .. }
         | Input::Stranger { .. }
         | Input::Unlisted { .. }
         | Input::UnlistedAt { .. }

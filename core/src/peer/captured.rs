@@ -53,7 +53,10 @@ fn captured_message_streams_are_decoded() {
     }
 
     let frames = messages(recorded!("follower.message"));
-    assert_eq!(body(&frames[0]), &Body::VoteResponse { pre: false, granted: true });
+    assert_eq!(
+        body(&frames[0]),
+        &Body::VoteResponse { pre: false, granted: true, despite_loss: false }
+    );
     assert_eq!(body(&frames[1]), &Body::Appended { index: 3 });
     let Body::Propose { entries } = body(&frames[2]) else { panic!("{:?}", frames[2]) };
     let request = Command::decode(&entries[0].data).unwrap();

@@ -3,7 +3,7 @@
 use alloc::string::{String, ToString as _};
 use alloc::vec::Vec;
 
-use crate::base::release::RELEASE;
+use crate::base::release::{FIRST_WITH_SAFEGUARDS, RELEASE};
 use crate::state::cluster::boots::{BootHistory, KnownPeer};
 use crate::state::cluster::identity::{Incarnation, Introduction, Nonce};
 use crate::state::cluster::version::Version;
@@ -29,6 +29,8 @@ impl Introduction {
             nonce: header("x-quorate-nonce").and_then(Nonce::parse),
             server: header("x-server-version").and_then(Version::parse),
             knows_v3: header("x-quorate-api") == Some("3"),
+            knows_safeguards: header("x-quorate-version").and_then(Version::parse)
+                >= Some(FIRST_WITH_SAFEGUARDS),
             boots: header("x-quorate-boots").and_then(BootHistory::parse),
             evidence: header("x-quorate-evidence").and_then(KnownPeer::parse),
         }
@@ -58,6 +60,7 @@ mod tests {
             nonce: Some(Nonce::new(&[2; 32])),
             server: None,
             knows_v3: true,
+            knows_safeguards: true,
             boots: Some(BootHistory::first(&[3; 32]).next(&[4; 32])),
             evidence: KnownPeer::parse("00000000000000000000000000000001:2:0000000000000003:4:5"),
         };

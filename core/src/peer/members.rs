@@ -46,6 +46,9 @@ pub const STATE_FORMED: &str = "formed";
 /// The state while a start with `-force-new-cluster` asks its peers, or rewrites its log.
 pub(crate) const STATE_FORCING: &str = "forcing";
 
+/// The responder's [report](crate::base::peer_secret::SecretReport) on the peer secret, as JSON.
+pub(crate) const SECRET_REPORT_HEADER: &str = "x-quorate-secret-report";
+
 /// The header that only a member without a vote sends.
 pub(crate) const VOTES_HEADER: &str = "x-quorate-votes";
 

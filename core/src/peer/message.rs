@@ -120,9 +120,10 @@ pub(super) fn to_raw(message: &Message) -> raftpb::Message {
             raw.index = last.index;
             raw.context = transfer.then(|| Bytes::from_static(CAMPAIGN_TRANSFER));
         }
-        Body::VoteResponse { pre, granted } => {
+        Body::VoteResponse { pre, granted, despite_loss } => {
             raw.kind = if *pre { kind::PRE_VOTE_RESP } else { kind::VOTE_RESP };
             raw.reject = !granted;
+            raw.context = despite_loss.then(|| Bytes::from_static(DATA_LOST_CONTEXT));
         }
         Body::Snapshot(snapshot) => {
             raw.kind = kind::SNAP;
@@ -180,9 +181,11 @@ fn from_raw(raw: raftpb::Message) -> Result<PeerFrame, WireError> {
             last: LogId { term: raw.log_term, index: raw.index },
             transfer: context == CAMPAIGN_TRANSFER,
         },
-        kind::VOTE_RESP | kind::PRE_VOTE_RESP => {
-            Body::VoteResponse { pre: raw.kind == kind::PRE_VOTE_RESP, granted: !raw.reject }
-        }
+        kind::VOTE_RESP | kind::PRE_VOTE_RESP => Body::VoteResponse {
+            pre: raw.kind == kind::PRE_VOTE_RESP,
+            granted: !raw.reject,
+            despite_loss: context == DATA_LOST_CONTEXT,
+        },
         kind::SNAP => Body::Snapshot(snapshot_from_raw(raw.snapshot)?),
         kind::HEARTBEAT => Body::Heartbeat { commit: raw.commit, context },
         kind::HEARTBEAT_RESP => Body::HeartbeatResponse { context },

@@ -371,6 +371,18 @@ bugs! {
     ServeBeforeLoading,
     /// A restore ignores `-bump-revision`, so revisions go back.
     IgnoreRevisionBump,
+    /// A forced start raises no revision (as in etcd).
+    ForceWithoutRaise,
+    /// A leader that was elected by members with lost data raises no revision.
+    ReuseRevisionsAfterLoss,
+    /// The peer port trusts every caller, although auth is on (as in etcd).
+    IgnorePeerSecret,
+    /// The peer secret is enforced before all members have it.
+    EnforceSecretEarly,
+    /// A member that can check a loan of the peer secret takes a wrong one.
+    BorrowAnySecret,
+    /// The peer secret is sent to a caller that has only claimed to be a new member.
+    SendSecretToAnyone,
     /// A member installs a snapshot from etcd and drops its v3 data.
     DropEtcdV3Data,
     /// A corruption check hashes the state after a batch of entries, not at the check's entry.

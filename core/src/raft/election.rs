@@ -166,7 +166,8 @@ impl Raft {
         // A granted pre-vote has the candidate's next term, which would drop an earlier one as stale. A
         // rejection has this member's, so that a candidate which lags learns it.
         let response_term = if granted { term } else { self.term };
-        self.send_with_term(from, response_term, Body::VoteResponse { pre, granted });
+        let response = Body::VoteResponse { pre, granted, despite_loss: false };
+        self.send_with_term(from, response_term, response);
     }
 
     pub(super) fn handle_vote_response(

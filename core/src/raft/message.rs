@@ -75,6 +75,9 @@ pub enum Body {
         pre: bool,
         /// Whether the vote was granted.
         granted: bool,
+        /// Whether the voter has lost data, so that the winner may lack acknowledged writes. The
+        /// node sets and reads this (context `Behind`, which etcd ignores).
+        despite_loss: bool,
     },
     /// The leader sends its applied state to a follower whose next entry is compacted. MsgSnap.
     Snapshot(Snapshot),

@@ -10,3 +10,4 @@ pub(crate) mod raft_state;
 pub(crate) mod raftpb;
 pub mod redactor;
 pub mod request;
+pub mod safeguard;

@@ -8,6 +8,7 @@ mod background;
 pub(crate) mod fixture;
 mod migration;
 mod rules;
+mod safeguards;
 mod v3;
 
 use alloc::string::String;
@@ -25,6 +26,7 @@ use super::entry::command::{ClockUpdate, CommandError};
 use super::entry::conf_change::ConfChange;
 use super::entry::error::WireError;
 use super::entry::request::EntryRequest;
+use super::entry::safeguard::SafeguardEntry;
 use super::v2::auth::{Auth, is_auth_path};
 use super::v2::store::{Command, CommandResult, Store, StoreChange, Verb};
 use super::v3::alarms::Alarms;
@@ -69,6 +71,8 @@ pub(crate) enum Applied {
     Deferred,
     /// The cluster has left mixed mode: all members run Quorate.
     NonceAdopted,
+    /// The revisions were raised. `old_index` is the v2 index before that.
+    Raised { old_index: u64 },
     /// A v2 command has a method that this release does not know.
     UnknownMethod { id: u64 },
     /// A v2 command was executed. A `SYNC` command carries the leader's clock.
@@ -248,6 +252,9 @@ impl State {
         let effect = match command.verb {
             Verb::Quorate if clock.is_some() => return Applied::Nothing,
             Verb::Quorate => {
+                if let Some(entry) = SafeguardEntry::from_command(command) {
+                    return self.apply_safeguard(entry);
+                }
                 let check = CheckEntry::from_command(command);
                 return check.map_or_else(|| self.apply_upgrade(command), Applied::Check);
             }

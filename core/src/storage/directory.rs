@@ -116,7 +116,11 @@ impl DataDirWriter {
         self.stage = match stage {
             DataDirStage::Preparing(ticket) if ticket == done.ticket => {
                 check_result(done)?;
-                DataDirStage::Identity(Identity::first(&self.entropy).write(ops))
+                let has_safeguards =
+                    self.state.as_ref().is_some_and(|it| it.store.safeguards().are_used());
+                DataDirStage::Identity(
+                    Identity { has_safeguards, ..Identity::first(&self.entropy) }.write(ops),
+                )
             }
             DataDirStage::Identity(mut file) => {
                 check_result(done)?;

@@ -38,6 +38,8 @@ pub struct EtcdDatabaseState {
     pub v3: V3State,
     /// The number of missing leases that keys refer to. See [`RecordImporter::finish`].
     pub missing_leases: usize,
+    /// Whether the last revision is that of `etcdutl snapshot restore --bump-revision`.
+    pub(crate) is_bumped: bool,
 }
 
 impl EtcdDatabaseState {
@@ -91,13 +93,14 @@ fn read_with<E: From<DecodeError>>(
     let compactions = ["finishedCompactRev", "scheduledCompactRev"].into_iter().filter_map(meta);
     let compacted = compactions.filter_map(|id| Some(number(id)?.cast_signed())).max();
 
-    let mut records = importer(compacted.unwrap_or(-1));
+    let (mut records, mut bump) = (importer(compacted.unwrap_or(-1)), None);
     for pair in open_bucket(&database, "key")?.into_iter().flat_map(|bucket| bucket.pairs()) {
         let (id, record) = pair.map_err(corrupt)?;
         let (id, is_tombstone) =
             parse_revision_key(id).ok_or_else(|| corrupt("a key has an impossible revision"))?;
         if record.is_empty() && compacted.is_some_and(|compacted| id.0 <= compacted) {
             records.add_bump(id).map_err(corrupt)?;
+            bump = Some(id.0);
             continue;
         }
         let kv = KeyValue::decode(file.slice_ref(record));
@@ -130,7 +133,8 @@ fn read_with<E: From<DecodeError>>(
         alarms.apply(&AlarmRequest { action: AlarmAction::Activate.into(), member_id, alarm });
     }
     let index = meta("consistent_index").and_then(number).unwrap_or_default();
-    Ok(EtcdDatabaseState { index, v3: V3State { keys, users, alarms }, missing_leases })
+    let is_bumped = bump == Some(keys.revision());
+    Ok(EtcdDatabaseState { index, v3: V3State { keys, users, alarms }, missing_leases, is_bumped })
 }
 
 /// The storage version, which etcd records from 3.6 on. [`read`] reports a damaged database.

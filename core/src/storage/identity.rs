@@ -18,13 +18,21 @@ const FILE: SmallFile = SmallFile { path: IDENTITY, magic: b"QUORIDNT", version:
 /// would write entries at which etcd exits. A directory keeps this format after the migration,
 /// because they would replay its log by other rules.
 const MIGRATING_FILE: SmallFile = SmallFile { version: 3, ..FILE };
+
+/// The format that releases before 0.10 refuse, because they would skip the entries of the safeguards.
+const SAFEGUARDED_FILE: SmallFile = SmallFile { version: 4, ..FILE };
+
 const INCARNATION_LEN: usize = 16;
+
+/// The flags in the byte after the incarnation. Only [`SAFEGUARDED_FILE`] has the second one.
+const DATA_LOST: u8 = 1;
+const MIGRATING: u8 = 2;
 
 impl Identity {
     /// Returns the identity of a new data directory. `entropy` comes from the platform.
     pub(crate) fn first(entropy: &[u8; 32]) -> Self {
         let boots = BootHistory::first(entropy);
-        Self { incarnation: Incarnation::new(entropy), boots, behind: false }
+        Self { incarnation: Incarnation::new(entropy), boots, behind: false, has_safeguards: false }
     }
 
     /// Returns the identity for the next start. `before` is the content of the identity file, or
@@ -35,38 +43,48 @@ impl Identity {
     pub(crate) fn try_next(before: Option<&[u8]>, entropy: &[u8; 32]) -> Result<Self, Failure> {
         let Some(file) = before else { return Ok(Self::first(entropy)) };
         let damaged = || FILE.damage().with_kind(FailureKind::DamagedIdentity);
-        let content = MIGRATING_FILE
+        let content = SAFEGUARDED_FILE
             .try_decode(file)
             .map_err(|failure| if failure.is_damage() { damaged() } else { failure })?;
         let (incarnation, rest) =
             content.split_first_chunk::<INCARNATION_LEN>().ok_or_else(damaged)?;
         let incarnation = Incarnation::from_bytes(*incarnation);
         // Version 1 stores only the incarnation.
-        let Some((data_lost, boots)) = rest.split_first() else {
-            return Ok(Self { incarnation, boots: BootHistory::first(entropy), behind: false });
+        let Some((flags, boots)) = rest.split_first() else {
+            return Ok(Self { incarnation, ..Self::first(entropy) });
         };
         let boots = boots.try_into().map(BootHistory::from_bytes).map_err(|_| damaged())?;
-        Ok(Self { incarnation, boots: boots.next(entropy), behind: *data_lost != 0 })
+        Ok(Self {
+            incarnation,
+            boots: boots.next(entropy),
+            behind: flags & DATA_LOST != 0,
+            has_safeguards: SAFEGUARDED_FILE.has_version(file, SAFEGUARDED_FILE.version),
+        })
     }
 
     /// Writes the identity file.
     pub fn write(self, ops: &mut DiskOps) -> AtomicWrite {
-        FILE.write(&self.content(), ops)
+        if self.has_safeguards { SAFEGUARDED_FILE } else { FILE }.write(&self.content(0), ops)
     }
 
     /// Whether [`Self::write_migrating`] has written a file that [`Self::next`] accepts.
     pub(crate) fn is_marked_migrating(file: &[u8]) -> bool {
+        let flags = SAFEGUARDED_FILE.try_decode(file).ok().and_then(|it| it.get(INCARNATION_LEN));
         MIGRATING_FILE.has_version(file, MIGRATING_FILE.version)
+            || flags.is_some_and(|flags| flags & MIGRATING != 0)
     }
 
     /// Writes the identity file of a member that takes, or took, part in a migration from etcd.
     pub(crate) fn write_migrating(self, ops: &mut DiskOps) -> AtomicWrite {
-        MIGRATING_FILE.write(&self.content(), ops)
+        match self.has_safeguards {
+            true => SAFEGUARDED_FILE.write(&self.content(MIGRATING), ops),
+            false => MIGRATING_FILE.write(&self.content(0), ops),
+        }
     }
 
-    fn content(self) -> Vec<u8> {
+    fn content(self, flags: u8) -> Vec<u8> {
         let mut content = self.incarnation.bytes().to_vec();
-        content.push(u8::from(self.behind));
+        content.push(if self.behind { flags | DATA_LOST } else { flags });
         content.extend_from_slice(&self.boots.bytes());
         content
     }
@@ -81,7 +99,7 @@ mod tests {
         let first = Identity::next(None, &[1; 32]).unwrap();
         assert_eq!((first.incarnation, first.behind), (Incarnation::new(&[1; 32]), false));
         assert_eq!(first.boots.last().number, 1);
-        let file = FILE.encode(&Identity { behind: true, ..first }.content());
+        let file = FILE.encode(&Identity { behind: true, ..first }.content(0));
         let second = Identity::next(Some(&file), &[2; 32]).unwrap();
         assert_eq!((second.incarnation, second.behind), (first.incarnation, true));
         assert_eq!(second.boots, first.boots.next(&[2; 32]));
@@ -90,10 +108,10 @@ mod tests {
     #[test]
     fn earlier_releases_refuse_identity_of_migrating_member() {
         let identity = Identity::next(None, &[1; 32]).unwrap();
-        let file = MIGRATING_FILE.encode(&identity.content());
+        let file = MIGRATING_FILE.encode(&identity.content(0));
         assert!(FILE.decode(&file).unwrap_err().message.contains("has format 3"));
         assert!(Identity::is_marked_migrating(&file));
-        assert!(!Identity::is_marked_migrating(&FILE.encode(&identity.content())));
+        assert!(!Identity::is_marked_migrating(&FILE.encode(&identity.content(0))));
         let next = Identity::next(Some(&file), &[2; 32]).unwrap();
         assert_eq!(next.incarnation, identity.incarnation);
     }
@@ -108,7 +126,7 @@ mod tests {
 
     #[test]
     fn truncated_file_is_refused() {
-        let content = Identity::next(None, &[1; 32]).unwrap().content();
+        let content = Identity::next(None, &[1; 32]).unwrap().content(0);
         for len in [0, 15, 17, content.len() - 1] {
             assert!(
                 Identity::next(Some(&FILE.encode(&content[..len])), &[2; 32]).is_err(),

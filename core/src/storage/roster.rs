@@ -10,6 +10,7 @@ use serde::{Deserialize, Serialize};
 use crate::base::disk::{AtomicWrite, DiskOps, SmallFile};
 use crate::base::id::LogOwner;
 use crate::base::member::Member;
+use crate::base::peer_secret::SecretHash;
 use crate::state::cluster::identity::{Incarnation, Nonce};
 use crate::state::cluster::json;
 
@@ -35,6 +36,9 @@ pub(crate) struct Roster {
     pub(crate) incarnation: Option<Incarnation>,
     #[serde(default)]
     pub(crate) is_marked_migrating: bool,
+    /// The hash of the peer secret, if callers must show that.
+    #[serde(default)]
+    pub(crate) required_secret: Option<SecretHash>,
 }
 
 impl Roster {

@@ -40,12 +40,10 @@ use crate::interface::View;
 use crate::storage::dump::StateSnapshot;
 
 pub use bump::RevisionBump;
-pub use etcd::{
-    decode_etcd, decode_etcd_unbumped, decode_etcd_unverified, keep_way_back, read_etcd,
-};
+pub use etcd::{decode_etcd, decode_etcd_unverified, keep_way_back};
 pub use file::{BackupError, BackupReader, BackupWriter, CHUNK_BYTES};
 pub use refusals::{directory_in_use, exists, missing_flag, undeletable, unreadable, unwritable};
-pub use restore::{RestoredMember, decode, restore, restore_bumped, restore_state};
+pub use restore::{RestoredMember, decode, restore};
 pub use snapshot::{SnapshotStatus, SnapshotVerifier};
 
 /// The metadata of a backup.

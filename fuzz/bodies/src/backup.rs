@@ -2,7 +2,9 @@
 
 use quorate_core::Config;
 use quorate_core::config::Settings;
-use quorate_core::tools::backup::{BackupReader, BackupWriter, CHUNK_BYTES, restore};
+use quorate_core::tools::backup::{
+    BackupReader, BackupWriter, CHUNK_BYTES, RevisionBump, decode, restore,
+};
 
 use crate::assert_explained;
 use crate::memory::with_alloc_limit;
@@ -33,9 +35,11 @@ fn check_file(file: &[u8]) {
     assert_eq!(rewritten.len(), file.len(), "rewriting must give the same length");
     let settings = Settings::new().flag("initial-cluster", "default=http://a:1,b=http://b:1");
     let config = Config::validate(settings, [1; 32]).expect("valid flags");
-    match restore(&head, &snapshot, &config) {
+    match decode(&head, &snapshot)
+        .and_then(|state| restore(&head, state, &config, RevisionBump::ByClock))
+    {
         Err(refusal) => assert_explained(&refusal),
-        Ok(restored) => {
+        Ok((restored, _)) => {
             assert_ne!(restored.content.owner.cluster, head.cluster, "a restore is a new cluster");
             assert!(restored.store_index >= head.store_index, "the store index must not decrease");
         }

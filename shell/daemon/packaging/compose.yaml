@@ -2,7 +2,7 @@
 name: quorate
 
 x-member: &member
-  image: localhost/quorate:0.9.6
+  image: localhost/quorate:0.10.0
   pull_policy: never
   restart: unless-stopped
   read_only: true

@@ -53,7 +53,7 @@ pub(crate) fn run(cli: &CommandLine) -> Result<Vec<String>, Refusal> {
         backup::missing_flag("restore", "from", "a backup, or a snapshot of etcd")
             .hint("use 'quorate restore FILE'")
     })?;
-    let revisions = cli.subcommand_flag("bump-revision").unwrap_or("0");
+    let revisions = cli.subcommand_flag("bump-revision");
     let bump = RevisionBump::parse(revisions, cli.is_subcommand_flag_set("mark-compacted"))?;
     let point = RestorePoint::parse(cli.subcommand_flag("rev"), cli.subcommand_flag("time"))?;
     // Only the seed listens. A restore must not fail over a member's variable that it does not use.
@@ -75,7 +75,7 @@ pub(crate) fn run(cli: &CommandLine) -> Result<Vec<String>, Refusal> {
 fn restore_from(
     source: &BackupSource,
     point: RestorePoint,
-    bump: Option<RevisionBump>,
+    bump: RevisionBump,
     settings: Settings,
     cli: &CommandLine,
 ) -> Result<Vec<String>, Refusal> {
@@ -120,8 +120,7 @@ fn restore_from(
              -migrate-from-etcd instead"
         }),
     };
-    let bump = bump.unwrap_or_else(|| RevisionBump::default_for(&header));
-    let (restored, state) = backup::restore_bumped(&header, state, &config, bump)?;
+    let (restored, state) = backup::restore(&header, state, &config, bump)?;
     let RestoredMember { content, store_index } = restored;
     let owner = content.owner;
     let MemberSource::New(list) = config.bootstrap()?.members else {
@@ -139,7 +138,7 @@ fn restore_from(
         ),
         describe_members(&list),
     ];
-    lines.extend(revision);
+    lines.push(revision);
     lines.extend(way_back.map(str::to_owned));
     if cli.is_subcommand_flag_set("seed") {
         return Ok(lines);
@@ -235,7 +234,7 @@ fn read(
                 let file = map(&file).map_err(unreadable)?;
                 return match skips_hash {
                     true => backup::decode_etcd_unverified(path, &file),
-                    false => backup::decode_etcd_unbumped(path, &file),
+                    false => backup::decode_etcd(path, &file),
                 };
             }
             pushed => pushed.map_err(|damage| damage.to_refusal(path))?,

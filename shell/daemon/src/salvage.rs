@@ -84,16 +84,12 @@ pub(crate) fn salvage(cli: &CommandLine, dir: &str) -> Result<ExitCode, Refusal>
     let (header, chunks) = salvage.backup(TokioPlatform::random(), wall_time());
     file.write(&header, chunks)?;
     file.persist(&header, Path::new(to))?.into_iter().for_each(console::line);
-    let (verdict, flags, status) = match salvage.is_complete() {
-        true => ("nothing is lost", "", 0),
-        false => (
-            "the backup is incomplete",
-            " -bump-revision 1000000000 -mark-compacted",
-            EXIT_DEGRADED,
-        ),
+    let (verdict, status) = match salvage.is_complete() {
+        true => ("nothing is lost", 0),
+        false => ("the backup is incomplete", EXIT_DEGRADED),
     };
     console::line(format_args!(
-        "{verdict}; to restore it, add the member's flags to: quorate restore -from {}{flags}",
+        "{verdict}; to restore it, add the member's flags to: quorate restore -from {}",
         shell_quote(to)
     ));
     Ok(ExitCode::from(status))

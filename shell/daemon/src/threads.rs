@@ -9,7 +9,7 @@ use std::thread::{self, JoinHandle};
 use quorate_core::base::error::Refusal;
 use tokio::runtime::{Builder, Runtime};
 
-use crate::{memory, panics};
+use crate::memory;
 
 /// Each thread has its own stack, buffers and cache of free blocks. With these
 /// shares, the threads of a small member take the same few percent of its memory on any machine.
@@ -68,16 +68,11 @@ pub(crate) fn runtime() -> Result<Runtime, Refusal> {
 /// # Errors
 /// The system refuses a thread or a file descriptor.
 pub(crate) fn build(builder: &mut Builder) -> Result<Runtime, Refusal> {
-    match panics::catch_expected(|| builder.build()) {
-        Ok(built) => {
-            built.map_err(|error| Refusal::new(format!("cannot start the runtime: {error}")))
-        }
-        // The panic has only a text. Another attempt gives the system's error.
-        Err(panic) => Err(spawn("probe", || {}).err().unwrap_or_else(|| {
-            let text = panic.downcast_ref::<String>().map_or("unknown cause", String::as_str);
-            Refusal::new(format!("cannot start the runtime: {text}"))
-        })),
-    }
+    builder.build().map_err(|error| {
+        // The error does not say what the system has refused.
+        let refused_thread = spawn("probe", || {}).err();
+        refused_thread.unwrap_or_else(|| Refusal::new(format!("cannot start the runtime: {error}")))
+    })
 }
 
 fn refusal(error: &io::Error) -> Refusal {

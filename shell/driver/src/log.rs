@@ -22,7 +22,7 @@ use quorate_core::internal::shell_quote;
 use tracing::{debug, error, info, trace, warn};
 
 pub use crate::compat::log::*;
-pub(crate) use changes::{open_peer_port, view_changes};
+pub(crate) use changes::view_changes;
 pub(crate) use names::MemberNames;
 pub use names::OutputLogger;
 pub(crate) use waiting::{describe_noticed_wait, describe_wait};

@@ -9,8 +9,8 @@ use crate::rng::SimRng;
 /// A billion nanoseconds: the rate of a clock that does not drift.
 const SECOND: u64 = 1_000_000_000;
 
-/// 2020-01-01, the true time at the start of every run, in nanoseconds since the Unix epoch.
-pub(crate) const START_UNIX_NANOS: i64 = 1_577_836_800_000_000_000;
+/// 2030-01-01, the true time at the start of every run, in nanoseconds since the Unix epoch.
+pub(crate) const START_UNIX_NANOS: i64 = 1_893_456_000_000_000_000;
 
 /// The clocks of one host. True times are nanoseconds since the start of the run.
 #[derive(Clone, Copy, Debug)]

@@ -42,8 +42,9 @@ impl Options {
         options.reused_address = rng.pick(&[1, 2, 0, 0]) * u64::from(has_proxy);
         options.lone_members = u64::from(rng.below(5) == 0);
 
-        options.untidy_recoveries =
-            u64::from(SimRng::new(seed, RngStream::LimitOptions).below(4) > 0);
+        let rng = &mut SimRng::new(seed, RngStream::LimitOptions);
+        options.untidy_recoveries = u64::from(rng.below(4) > 0);
+        options.auth = u64::from(rng.below(3) == 0);
         options.draw_service(seed, 8);
         options.normalized()
     }
@@ -124,6 +125,10 @@ impl Options {
             && (self.members < 3 || self.discovery + self.srv + self.auto_join > 0)
         {
             self.last_founder = 0;
+        }
+        // With auth on, `-auto-join` needs peer certificates.
+        if self.auto_join > self.tls {
+            self.auth = 0;
         }
         // Members with `-auto-join` keep dialling their founders, and so stop another cluster there.
         if self.members < 2 || self.auto_join > 0 {

@@ -12,6 +12,7 @@ use quorate_core::raft::{Entry, EntryKind};
 use quorate_core::state::cluster::json::ConfChangeContext;
 use quorate_core::state::cluster::record::{VERSION_KEY, member_of_attributes};
 use quorate_core::state::entry::conf_change::{ConfChange, ConfChangeKind};
+use quorate_core::state::entry::safeguard::SafeguardEntry;
 use quorate_core::state::v2::store::{Command, Verb};
 
 /// The maximum number of learners: once all members run Quorate, and in a mixed cluster.
@@ -72,7 +73,8 @@ impl ConfigHistory {
                     self.all_quorate = true;
                     self.nonce_without_v3 = (!self.has_version).then(|| entry.id());
                 }
-                self.nonce_without_v3.take_if(|_| enables_v3(entry));
+                self.nonce_without_v3
+                    .take_if(|_| enables_v3(entry) || SafeguardEntry::from_entry(entry).is_some());
                 // A publication has no effect if its member is not in the cluster.
                 let member = published_member(entry).filter(|member| self.contains(*member));
                 self.publications.extend(member.map(|member| (entry.index, member)));
@@ -206,7 +208,9 @@ impl ConfigHistory {
 }
 
 fn is_nonce_entry(entry: &Entry) -> bool {
-    command_with(entry, b"QUORATE").is_some_and(|command| command.verb == Verb::Quorate)
+    command_with(entry, b"QUORATE").is_some_and(|command| {
+        command.verb == Verb::Quorate && SafeguardEntry::from_command(&command).is_none()
+    })
 }
 
 fn enables_v3(entry: &Entry) -> bool {

@@ -188,7 +188,7 @@ impl Durability {
             self.check_committed(node, machine, committed_log)?;
         }
         match &message.body {
-            Body::VoteResponse { pre: false, granted: true } => {
+            Body::VoteResponse { pre: false, granted: true, .. } => {
                 self.check_last_ack(node, machine)?;
                 self.vote(node, message.term, Some(message.to))?;
                 self.record_term(node, message.term)

@@ -4,6 +4,8 @@
 //! non-quorum reads compare with this sequence.
 
 use std::cell::Cell;
+use std::collections::BTreeMap;
+use std::ops::Range;
 use std::sync::Arc;
 
 use quorate_core::state::v2::store::{Action, StoreEvent, StoreHistory};
@@ -16,8 +18,10 @@ const NAME: &str = "event_history";
 /// The reference events of a run.
 #[derive(Debug)]
 pub struct EventHistory {
-    /// The event of each store index, from 1 on; `None` where no member still had it when checked.
-    events: Vec<Option<Arc<StoreEvent>>>,
+    /// The event of each store index, unless no member still had it when checked.
+    events: BTreeMap<u64, Arc<StoreEvent>>,
+    /// The highest store index that any member has reached.
+    last: u64,
     /// The index up to which each member's events were compared.
     compared: Vec<u64>,
     /// Whether a search for the last change of a key has given up.
@@ -38,7 +42,12 @@ pub enum Delivery {
 
 impl EventHistory {
     pub(super) fn new(members: usize) -> Self {
-        Self { events: Vec::new(), compared: vec![0; members], is_excused: Cell::new(false) }
+        Self {
+            events: BTreeMap::new(),
+            last: 0,
+            compared: vec![0; members],
+            is_excused: Cell::new(false),
+        }
     }
 
     pub(super) fn on_swap(&mut self, a: usize, b: usize) {
@@ -51,13 +60,19 @@ impl EventHistory {
 
     /// The highest store index that any member has reached.
     pub const fn last(&self) -> u64 {
-        self.events.len() as u64
+        self.last
     }
 
     /// The reference event of a store index, if it is known.
     pub fn event(&self, index: u64) -> Option<&StoreEvent> {
-        let at = usize::try_from(index.checked_sub(1)?).ok()?;
-        self.events.get(at)?.as_deref()
+        self.events.get(&index).map(|event| &**event)
+    }
+
+    /// The known events with these indexes.
+    pub(super) fn events(&self, indexes: Range<u64>) -> impl Iterator<Item = (u64, &StoreEvent)> {
+        let from = self.events.range(indexes.start..);
+        from.take_while(move |(index, _)| **index < indexes.end)
+            .map(|(index, event)| (*index, &**event))
     }
 
     /// Checks a member's events up to `store_index`. Returns the index of the first expiry in them.
@@ -72,6 +87,7 @@ impl EventHistory {
     ) -> Result<Option<u64>, Violation> {
         let from = self.compared[node].max(history.start() - 1);
         let mut expired = None;
+        self.last = self.last.max(store_index);
         for index in from + 1..=store_index {
             let Some(event) = history.event(index) else { continue };
             if event.action == Action::Expire {
@@ -89,11 +105,7 @@ impl EventHistory {
         index: u64,
         event: &Arc<StoreEvent>,
     ) -> Result<(), Violation> {
-        let at = index as usize - 1;
-        if self.events.len() <= at {
-            self.events.resize(at + 1, None);
-        }
-        let first = self.events[at].get_or_insert_with(|| event.clone());
+        let first = self.events.entry(index).or_insert_with(|| event.clone());
         if first == event {
             return Ok(());
         }

@@ -1,11 +1,11 @@
 //! What a start with `-force-new-cluster` leaves of the history that the oracles compare with.
 //!
 //! If the new log has every committed entry, the history continues under all oracles. Otherwise it
-//! has *forked*: the member reuses indexes and revisions, as the manual warns. Only the oracles that
+//! has *forked*: the member reuses the indexes of log entries, and raises its revisions. Only the oracles that
 //! need no history then stay on.
 
 use super::committed_log::entry_digest;
-use super::{Oracles, Violation, status};
+use super::{Oracles, Violation, raise, status};
 use crate::environment::machine::Machine;
 
 /// The oracle that checks the operator's remedies.
@@ -24,6 +24,7 @@ const WITHOUT_HISTORY: &[&str] = &[
     "durability",
     "health",
     "understood",
+    raise::NAME,
 ];
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]

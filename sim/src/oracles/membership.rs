@@ -93,7 +93,7 @@ impl Membership {
         let from_earlier_boot = boots.is_some_and(|boots| !boots.holds(*last));
         *last = boots.filter(|_| !from_earlier_boot).map_or(*last, |boots| boots.last());
         match &message.body {
-            Body::VoteResponse { pre: false, granted: true } => {
+            Body::VoteResponse { pre: false, granted: true, .. } => {
                 if term > state.votes.0 {
                     state.votes = (term, BTreeSet::new());
                 }

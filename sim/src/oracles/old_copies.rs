@@ -203,7 +203,7 @@ impl OldCopies {
         let member = &mut self.members[node];
         member.persisted |= member.loss.is_some();
         let acked = match &message.body {
-            Body::VoteResponse { pre: false, granted: true } => {
+            Body::VoteResponse { pre: false, granted: true, .. } => {
                 AckPosition { term: message.term, index: 0 }
             }
             Body::Appended { index } => AckPosition { term: message.term, index: *index },

@@ -17,6 +17,8 @@ impl Oracles {
         self.distrust(node);
         self.replicated.on_start(node);
         self.releases.on_start(node);
+        self.raises.on_start(node);
+        self.peer_secrets.on_start(node);
         self.bootstrap.on_start(node);
         self.membership.on_start(node);
         self.publications.on_start(node, self.committed_log.last_index());

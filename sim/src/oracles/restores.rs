@@ -22,11 +22,15 @@ pub(super) struct Restores {
 impl Restores {
     pub(super) fn on_publish(&mut self, view: &View) {
         let revision = view.keys.revision();
-        self.latest_revision = self.latest_revision.max(revision);
+        // A fixed bump is not above a raise by the clock.
+        if revision - self.backup_revision < 1_000_000_000 {
+            self.latest_revision = self.latest_revision.max(revision);
+        }
         if view.ready && view.has_v3 && revision >= 2 * self.backup_revision {
             let header = BackupHeader::of(view, 0, [1; 32], WallTime::default());
             self.backup = header.map(|header| (header, view.state_snapshot()));
-            self.backup_revision = revision;
+            (self.backup_revision, self.latest_revision) =
+                (revision, self.latest_revision.max(revision));
         }
     }
 
@@ -38,8 +42,8 @@ impl Restores {
             .flag("name", "restored")
             .flag("initial-cluster", "restored=http://localhost:2380");
         let config = Config::validate(settings, [0; 32]).expect("the flags are valid");
-        let bump = RevisionBump::parse("1000000000", true).ok().flatten().expect("a valid bump");
-        let detail = match backup::restore_bumped(&header, state, &config, bump) {
+        let bump = RevisionBump::Exact(1_000_000_000);
+        let detail = match backup::restore(&header, state, &config, bump) {
             Err(refusal) => format!("the backup cannot be restored: {refusal:?}"),
             Ok((_, restored)) => match restored.v3.map(|v3| v3.keys) {
                 Some(keys) if Some(keys.len()) != key_count => {

@@ -16,6 +16,7 @@ use quorate_core::state::v2::store::{
 
 use super::Violation;
 use super::log_follower::{LogFollower, LoggedWrites};
+use super::raise::RaiseFollower;
 use crate::environment::machine::Machine;
 use crate::environment::requests::{Outcome, V2Op};
 use crate::models::store::StoreModel;
@@ -32,6 +33,7 @@ type StoreResult = Result<StoreEvent, StoreError>;
 pub(super) struct StoreOracle {
     pub(super) log: LogFollower,
     model: StoreModel,
+    raises: RaiseFollower,
     /// The core's own membership, with its records. It tells only how many indexes a membership
     /// change takes, which the model does not know.
     cluster: (Cluster, Store),
@@ -47,6 +49,7 @@ impl StoreOracle {
         Self {
             log: LogFollower::new(members),
             model: StoreModel::new(),
+            raises: RaiseFollower::default(),
             cluster: Default::default(),
             entries: vec![(0, 0)],
             changes: Vec::new(),
@@ -77,6 +80,9 @@ impl StoreOracle {
     }
 
     fn apply(&mut self, entry: &Entry, now: u64) {
+        if let Some(raise) = self.raises.on_entry(entry) {
+            self.model.index = raise(self.model.index);
+        }
         let (cluster, records) = &mut self.cluster;
         if entry.kind == EntryKind::ConfChange {
             let change = ConfChange::decode(entry.data.clone()).ok();

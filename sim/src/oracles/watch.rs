@@ -148,10 +148,10 @@ impl WatchState {
 
     /// The first event before `end` that the watcher must receive next, if there is one.
     fn first_required(&self, history: &EventHistory, end: u64) -> Option<u64> {
-        (self.next..end).find(|index| {
-            let event = history.event(*index);
-            event.is_some_and(|event| self.delivery(event, history) == Delivery::Must)
-        })
+        let mut events = history.events(self.next..end);
+        events
+            .find(|(_, event)| self.delivery(event, history) == Delivery::Must)
+            .map(|(index, _)| index)
     }
 }
 

@@ -245,6 +245,12 @@ counters! {
     foreign_founders,
     /// Clusters that were restored from a backup, and grew.
     restored_clusters,
+    /// Runs in which the members have enforced a peer secret.
+    enforced_secrets,
+    /// Peer secrets that a member was offered by a peer.
+    secret_loans,
+    /// Raises of the revisions that members have applied.
+    raises,
     /// Empty clusters that formed because all volumes were mounted late.
     late_mounts,
     /// Processes with `-auto-join` that the leader admitted.

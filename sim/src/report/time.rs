@@ -60,9 +60,9 @@ mod tests {
     fn only_instants_and_wall_times_are_rewritten() {
         assert_eq!(
             with_readable_times(
-                "Instant(12034887120), Some(1577836803500000001), lease 0030064771"
+                "Instant(12034887120), Some(1893456003500000001), lease 0030064771"
             ),
-            "Instant(12.034 s), Some(2020-01-01T00:00:03.5Z), lease 0030064771"
+            "Instant(12.034 s), Some(2030-01-01T00:00:03.5Z), lease 0030064771"
         );
     }
 }

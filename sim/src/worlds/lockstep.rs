@@ -20,6 +20,7 @@ mod liveness;
 mod mixed;
 mod node;
 mod operations;
+mod peer_secret;
 mod process;
 mod queue;
 mod script;
@@ -408,6 +409,7 @@ struct Packet {
     message: Message,
     /// Identifies the sender's data directory and cluster.
     intro: Introduction,
+    secret: peer_secret::SecretHeader,
     attachment: Option<mixed::Attachment>,
 }
 
@@ -565,7 +567,9 @@ const fn body_digest(body: &Body) -> u64 {
         Body::Appended { index } => (2 << 60) + *index,
         Body::AppendRejected { index, .. } => (3 << 60) + *index,
         Body::Vote { pre, last, .. } => (4 << 60) + (last.index << 1) + *pre as u64,
-        Body::VoteResponse { pre, granted } => (5 << 60) + ((*pre as u64) << 1) + *granted as u64,
+        Body::VoteResponse { pre, granted, .. } => {
+            (5 << 60) + ((*pre as u64) << 1) + *granted as u64
+        }
         Body::Snapshot(snapshot) => (6 << 60) + snapshot.last.index,
         Body::Heartbeat { commit, .. } => (7 << 60) + *commit,
         Body::HeartbeatResponse { .. } => 8 << 60,

@@ -185,7 +185,7 @@ impl Outcome {
         let term = raft.term();
         let index = raft.log().durable();
         let Some(from) = scope.first_voters().find(|id| *id != to) else { return };
-        let vote = Body::VoteResponse { pre: false, granted: true };
+        let vote = Body::VoteResponse { pre: false, granted: true, despite_loss: false };
         raft.step(NOW, Message { from, to, term, body: vote });
         raft.step(NOW, Message { from, to, term, body: Body::Appended { index } });
     }

@@ -11,6 +11,7 @@ use crate::base::corruption;
 use crate::base::fitness::Impairment;
 use crate::base::id::MemberId;
 use crate::base::links::LinkState;
+use crate::base::peer_secret::SecretObstacle;
 use crate::base::phase::Phase;
 use crate::base::time::WallTime;
 use crate::interface::View;
@@ -239,6 +240,12 @@ pub struct HealthReport {
     /// This is no [`HealthProblem`], because the member serves, and its probes must keep passing.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) stray_flags: Option<String>,
+    /// Why this leader cannot raise the revisions, and the remedy.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) raise_wait: Option<String>,
+    /// What keeps the peer secret from closing the peer ports.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) secret_obstacle: Option<SecretObstacle>,
 }
 
 impl HealthReport {
@@ -268,6 +275,8 @@ impl HealthReport {
             rejected_by: rejected_by.map(MemberId::to_string).collect(),
             refusals: view.status().and_then(|status| status.refusals.clone()),
             stray_flags: view.status().and_then(|status| status.stray_flags.clone()),
+            secret_obstacle: view.status().and_then(|status| status.peer_secret.obstacle.clone()),
+            raise_wait: view.status().and_then(|status| status.raise_wait.clone()),
             election_timeout_ms: view.status().map_or(0, |status| status.election_timeout_ms),
             is_serving_learner: view.status().is_some_and(|status| status.learner_serves)
                 && view.member.is_some_and(|id| needs_manual_promotion(&view.store, id)),

@@ -2,7 +2,8 @@
 //!
 //! A peer gets all keys, and can change everything. With auth on, a client must not get that by
 //! presenting its own certificate at the peer port. So if the peers' CA also signs clients, and no
-//! allow list tells them apart, only the hosts of members count as peers.
+//! allow list tells them apart, only the hosts of members count as peers. Once the
+//! [peer secret](super::secret) is enforced, such a caller needs that too.
 
 use crate::base::fitness::Impairment;
 use crate::base::http::{Reply, reply};
@@ -16,11 +17,13 @@ use crate::interface::condition::OpenAccess;
 /// What the settings of the peer port prove about a caller.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct PeerAccess {
+    /// Whether the TLS listeners require a certificate from the port's CAs.
+    verifies_certificates: bool,
     /// Whether the port requires a certificate, and takes any from its CAs.
     accepts_any_name: bool,
     /// Whether those CAs also sign the certificates of clients.
     has_shared_ca: bool,
-    /// Whether other machines can connect without a certificate.
+    /// Whether a caller can connect without a certificate.
     is_open: bool,
     checks_hosts: bool,
 }
@@ -29,9 +32,9 @@ impl PeerAccess {
     /// The access of a member with this configuration, as far as its flags show.
     pub fn of(config: &Config) -> Self {
         let (peer, client) = (&config.security.peer, &config.security.client);
-        let is_open =
-            |url: &Url| !url.is_loopback() && (!peer.demand || url.scheme() == Scheme::Http);
+        let is_open = |url: &Url| !peer.demand || url.scheme() == Scheme::Http;
         Self {
+            verifies_certificates: peer.demand,
             accepts_any_name: peer.demand && peer.allowed == AllowedCerts::All,
             has_shared_ca: client.authorities.is_some() && client.authorities == peer.authorities,
             is_open: config.listen_peer_urls.iter().any(is_open),
@@ -43,6 +46,19 @@ impl PeerAccess {
     #[must_use]
     pub const fn with_shared_ca(self, is_shared: bool) -> Self {
         Self { has_shared_ca: self.has_shared_ca || is_shared, ..self }
+    }
+
+    /// Whether a caller can reach the port without a certificate that only members have. Loopback
+    /// counts too, because auth also keeps the other users of a machine out.
+    pub const fn admits_strangers(self) -> bool {
+        self.is_open || self.accepts_any_name && self.has_shared_ca
+    }
+
+    /// Whether the handshake has verified this certificate, and no client can have such a one.
+    pub(super) const fn proves_membership(self, certificate: Option<&Certificate>) -> bool {
+        certificate.is_some()
+            && self.verifies_certificates
+            && !(self.accepts_any_name && self.has_shared_ca)
     }
 
     /// Whether auth is on, and the handshake may have accepted the certificate of a client.
@@ -89,29 +105,17 @@ impl PeerAccess {
 
     /// The warning for the status, if the certificate of a client is a way around auth.
     pub fn opening(self, view: &View) -> Option<OpenAccess> {
-        self.may_admit_clients(view).then(|| OpenAccess {
+        let is_guarded = view.status().is_some_and(|status| status.peer_secret.required.is_some());
+        (self.may_admit_clients(view) && !is_guarded).then(|| OpenAccess {
             what: "has auth on, but its peer port accepts the certificates of clients".into(),
             remedy: "set -peer-cert-allowed-cn or -peer-cert-allowed-hostname on all members, or \
                      give the peers a CA of their own"
                 .into(),
         })
     }
-
-    /// The warning for the log. It also covers a port without certificates. A private network may
-    /// protect that, so it must not fail `quorate status` for good.
-    pub fn warning(self, view: &View) -> Option<OpenAccess> {
-        let open = (self.is_open && has_auth(view)).then(|| OpenAccess {
-            what: "has auth on, but its peer port gives all keys to clients without a certificate"
-                .into(),
-            remedy: "keep that port in a private network, or use https peer URLs with \
-                     -peer-trusted-ca-file and -peer-client-cert-auth"
-                .into(),
-        });
-        open.or_else(|| self.opening(view))
-    }
 }
 
-fn has_auth(view: &View) -> bool {
+pub(super) fn has_auth(view: &View) -> bool {
     view.auth.enabled || view.users.enabled()
 }
 
@@ -141,26 +145,25 @@ mod tests {
     }
 
     #[test]
-    fn peer_port_that_bypasses_auth_is_reported() {
-        for (flags, is_shared, expected) in [
-            ("", false, "of clients"),
-            ("trusted-ca-file=copy", true, "of clients"),
-            ("trusted-ca-file=other", false, "none"),
-            ("peer-cert-allowed-cn=member", true, "none"),
-            ("peer-client-cert-auth=false", false, "of clients"),
-            ("peer-client-cert-auth=false peer-trusted-ca-file=", false, "without a certificate"),
-            ("listen-peer-urls=http://192.0.2.1:1", false, "without a certificate"),
+    fn only_a_certificate_that_no_client_can_have_proves_membership() {
+        for (flags, is_shared, admits_strangers, proves) in [
+            ("", false, true, false),
+            ("trusted-ca-file=copy", true, true, false),
+            ("trusted-ca-file=other", false, false, true),
+            ("peer-cert-allowed-cn=member", true, false, true),
             (
-                "peer-client-cert-auth=false peer-trusted-ca-file= listen-peer-urls=http://127.0.0.1:1",
+                "trusted-ca-file=other listen-peer-urls=https://[::1]:1,http://[::1]:2",
                 false,
-                "none",
+                true,
+                true,
             ),
         ] {
             let access = access(flags).with_shared_ca(is_shared);
-            let what =
-                access.warning(&view_with_auth()).map_or_else(|| "none".into(), |it| it.what);
-            assert!(what.ends_with(expected), "{flags}: {what}");
-            assert_eq!(access.warning(&view()), None, "{flags}");
+            assert_eq!(access.admits_strangers(), admits_strangers, "{flags}");
+            assert_eq!(access.proves_membership(Some(&Certificate::default())), proves, "{flags}");
+            assert!(!access.proves_membership(None), "{flags}");
+            assert_eq!(access.opening(&view_with_auth()).is_some(), !proves, "{flags}");
+            assert_eq!(access.opening(&view()), None, "{flags}");
         }
     }
 

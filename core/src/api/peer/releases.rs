@@ -6,7 +6,7 @@ use alloc::format;
 
 use crate::base::http::{Reply, RequestHead, reply};
 use crate::base::id::MemberId;
-use crate::base::release::lacks_v3;
+use crate::base::release::{lacks_safeguards, lacks_v3};
 use crate::interface::View;
 use crate::peer::headers::sender_intro;
 use crate::state::cluster::version::{Version, VersionProfile};
@@ -18,6 +18,9 @@ use crate::state::cluster::version::{Version, VersionProfile};
 pub fn check_release(head: &RequestHead, from: MemberId, view: &View) -> Result<(), Reply> {
     if view.has_v3 && sender_intro(head).is_quorate_without_v3() {
         return Err(reply::text_error(412, format!("{}\n", lacks_v3(from))));
+    }
+    if view.store.safeguards().are_used() && sender_intro(head).is_quorate_without_safeguards() {
+        return Err(reply::text_error(412, format!("{}\n", lacks_safeguards(from))));
     }
     Ok(())
 }

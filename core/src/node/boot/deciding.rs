@@ -121,7 +121,12 @@ impl BootSequence {
         stored: &StoredMember,
         loaded: LoadedMember,
     ) -> Result<BootStage, Failure> {
-        let force = ForceNewCluster::prepare(&self.config, loaded, stored.roster_after_reset())?;
+        let force = ForceNewCluster::prepare(
+            &self.config,
+            loaded,
+            stored.roster_after_reset(),
+            stored.identity.behind,
+        )?;
         let is_duplicate =
             self.origin.as_ref().is_some_and(|it| matches!(it.kind, OriginKind::Duplicate(_)));
         let fallback =

@@ -10,6 +10,7 @@ use super::directory::restore::{LoadResult, LoadedMember};
 use super::directory::stored_member::{StoredMember, StoredMemberReader};
 use super::directory::stray;
 use super::directory::takeover::{Preflight, SourceProgress};
+use super::secret::BootSecret;
 use super::sources::discovering::DiscoveryDecision;
 use super::stage::{BootPath, BootStage};
 use super::steps::first_log::InitialWal;
@@ -28,7 +29,7 @@ use crate::base::note::Note;
 use crate::base::time::Instant;
 use crate::config::{Config, MemberSource};
 use crate::interface::ListenError;
-use crate::internal::{DecisionEvent, Effects, ListSource, NodeTaskResult};
+use crate::internal::{DecisionEvent, Effects, ListSource, NodeTaskResult, Notice, Output};
 use crate::node::join_versions::VersionStatus;
 use crate::peer::members::report::MembersReport;
 use crate::state::cluster::identity::Identity;
@@ -67,6 +68,12 @@ impl BootSequence {
                 {
                     self.log_restart(&forcing.loaded, fx);
                     fx.log(Note::Forced { removed: forcing.rewrite.removed.clone() });
+                    fx.out.extend(
+                        forcing
+                            .rewrite
+                            .skips_raise
+                            .then_some(Output::Notice(Notice::ForcedWithoutRaise)),
+                    );
                     self.result = Some(BootResult::Member(Box::new(forcing.into_booted(identity))));
                 } else {
                     self.stage = BootStage::Forcing(forcing, write);
@@ -112,7 +119,14 @@ impl BootSequence {
             }
             BootStage::ReadingRoster(mut reader) => {
                 self.stage = match reader.handle_disk(&self.config, done)? {
-                    true => self.survey_as_restarter(now, reader.member, fx),
+                    true => {
+                        let roster = reader.member.roster.as_ref();
+                        self.secret = BootSecret::stored(
+                            reader.secret,
+                            roster.and_then(|it| it.required_secret),
+                        );
+                        self.survey_as_restarter(now, reader.member, fx)
+                    }
                     false => BootStage::ReadingRoster(reader),
                 };
             }

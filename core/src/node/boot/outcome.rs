@@ -4,6 +4,7 @@ use alloc::boxed::Box;
 use alloc::string::String;
 use alloc::vec::Vec;
 
+use super::secret::BootSecret;
 use crate::base::id::{LogId, LogOwner};
 use crate::base::member::Member;
 use crate::base::status::LoneStart;
@@ -25,6 +26,7 @@ use crate::storage::wal::{LogIndex, Wal};
 pub(crate) struct BootOutcome {
     pub(crate) owner: LogOwner,
     pub(crate) identity: Identity,
+    pub(crate) secret: BootSecret,
     /// The origin file, as it is on disk.
     pub(crate) origin: ClusterOrigin,
     /// If the member has formed its cluster alone: how its flags now describe a larger one.

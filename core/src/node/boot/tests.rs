@@ -236,6 +236,7 @@ fn member_that_waits_for_a_repair_logs_the_real_path() {
             members_index: 0,
             incarnation: None,
             is_marked_migrating: false,
+            required_secret: None,
             members: json::encode_members(
                 &InitialCluster::parse(list).unwrap().members("etcd-cluster"),
             ),

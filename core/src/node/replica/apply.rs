@@ -21,7 +21,7 @@ use crate::base::thresholds::Threshold;
 use crate::base::time::Now;
 use crate::interface::v3::{NodeError, NodeResponse, WriteOutcome};
 use crate::interface::{RequestFailure, Response};
-use crate::internal::{Effects, Exit, NodeTask};
+use crate::internal::{Effects, Exit, NodeTask, Notice, Output};
 use crate::proto::log::Proposal;
 use crate::raft::Entry;
 use crate::state::entry::request::EntryRequest;
@@ -76,6 +76,7 @@ impl Replica {
         }
         let mut last = None;
         for entry in entries {
+            let had_auth = self.cx.has_auth();
             let Context { raft, state, flags, .. } = &mut self.cx;
             let id = entry.id();
             assert_eq!(id.index, raft.applied_index() + 1, "entries are applied in log order");
@@ -100,7 +101,7 @@ impl Replica {
                 }
                 Ok(applied) => {
                     raft.applied(id.index);
-                    self.handle_applied(applied, fx);
+                    self.handle_applied(applied, had_auth, fx);
                 }
                 Err(error) => self.cx.exit = Some(cannot_apply(state, id.index, &error)),
             }
@@ -129,11 +130,31 @@ impl Replica {
         cx.background_apply = Some(BackgroundApply { call, since: cx.now, len, results: None });
     }
 
-    fn handle_applied(&mut self, applied: Applied, fx: &mut Effects<'_>) {
+    /// Responds to a client whose request was just applied. `had_auth` is the state before that.
+    fn respond(&mut self, id: u64, response: Response, had_auth: bool) {
+        let enables_auth = !had_auth && self.cx.has_auth() && self.clients.proposals.contains(id);
+        let response =
+            if enables_auth { self.secret.delay(&self.cx, id, response) } else { Some(response) };
+        if let Some(response) = response {
+            self.clients.proposals.complete(&mut self.cx, id, response);
+        }
+    }
+
+    fn handle_applied(&mut self, applied: Applied, had_auth: bool, fx: &mut Effects<'_>) {
         let Self { cx, clients, lifecycle, .. } = self;
         match applied {
             Applied::Nothing | Applied::Deferred => {}
             Applied::NonceAdopted => lifecycle.note_unless_replayed(cx, Note::AllQuorate, fx),
+            Applied::Raised { old_index } => {
+                let (revision, index) =
+                    (cx.state.keys.as_image().revision(), cx.index_stamp().store_index);
+                clients.watches.catch_up(cx, old_index);
+                self.space.schedule_sweep(cx, revision);
+                self.corruption.schedule.record_compaction();
+                if !lifecycle.is_replaying(cx) {
+                    fx.out.push(Output::Notice(Notice::Raised { revision, index }));
+                }
+            }
             Applied::UnknownMethod { id } => {
                 clients.proposals.complete(cx, id, Response::Failed(RequestFailure::UnknownMethod));
             }
@@ -150,11 +171,8 @@ impl Replica {
                     lifecycle.handle_record(cx, &mut self.data_loss, id, record, fx);
                 }
                 if let Some(result) = outcome.result {
-                    clients.proposals.complete(
-                        cx,
-                        id,
-                        Response::Keys { result, stamp: cx.index_stamp() },
-                    );
+                    let response = Response::Keys { result, stamp: cx.index_stamp() };
+                    self.respond(id, response, had_auth);
                 }
                 // The record may have ended the recovery from data loss.
                 if self.data_loss.integrity() != integrity {
@@ -173,7 +191,7 @@ impl Replica {
                         Rejection::Corrupt => NodeError::Corrupt,
                     }),
                 };
-                self.clients.proposals.complete(&mut self.cx, id, Response::V3(response));
+                self.respond(id, Response::V3(response), had_auth);
             }
             Applied::LeaseCheckpoint { id, is_empty } => {
                 self.leases.handle_checkpoint(cx, id, is_empty);

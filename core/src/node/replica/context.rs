@@ -7,6 +7,7 @@ mod gate;
 mod leadership;
 mod links;
 mod migration;
+mod raise;
 
 use alloc::boxed::Box;
 use alloc::format;
@@ -23,6 +24,7 @@ use crate::base::error::Refusal;
 use crate::base::fitness::{Fitness, Impairment};
 use crate::base::id::{ClientId, LogOwner};
 use crate::base::member::Member;
+use crate::base::peer_secret::SecretRecord;
 use crate::base::thresholds::Thresholds;
 use crate::base::time::{Duration, Instant, Now};
 use crate::config::{BoundsReached, Config, RuntimeFlags};
@@ -69,6 +71,7 @@ pub(crate) struct Context {
     /// The membership that this member received when it joined.
     join_members: Arc<Cluster>,
     migration: MigrationContext,
+    pub(super) raise: raise::RaiseTracker,
     /// Whether this member has applied everything that clients may have read before its restart.
     pub(crate) ready: bool,
     last_request_id: u64,
@@ -151,6 +154,7 @@ impl Context {
         state.store.limit_history(flags.v2_history_bytes());
         Self {
             migration: MigrationContext::new(join_version, config.exposure().v2_keys),
+            raise: Default::default(),
             flags,
             config,
             owner,
@@ -247,6 +251,15 @@ impl Context {
 
     pub(super) fn other_members(&self) -> impl Iterator<Item = &Member> {
         self.state.cluster.iter().filter(|member| member.id != self.owner.member)
+    }
+
+    /// Whether auth is on in either API.
+    pub(super) fn has_auth(&self) -> bool {
+        self.state.auth.enabled || self.state.users.as_image().enabled()
+    }
+
+    pub(super) fn secret_record(&self) -> Option<SecretRecord> {
+        self.state.store.as_image().safeguards().peer_secret
     }
 
     pub(super) fn is_removed(&self) -> bool {

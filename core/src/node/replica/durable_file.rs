@@ -35,6 +35,8 @@ pub(crate) enum DurableFileKind {
     Quarantine,
     /// The samples of periodic compaction.
     RevisionAges,
+    /// The secret by which members recognize each other.
+    PeerSecret,
 }
 
 impl DurableFileKind {
@@ -46,6 +48,7 @@ impl DurableFileKind {
             Self::Roster => Owner::Roster,
             Self::Quarantine => Owner::Quarantine,
             Self::RevisionAges => Owner::Space,
+            Self::PeerSecret => Owner::PeerSecret,
         }
     }
 
@@ -62,6 +65,7 @@ impl DurableFileKind {
             Self::Identity => "writing the identity failed",
             Self::Peers => "writing the peers file failed",
             Self::Origin => "writing the origin file failed",
+            Self::PeerSecret => "writing the peer secret failed",
             Self::Roster => "writing the roster failed",
             Self::RevisionAges => "writing the ages of the revisions failed",
             Self::Quarantine => &format!("cannot use {}", cx.config.layout().path(OUT_OF_SERVICE)),

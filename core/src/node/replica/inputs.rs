@@ -97,6 +97,10 @@ impl Replica {
             Input::DamagedValue(value) => cx.damage.report_value(value),
             Input::Stop => self.lifecycle.stop.request(cx.now),
             Input::ClientPort { is_open } => self.set_port_open(is_open),
+            Input::SecretLoan(loan) => self.secret.borrow(cx, loan),
+            Input::PeerPort { spare, admits_strangers } => {
+                self.secret.set_port(spare, admits_strangers);
+            }
             Input::Dns { call, answer } => self.founders.handle_dns(cx.now, call, answer, fx),
             // A running member has no listener pending, and proxies nothing.
             Input::Listening { .. } | Input::EndpointFailed { .. } => {}
@@ -163,6 +167,9 @@ impl Replica {
                 self.expiry.stamp_forwarded_ttls(cx, &self.peers, entries);
                 promote::approve_forwarded(cx, entries);
                 entries.retain(|entry| cx.permits(entry.kind, &entry.data));
+            }
+            Body::VoteResponse { pre: false, granted: true, despite_loss: true } => {
+                cx.record_lossy_vote(message.term);
             }
             Body::Snapshot(_) => self.snapshots.record_sender(cx, from, message.term),
             // With a term, this comes from the leader.
@@ -300,6 +307,7 @@ impl Replica {
                     self.handle_message(message, intro, fx);
                 }
             }
+            Some(Owner::PeerSecret) => self.secret.handle_disk(cx, done, fx.ops),
             Some(Owner::Origin) => self.origin.handle_disk(cx, done, fx.ops),
             Some(Owner::DataLoss) => {
                 // Peers learn of new boot IDs only in the handshake.
@@ -361,6 +369,7 @@ impl Replica {
                     self.priorities.record_response(peer, response.as_ref());
                 }
             }
+            Some(Owner::PeerSecret) => self.secret.rollout.handle_response(cx, call, &result),
             Some(Owner::LearnerLinks) => self.learner_links.handle_response(cx, call, &result),
             Some(Owner::Snapshots) => fx.with_owner(Owner::Snapshots, |fx| {
                 self.snapshots.handle_response(cx, &mut self.log, call, &result, fx);

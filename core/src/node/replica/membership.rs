@@ -1,6 +1,7 @@
 //! Who is in the cluster?
 //!
 //! - [`peers`] records the data directory of each peer, and admits or refuses its messages.
+//! - [`peer_secret`] keeps strangers from the peer port while auth is on.
 //! - [`origin`] stops a founder whose cluster duplicates an earlier one.
 //! - [`founders`] lets empty founders find a cluster that has none of them.
 //! - [`promote`] makes voters of the learners that have caught up.
@@ -11,6 +12,7 @@ pub(super) mod founders;
 pub(super) mod learner_links;
 pub(super) mod migration;
 pub(super) mod origin;
+pub(super) mod peer_secret;
 pub(super) mod peers;
 pub(super) mod priorities;
 pub(super) mod promote;

@@ -356,7 +356,7 @@ fn message_sender_must_match_header_unless_forwarded() {
     let anonymous = head(Method::Post, PIPELINE_PATH, &[(SERVER_FROM, None)]);
     let malformed = head(Method::Post, PIPELINE_PATH, &[(SERVER_FROM, Some("x"))]);
     let other = MemberId(0xd);
-    let vote = || Body::VoteResponse { granted: true, pre: false };
+    let vote = || Body::VoteResponse { granted: true, pre: false, despite_loss: false };
     assert_eq!(local.sender(&by_peer, &message(PEER, vote())), Ok(PEER));
     assert_eq!(local.sender(&anonymous, &message(other, vote())), Ok(other));
     let refusal = local.sender(&by_peer, &message(other, vote())).unwrap_err();

@@ -10,15 +10,16 @@ use alloc::vec::Vec;
 
 use super::{
     CONFIRMED_BY_QUORUM, CONFIRMED_HEADER, KNOWN_HEADER, LINKS_HEADER, LISTENING_HEADER,
-    LOG_HEADER, MEMBER_HEADER, NO_KEYS_HEADER, PROCESS_HEADER, REVISION_HEADER, STATE_FORCING,
-    STATE_FORMING, STATE_HEADER, UNCONFIRMED_AS_MIXED, UNLISTED_HEADER, VOTES_HEADER,
-    find_incarnation, parse_links,
+    LOG_HEADER, MEMBER_HEADER, NO_KEYS_HEADER, PROCESS_HEADER, REVISION_HEADER,
+    SECRET_REPORT_HEADER, STATE_FORCING, STATE_FORMING, STATE_HEADER, UNCONFIRMED_AS_MIXED,
+    UNLISTED_HEADER, VOTES_HEADER, find_incarnation, parse_links,
 };
 use crate::base::http::CallResponse;
 use crate::base::http::call_error::CallError;
 use crate::base::id::{ClusterId, LogId, LogOwner, MemberId};
 use crate::base::log_summary::LogSummary;
 use crate::base::member::Member;
+use crate::base::peer_secret::SecretReport;
 use crate::base::url::Url;
 use crate::peer::join::{OTHER_TOKEN_HEADER, STANDBY_HEADER, STATUS_OWN_REQUEST};
 use crate::peer::records::STATE_REPAIRING;
@@ -91,6 +92,8 @@ pub(crate) struct ClusterInfo {
     /// The peers with which it has streams in both directions.
     pub(crate) links: Option<BTreeSet<MemberId>>,
     pub(crate) log: Option<LogSummary>,
+    /// `None` if its release has no peer secret.
+    pub(crate) peer_secret: Option<SecretReport>,
     /// See [`STANDBY_HEADER`].
     pub(crate) offers_standby: bool,
     known_incarnations: String,
@@ -205,6 +208,8 @@ impl MembersReport {
                     process: header(PROCESS_HEADER).map(String::from),
                     links: header(LINKS_HEADER).map(parse_links),
                     log,
+                    peer_secret: header(SECRET_REPORT_HEADER)
+                        .and_then(|it| serde_json::from_str(it).ok()),
                     offers_standby: header(STANDBY_HEADER).is_some(),
                     known_incarnations: header(KNOWN_HEADER).unwrap_or_default().into(),
                 }))

@@ -64,8 +64,11 @@ fn other_body() -> impl Strategy<Value = Body> {
             last,
             transfer
         }),
-        (any::<bool>(), any::<bool>())
-            .prop_map(|(pre, granted)| Body::VoteResponse { pre, granted }),
+        any::<[bool; 3]>().prop_map(|[pre, granted, despite_loss]| Body::VoteResponse {
+            pre,
+            granted,
+            despite_loss
+        }),
         snapshot_body(),
         (any::<u64>(), bytes()).prop_map(|(commit, context)| Body::Heartbeat { commit, context }),
         bytes().prop_map(|context| Body::HeartbeatResponse { context }),

@@ -38,7 +38,7 @@ fn vote_is_not_sent_before_it_is_durable() {
     net.raft(1).campaign(now);
     net.run_until_idle();
     // The pre-vote needs no disk; the vote does.
-    assert_eq!(net.count(|b| matches!(b, Body::VoteResponse { pre: true, granted: true })), 1);
+    assert_eq!(net.count(|b| matches!(b, Body::VoteResponse { pre: true, granted: true, .. })), 1);
     assert_eq!(net.count(|b| matches!(b, Body::VoteResponse { pre: false, .. })), 0);
     net.peer(2).slow_disk = false;
     net.run_until_idle();
@@ -51,7 +51,7 @@ fn late_grant_of_earlier_pre_vote_starts_no_election() {
     net.elect(1);
     let (now, term) = (net.now, net.raft(2).term());
     let grant = |term| {
-        let body = Body::VoteResponse { pre: true, granted: true };
+        let body = Body::VoteResponse { pre: true, granted: true, despite_loss: false };
         Message { from: id(3), to: id(2), term, body }
     };
     net.raft(2).campaign(now);

@@ -106,7 +106,7 @@ fn divergent_follower_logs_are_repaired() {
                 from: id(2),
                 to: id(1),
                 term: 8,
-                body: Body::VoteResponse { pre: false, granted: false },
+                body: Body::VoteResponse { pre: false, granted: false, despite_loss: false },
             },
         );
         net.elect(1);

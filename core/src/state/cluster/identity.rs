@@ -20,6 +20,8 @@ pub struct Introduction {
     pub server: Option<Version>,
     /// Whether the sender can apply v3 requests.
     pub knows_v3: bool,
+    /// Whether the sender's release applies the entries of the [safeguards](crate::base::safeguards).
+    pub knows_safeguards: bool,
     /// The boot history of the sender's data directory, once the member is running.
     pub boots: Option<BootHistory>,
     /// The sender's record of the receiver.
@@ -30,6 +32,11 @@ impl Introduction {
     /// Whether the sender runs the first release of Quorate, which has only the v2 API.
     pub(crate) const fn is_quorate_without_v3(self) -> bool {
         self.incarnation.is_some() && !self.knows_v3
+    }
+
+    /// Whether the sender runs a release of Quorate that skips the entries of the safeguards.
+    pub(crate) const fn is_quorate_without_safeguards(self) -> bool {
+        self.incarnation.is_some() && !self.knows_safeguards
     }
 }
 
@@ -42,4 +49,6 @@ pub struct Identity {
     pub boots: BootHistory,
     /// Whether the member has lost acknowledged data, and is outside the quorum until restored.
     pub behind: bool,
+    /// Whether the cluster has used a [safeguard](crate::base::safeguards). The mark is never removed.
+    pub has_safeguards: bool,
 }

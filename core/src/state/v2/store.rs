@@ -20,6 +20,7 @@ use core::fmt;
 
 use bytes::Bytes;
 
+use crate::base::safeguards::Safeguards;
 pub use apply::{Command, CommandResult, Expiry, Verb};
 pub use error::{StoreError, StoreErrorCode};
 pub use event::{Action, NodeView, StoreEvent};
@@ -85,7 +86,7 @@ impl Store {
     }
 
     /// Continues from this store index, with no history.
-    pub(crate) fn restart_at(&mut self, index: u64) {
+    pub fn restart_at(&mut self, index: u64) {
         let state = self.image.state_mut();
         state.index = index;
         state.history.restart_at(index);
@@ -104,6 +105,11 @@ impl Store {
     /// Sets the last logged reading of the leader's TTL clock. It is stored like the identity.
     pub fn set_leader_clock(&mut self, clock: LeaderClock) {
         self.image.state_mut().clock = clock;
+    }
+
+    /// Sets the records of the safeguards. They are stored like the identity.
+    pub fn set_safeguards(&mut self, safeguards: Safeguards) {
+        self.image.state_mut().safeguards = safeguards;
     }
 
     /// Borrows the current state.

@@ -285,7 +285,7 @@ impl EtcdDirReader {
             is_restored || is_from_3_6 && !v3::has_v2_keys(snapshot.as_ref(), &entries);
         match &database {
             Some(database) if is_restored => {
-                owner.cluster = restored::cluster_id(owner.cluster, &database.state.v3);
+                owner.cluster = restored::cluster_id(owner.cluster, &database.state);
                 if let Some(store) = database.v2_store()? {
                     owner.cluster = restored::with_v2_store(owner.cluster, &store);
                     // The restored log then adds the members to this store.
@@ -322,8 +322,12 @@ impl EtcdDirReader {
             ));
         };
         database.v3.users = database.v3.users.with_normalized_roles();
-        let (merged, state, summary) =
+        let is_bumped = database.is_bumped;
+        let (merged, mut state, summary) =
             v3::merge_snapshot(snapshot.as_ref(), &mut entries, database)?;
+        if is_restored {
+            restored::mark_raise(&mut state, is_bumped);
+        }
         for entry in &mut entries {
             v3::hash_password(owner.cluster, entry);
         }

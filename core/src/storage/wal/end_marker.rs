@@ -16,7 +16,7 @@ use crate::storage::disk_state::ROOT;
 /// The extension of a marker's file.
 pub(crate) const EXTENSION: &str = "wal-end";
 
-/// Releases before 0.4.0 ignore this name. The command that removes the markers matches it too.
+/// Releases before 0.4.0 ignore this name.
 const DURABLE_EXTENSION: &str = "durable.wal-end";
 
 /// The last segment of a log, and the length of its file. Markers only grow.

@@ -8,7 +8,7 @@ use alloc::string::ToString as _;
 use bytes::Bytes;
 use sha2::{Digest as _, Sha256};
 
-use super::{BackupHeader, RevisionBump, refusals};
+use super::{BackupHeader, refusals};
 use crate::base::error::Refusal;
 use crate::base::failure::Remedy;
 use crate::base::id::{ClusterId, LogId, MemberId};
@@ -27,32 +27,11 @@ const HASH_LEN: usize = 32;
 /// The database size is a multiple of this, so the file size shows whether a checksum follows.
 const ALIGNMENT: usize = 512;
 
-/// Like [`decode_etcd`], but returns the state encoded in memory.
-///
-/// # Errors
-/// The file is corrupt, or has no checksum.
-pub fn read_etcd(name: &str, file: &Bytes) -> Result<(BackupHeader, Bytes), Refusal> {
-    decode_etcd(name, file).map(|(header, state)| (header, state.encode()))
-}
-
-/// Like [`decode_etcd_unbumped`], but applies the [default bump](RevisionBump::default_for).
-///
-/// # Errors
-/// The file is corrupt, or has no checksum.
-pub fn decode_etcd(name: &str, file: &Bytes) -> Result<(BackupHeader, StateSnapshot), Refusal> {
-    let (header, state) = decode_etcd_unbumped(name, file)?;
-    let state = RevisionBump::ETCD_DEFAULT.apply(state)?;
-    Ok((BackupHeader { len: state.encoded_len(), ..header }, state))
-}
-
 /// Decodes an etcd snapshot. `name` is the file name, for messages. Long values borrow from `file`.
 ///
 /// # Errors
 /// The file is corrupt, or has no checksum.
-pub fn decode_etcd_unbumped(
-    name: &str,
-    file: &Bytes,
-) -> Result<(BackupHeader, StateSnapshot), Refusal> {
+pub fn decode_etcd(name: &str, file: &Bytes) -> Result<(BackupHeader, StateSnapshot), Refusal> {
     let (database, hash) = split_hash(file);
     if hash.is_empty() {
         let cause = "it is no complete snapshot of etcd: its checksum is missing";
@@ -67,7 +46,7 @@ pub fn decode_etcd_unbumped(
     decode_database(name, &database, &hash)
 }
 
-/// Like [`decode_etcd_unbumped`], but the checksum may be missing or wrong (`-skip-hash-check`).
+/// Like [`decode_etcd`], but the checksum may be missing or wrong (`-skip-hash-check`).
 ///
 /// # Errors
 /// The structure of the database is corrupt.

@@ -1,6 +1,6 @@
 //! Builds the content of a data directory from a backup.
 //!
-//! The store keeps its keys with their indexes and expiry times, its events, and its users. The old
+//! The store keeps its keys with their indexes and expiry times, and its users. The old
 //! cluster's members, removed members and nonce (its random identity) are dropped. The new members
 //! are added by the bootstrap entries of any new cluster. All members restored from one backup with
 //! the same `-initial-cluster` and token get the same result, so they need not coordinate.
@@ -8,7 +8,6 @@
 //! The backup of a migrating cluster gives a migrating cluster, so that etcd can still return.
 
 use alloc::format;
-use alloc::string::String;
 use alloc::vec::Vec;
 
 use bytes::Bytes;
@@ -43,24 +42,6 @@ pub fn decode(header: &BackupHeader, dump: &Bytes) -> Result<StateSnapshot, Refu
     StateSnapshot::decode_shared(dump).map_err(|cause| refusals::invalid_state(header, &cause))
 }
 
-/// Like [`restore_state`], but with all data in memory: the returned snapshot includes its data.
-///
-/// # Errors
-/// As for [`restore_state`].
-pub fn restore(
-    header: &BackupHeader,
-    dump: &[u8],
-    config: &Config,
-) -> Result<RestoredMember, Refusal> {
-    let state =
-        StateSnapshot::decode(dump).map_err(|cause| refusals::invalid_state(header, &cause))?;
-    let (mut restored, state) = restore_state(header, state, config)?;
-    if let Some(snapshot) = &mut restored.content.snapshot {
-        snapshot.data = state.encode();
-    }
-    Ok(restored)
-}
-
 /// Builds the data directory of the member that `config` describes: the one named by `-name` in
 /// `-initial-cluster`, with `-initial-cluster-token`. If `-initial-advertise-peer-urls` is given,
 /// it must match this member's URLs in `-initial-cluster`.
@@ -69,37 +50,13 @@ pub fn restore(
 /// [`DataDirWriter::with_state`](crate::storage::directory::DataDirWriter::with_state).
 ///
 /// # Errors
-/// `-initial-cluster` is invalid or does not match this member, or the state is invalid.
-pub fn restore_state(
-    header: &BackupHeader,
-    state: StateSnapshot,
-    config: &Config,
-) -> Result<(RestoredMember, StateSnapshot), Refusal> {
-    restore_with(header, state, config, "")
-}
-
-/// Like [`restore_state`], but raises the v3 revision.
-///
-/// # Errors
-/// As for [`restore_state`], or the revision would be too high.
-pub fn restore_bumped(
+/// `-initial-cluster` is invalid or does not match this member, the state is invalid, or the
+/// revision would be too high.
+pub fn restore(
     header: &BackupHeader,
     state: StateSnapshot,
     config: &Config,
     bump: RevisionBump,
-) -> Result<(RestoredMember, StateSnapshot), Refusal> {
-    // Members that were restored with different bumps must get different cluster IDs.
-    let is_default = bump == RevisionBump::default_for(header);
-    let variant = if is_default { String::new() } else { format!("\nbumped by {}", bump.0) };
-    restore_with(header, bump.apply(state)?, config, &variant)
-}
-
-/// Restores a state. `variant` is appended to the cluster token.
-fn restore_with(
-    header: &BackupHeader,
-    state: StateSnapshot,
-    config: &Config,
-    variant: &str,
 ) -> Result<(RestoredMember, StateSnapshot), Refusal> {
     let bootstrap = config.bootstrap()?;
     let MemberSource::New(list) = bootstrap.members else {
@@ -113,10 +70,16 @@ fn restore_with(
         )
         .hint("omit that flag; the restored cluster then refuses etcd members"));
     }
-    // Members that apply entries by different rules must get different cluster IDs.
+    // Members with different revisions, or that apply entries by different rules, must get different
+    // cluster IDs.
+    let bump = bump.for_store(&state.store);
+    let raise = match bump {
+        RevisionBump::ByClock => "\nraised by the clock".into(),
+        RevisionBump::Exact(by) => format!("\nraised by {by}"),
+    };
     let rules = if is_migrating { "\nmigrating" } else { "" };
     // All IDs are derived from the token. The backup's ID makes it unique.
-    let token = format!("{}\nrestored from {}", bootstrap.token, header.name()) + variant + rules;
+    let token = format!("{}\nrestored from {}{raise}{rules}", bootstrap.token, header.name());
     list.check(&config.name, &token)?;
     if config.given_peer_urls().is_some() {
         let urls = &bootstrap.advertise_peer_urls;
@@ -126,12 +89,12 @@ fn restore_with(
     if cluster == header.cluster {
         return Err(refusals::same_cluster(cluster));
     }
-    let StateSnapshot { store: image, mut v3 } = state;
+    if state.store.index() != header.store_index {
+        return Err(refusals::invalid_state(header, "its store index does not match its header"));
+    }
+    let StateSnapshot { store: image, mut v3 } = bump.apply(state)?;
     if let Some(v3) = v3.as_mut().filter(|_| !is_migrating) {
         v3.users = v3.users.with_normalized_roles();
-    }
-    if image.index() != header.store_index {
-        return Err(refusals::invalid_state(header, "its store index does not match its header"));
     }
     let image = replace_members(image, &list, &token);
     let members = list.members(&token);

@@ -9,8 +9,8 @@ use proptest::prelude::*;
 use sha2::{Digest as _, Sha256};
 
 use super::{
-    BackupError, BackupHeader, BackupReader, BackupWriter, CHUNK_BYTES, RestoredMember, read_etcd,
-    restore,
+    BackupError, BackupHeader, BackupReader, BackupWriter, CHUNK_BYTES, RestoredMember,
+    RevisionBump, decode, decode_etcd,
 };
 use crate::base::error::Refusal;
 use crate::base::id::{ClusterId, LogId, MemberId};
@@ -153,6 +153,14 @@ fn config(name: &str, more: &[(&str, &str)]) -> Config {
     Config::validate(settings, [1; 32]).unwrap()
 }
 
+/// Restores a backup with default flags. The returned snapshot has its data.
+fn restore(header: &BackupHeader, dump: &[u8], config: &Config) -> Result<RestoredMember, Refusal> {
+    let state = decode(header, &Bytes::copy_from_slice(dump))?;
+    let (mut restored, state) = super::restore(header, state, config, RevisionBump::ByClock)?;
+    restored.content.snapshot.as_mut().unwrap().data = state.encode();
+    Ok(restored)
+}
+
 fn restore_member(name: &str) -> RestoredMember {
     let (header, dump, ..) = old_cluster();
     restore(&header, &dump, &config(name, &[])).unwrap()
@@ -236,6 +244,25 @@ fn cluster_id_depends_on_backup_initial_cluster_and_token() {
 }
 
 #[test]
+fn each_way_to_raise_gives_another_cluster() {
+    let (header, dump, ..) = old_cluster();
+    let restored = |bump| {
+        let state = decode(&header, &dump).unwrap();
+        let (member, state) = super::restore(&header, state, &config("a", &[]), bump).unwrap();
+        (
+            member.content.owner.cluster,
+            member.store_index,
+            state.store.safeguards().is_raise_pending,
+        )
+    };
+    let [by_clock, kept, exact] =
+        [RevisionBump::ByClock, RevisionBump::Exact(0), RevisionBump::Exact(100)].map(restored);
+    assert!(by_clock.0 != kept.0 && kept.0 != exact.0 && exact.0 != by_clock.0);
+    assert_eq!((by_clock.1, exact.1), (kept.1, kept.1 + 100));
+    assert_eq!((by_clock.2, kept.2, exact.2), (true, false, false));
+}
+
+#[test]
 fn invalid_restore_is_refused_with_hints() {
     let (header, dump, ..) = old_cluster();
     for (refusal, expected) in [
@@ -275,19 +302,19 @@ fn header_is_displayed_as_one_line() {
 fn etcd_snapshot_is_restored_if_checksum_matches() {
     let database = include_bytes!("../../../tests/data/etcd-3.4.23/both/db");
     let mut file = [&database[..], &Sha256::digest(database)].concat();
-    let (header, dump) = read_etcd("s", &Bytes::from(file.clone())).unwrap();
+    let (header, state) = decode_etcd("s", &Bytes::from(file.clone())).unwrap();
     assert!(header.to_string().contains("of etcd"), "{header}");
     let config =
         Config::validate(Settings::new().flag("initial-cluster", "default=http://a:1"), [1; 32]);
-    let restored = restore(&header, &dump, &config.unwrap()).unwrap();
+    let restored = restore(&header, &state.encode(), &config.unwrap()).unwrap();
     let snapshot = restored.content.snapshot.unwrap();
-    let keys = StateSnapshot::decode(&snapshot.data).unwrap().v3.unwrap().keys;
-    assert_eq!((keys.revision(), keys.compacted()), (1_000_000_198, 1_000_000_198));
+    let StateSnapshot { store, v3 } = StateSnapshot::decode(&snapshot.data).unwrap();
+    assert_eq!((v3.unwrap().keys.revision(), store.safeguards().is_raise_pending), (198, true));
 
     file[5000] ^= 1;
     for (len, cause) in [(file.len(), "checksum is wrong"), (database.len(), "checksum is missing")]
     {
-        let refusal = read_etcd("s", &Bytes::from(file[..len].to_vec())).unwrap_err();
+        let refusal = decode_etcd("s", &Bytes::from(file[..len].to_vec())).unwrap_err();
         assert!(refusal.message.contains(cause) && refusal.hints.len() == 2, "{refusal:?}");
     }
 }

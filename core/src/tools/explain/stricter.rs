@@ -7,6 +7,7 @@ use alloc::vec::Vec;
 
 use serde::Serialize;
 
+use crate::api::peer::access::PeerAccess;
 use crate::api::v2::KEYS_DIR;
 use crate::base::url::Scheme;
 use crate::config::{Config, ProxyMode, V2Keys};
@@ -118,6 +119,18 @@ const RULES: &[Rule] = &[
         locks_out: "clients that keep an old password after a rotation, and jobs that set longer \
                     passwords",
         remedy: "give clients the new password at each rotation, and generate shorter passwords",
+    },
+    Rule {
+        name: "peer-secret",
+        applies: |it| match PeerAccess::of(it.config).admits_strangers() {
+            true => it.data(|state| state.auth.enabled || state.users.as_image().enabled()),
+            false => Some(false),
+        },
+        rule: "once all members are upgraded, the peer port requires a secret that they exchange",
+        locks_out: "members of earlier releases, so no member can be rolled back from then on, and \
+                    new members that no other member can reach at their peer URLs",
+        remedy: "test the new release before you upgrade the last member; peer certificates that \
+                 no client can have make the secret unnecessary",
     },
     Rule {
         name: "local-browsers",

@@ -73,7 +73,7 @@ fn add_message(digest: &mut Digest, message: &Message) {
         Body::Held { index } => (4, *index),
         Body::AppendRejected { index, hint } => (5, index.wrapping_add(hint.index << 32)),
         Body::Vote { pre, last, .. } => (6 + u64::from(*pre), last.index),
-        Body::VoteResponse { pre, granted } => (8 + u64::from(*pre), u64::from(*granted)),
+        Body::VoteResponse { pre, granted, .. } => (8 + u64::from(*pre), u64::from(*granted)),
         Body::Snapshot(snapshot) => (10, snapshot.last.index),
         Body::Heartbeat { commit, .. } => (11, *commit),
         Body::HeartbeatResponse { .. } => (12, 0),

@@ -1,5 +1,5 @@
 apiVersion: v2
 name: quorate
 description: A clustered key-value store that serves etcd's v3 and v2 APIs
-version: 0.9.6
-appVersion: 0.9.6
+version: 0.10.0
+appVersion: 0.10.0

@@ -175,9 +175,9 @@ static RESTORE_FLAGS: [Flag; 8] = [
         "bump-revision",
         "N",
         Grammar::Number,
-        "0",
-        "Raise the v3 revision by N, above all that clients have seen. Needs -mark-compacted, and \
-         must be the same for all members. Without it, a snapshot of etcd is raised by 1000000000.",
+        "",
+        "Raise the revisions by exactly N, and not by the leader's clock. Needs -mark-compacted, and \
+         must be the same for all members. 0 keeps the history, and reuses the revisions after it.",
     ),
     Flag::new(
         "mark-compacted",

@@ -8,7 +8,6 @@ use quorate_core::api::health::{HealthProblem, HealthVerdict};
 use quorate_core::base::member::display_name;
 use quorate_core::base::url::Url;
 use quorate_core::interface::View;
-use quorate_core::interface::condition::OpenAccess;
 use quorate_core::internal::not_serving_cause;
 use quorate_core::state::cluster::Cluster;
 use tracing::{error, info, warn};
@@ -37,11 +36,6 @@ pub(crate) fn view_changes(before: &View, after: &View) {
     if before.applied > 0 && !Arc::ptr_eq(&before.cluster, &after.cluster) {
         membership_changes(&before.cluster, &after.cluster);
     }
-}
-
-/// Warns that the peer port is a way around auth.
-pub(crate) fn open_peer_port(opening: &OpenAccess) {
-    warn!(event = "peer_port_open", "this member {}; {}", opening.what, opening.remedy);
 }
 
 fn membership_changes(before: &Cluster, after: &Cluster) {

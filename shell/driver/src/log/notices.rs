@@ -26,6 +26,26 @@ pub(crate) fn log_notice(notice: &Notice) {
                 describe_noticed_wait(notice).unwrap_or_default()
             );
         }
+        Notice::Raised { revision, index } => info!(
+            event = "revision_raised",
+            revision,
+            index,
+            "the cluster may have lost writes, so it continues from revision {revision} and \
+             X-Etcd-Index {index}. Watches of earlier revisions end as compacted"
+        ),
+        Notice::RaiseWaits { cause } => error!(event = "raise_waiting", "not serving: {cause}"),
+        Notice::ForcedWithoutRaise => warn!(
+            event = "raise_skipped",
+            "the way back to etcd is open, and etcd cannot apply a raise, so this forced start has \
+             raised no revision. New writes may reuse the revisions of lost ones: restart all clients"
+        ),
+        Notice::PeerSecretRequired => info!(
+            event = "peer_secret_required",
+            "auth is on, so callers of the peer port must now prove that they are members"
+        ),
+        Notice::PeerSecretObstacle { problem, remedy } => {
+            warn!(event = "peer_port_open", "this member {problem}; {remedy}");
+        }
         Notice::FoundersAbsent { founders, members } => warn!(
             event = "founders_absent",
             "no initial member is left, so this member keeps contacting {}, to stop them from \

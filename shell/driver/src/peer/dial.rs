@@ -34,7 +34,8 @@ enum DialOutcome {
     Lost(HttpError),
     /// The stream was open, and the peer closed it.
     Closed(HttpError),
-    /// The peer does not know this member yet, or is still forming the cluster.
+    /// The peer does not know this member yet, is still forming the cluster, or has yet to lend
+    /// this member the peer secret.
     PeerNotReady(HttpError),
     /// The peer says that this member was removed or replaced.
     Removed(LinkEvent),
@@ -166,6 +167,7 @@ async fn attempt<P: Platform>(
         let stream = platform.connect(&Endpoint::of(url, TlsRole::Peer), connect_timeout).await;
         let stream = stream.map_err(HttpClientError::Connect)?;
         let mut headers = local.stream_headers(link.peer);
+        headers.extend(link.secret_header(&view));
         headers.extend(mismatched.then(|| local.member_list_header()));
         let request =
             build_request(url, Method::GET, &kind.path(self_id), headers, ClientBody::empty())?;
@@ -220,7 +222,7 @@ async fn attempt<P: Platform>(
             let body = with_timeout(platform, read_timeout, body).await;
             let detail = body.as_ref().map(reason).unwrap_or_default();
             let cause = format!("unexpected status {status}{detail}");
-            if status == 404 {
+            if matches!(status, 401 | 404) {
                 DialOutcome::PeerNotReady(cause)
             } else {
                 DialOutcome::Failed(cause)

@@ -5,10 +5,12 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 
 use hyper::header::{HOST, HeaderName, HeaderValue};
 use hyper::{Method, Request};
+use quorate_core::api::peer::secret;
 use quorate_core::base::id::MemberId;
+use quorate_core::base::peer_secret::PeerSecret;
 use quorate_core::base::tls::TlsRole;
 use quorate_core::base::url::{Scheme, Url};
-use quorate_core::interface::LinkEvent;
+use quorate_core::interface::{LinkEvent, View};
 use quorate_core::internal::{Input, StreamDirection, current_url};
 use quorate_core::peer::headers::StreamKind;
 use tokio::sync::mpsc;
@@ -82,6 +84,8 @@ pub(super) struct LinkHandle<P: Platform> {
     pub(super) context: PeerContext<P>,
     pub(super) peer: MemberId,
     pub(super) urls: WatchReceiver<Arc<[Url]>>,
+    /// The secret that the peer has shown, if this member does not list it yet.
+    pub(super) echo: Option<PeerSecret>,
     /// The index after that of the last failed URL. A state machine that has only the released
     /// interface chooses no URL, so its links use this one.
     next_url: Arc<AtomicUsize>,
@@ -93,7 +97,12 @@ impl<P: Platform> LinkHandle<P> {
         peer: MemberId,
         urls: WatchReceiver<Arc<[Url]>>,
     ) -> Self {
-        Self { context, peer, urls, next_url: Arc::default() }
+        Self { context, peer, urls, echo: None, next_url: Arc::default() }
+    }
+
+    /// The header with the peer secret, if this member has one for the peer.
+    pub(super) fn secret_header(&self, view: &View) -> Option<(String, String)> {
+        secret::header_for(view, self.peer, self.echo)
     }
 
     /// Returns the peer's name and ID for log lines.

@@ -14,7 +14,7 @@ use quorate_core::raft::{Body, Message};
 use tokio::sync::mpsc;
 
 use super::handle::{LinkHandle, PeerContext};
-use super::registry::{SendResult, StreamRegistry, StreamSlots};
+use super::registry::{SendResult, StreamRegistry, StreamSlots, UnknownCaller};
 use super::snapshot::QueuedSnapshot;
 use super::{PIPELINE_WORKERS, PeerPort, dial, pipeline, snapshot};
 use crate::concurrency::watch_channel::{WatchSender, watch_channel};
@@ -147,8 +147,8 @@ impl<P: Platform> Links<P> {
         let unknown_peer = match unknown_peers.entry(message.to) {
             Entry::Occupied(entry) => entry.into_mut(),
             Entry::Vacant(entry) => {
-                let urls = registry.unknown_urls(message.to).ok_or(LinkEvent::Unreachable)?;
-                entry.insert(UnknownPeer::open(context.clone(), message.to, urls))
+                let caller = registry.find_unknown(message.to).ok_or(LinkEvent::Unreachable)?;
+                entry.insert(UnknownPeer::open(context.clone(), message.to, caller))
             }
         };
         unknown_peer.pipeline.try_send(message).map_err(|_| LinkEvent::Unreachable)
@@ -193,9 +193,15 @@ impl Link {
 }
 
 impl UnknownPeer {
-    fn open<P: Platform>(context: PeerContext<P>, peer: MemberId, urls: Arc<[Url]>) -> Self {
+    fn open<P: Platform>(
+        context: PeerContext<P>,
+        peer: MemberId,
+        (urls, shown): UnknownCaller,
+    ) -> Self {
         let (urls, urls_rx) = watch_channel(urls);
-        let pipeline = open_pipeline(&LinkHandle::new(context, peer, urls_rx), 0);
+        let mut handle = LinkHandle::new(context, peer, urls_rx);
+        handle.echo = shown;
+        let pipeline = open_pipeline(&handle, 0);
         Self { pipeline, _urls: urls }
     }
 }

@@ -106,7 +106,8 @@ async fn post<P: Platform>(
             None => link.connect_any(url).await?,
         };
         let body = ClientBody::Full(body.clone());
-        let headers = local.pipeline_headers(link.peer);
+        let mut headers = local.pipeline_headers(link.peer);
+        headers.extend(link.secret_header(&view));
         let request = build_request(url, Method::POST, PIPELINE_PATH, headers, body)?;
         match active.send(request).await {
             Ok(response) => {

@@ -4,8 +4,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use quorate_core::api::peer::HashQuery;
 use quorate_core::api::peer::leases::{LeaseQuery, batch_reply, is_lease_path, read_batch};
+use quorate_core::api::peer::{HashQuery, secret};
 use quorate_core::api::{self, limits};
 use quorate_core::base::http::{Reply, RequestHead};
 use quorate_core::base::id::MemberId;
@@ -59,17 +59,18 @@ impl<P: Platform> Service for PeerPort<P> {
         if let Err(refusal) = gate.check_local_browser(head, caller.secure, caller.address) {
             return Some(refusal.into());
         }
+        self.context.shared.published.with_view(|view| self.borrow_secret(head, view));
         let (Ok(reply) | Err(reply)) = match head.path.as_str() {
             PIPELINE_PATH | SNAPSHOT_PATH => Ok(self.handle_raft(head, body, caller).await?),
             path if path.starts_with(STREAM_PREFIX) => {
                 return self.handle_stream(head, body, caller).await;
             }
-            api::peer::HASH_PATH => Box::pin(self.handle_hash(head, body)).await,
+            api::peer::HASH_PATH => Box::pin(self.handle_hash(head, body, caller)).await,
             JOIN_PATH => Box::pin(self.handle_join(head, caller)).await,
             RENEWAL_BATCH_PATH => Box::pin(self.handle_renewals(head, body, caller)).await,
             path if is_lease_path(path) => Box::pin(self.handle_lease(head, body, caller)).await,
             path if path.starts_with(PROMOTE_PREFIX) => {
-                Box::pin(promotion::handle(&self.context, head)).await
+                Box::pin(self.handle_promotion(head, caller)).await
             }
             RECORDS_PATH => {
                 let (port, head, caller) = (self.clone(), head.clone(), caller.clone());
@@ -87,7 +88,33 @@ impl<P: Platform> PeerPort<P> {
         self.context.shared.peer_access(&self.context.platform)
     }
 
-    /// Checks the caller of a request that does not name its sender.
+    fn borrow_secret(&self, head: &RequestHead, view: &View) {
+        secret::loan(head, view).into_iter().for_each(|input| self.context.notify(input));
+    }
+
+    /// The last check of each route that reads or changes keys, the log or the members.
+    fn check_secret(
+        &self,
+        head: &RequestHead,
+        caller: &ConnectInfo,
+        view: &View,
+    ) -> Result<(), Reply> {
+        secret::check(self.access(), head, caller.certificate.as_ref(), view).inspect_err(|_| {
+            self.context.shared.metrics.registry.record_peer_refusal();
+            secret::refusal_input(head, view)
+                .into_iter()
+                .for_each(|input| self.context.notify(input));
+        })
+    }
+
+    /// Checks the caller of such a route, if its request does not name its sender.
+    fn check_unnamed(&self, head: &RequestHead, caller: &ConnectInfo) -> Result<(), Reply> {
+        self.check_member(caller)?;
+        let view = self.context.shared.published.view().ok_or_else(not_found)?;
+        self.check_secret(head, caller, &view)
+    }
+
+    /// Checks the certificate of a request that does not name its sender.
     pub(crate) fn check_member(&self, caller: &ConnectInfo) -> Result<(), Reply> {
         let check = |view: &View| self.access().check_member(caller.certificate.as_ref(), view);
         self.context.shared.published.with_view(check).unwrap_or(Ok(()))
@@ -122,6 +149,7 @@ impl<P: Platform> PeerPort<P> {
         let view = self.context.shared.published.view().ok_or_else(not_found)?;
         let local = view.local_member().ok_or_else(not_found)?;
         self.check_certificate(&local, head, local.check_download(head)?, caller)?;
+        self.check_secret(head, caller, &view)?;
         api::peer::handle(head, &view, self.context.platform.wall()).ok_or_else(not_found)
     }
 
@@ -140,7 +168,7 @@ impl<P: Platform> PeerPort<P> {
         body: &mut Incoming<'_>,
         caller: &ConnectInfo,
     ) -> Result<Reply, Reply> {
-        self.check_member(caller)?;
+        self.check_unnamed(head, caller)?;
         let body = self.read_query(body).await?;
         let query = LeaseQuery::read(head, &body)?;
         let request = interface::Request::V3(Box::new(query.node_request()));
@@ -158,7 +186,7 @@ impl<P: Platform> PeerPort<P> {
         body: &mut Incoming<'_>,
         caller: &ConnectInfo,
     ) -> Result<Reply, Reply> {
-        self.check_member(caller)?;
+        self.check_unnamed(head, caller)?;
         let leases = read_batch(head, &self.read_query(body).await?)?;
         let renew = |lease| async move {
             let request = Box::new(LeaseQuery::KeepAlive(lease).node_request());
@@ -172,13 +200,25 @@ impl<P: Platform> PeerPort<P> {
         &self,
         head: &RequestHead,
         body: &mut Incoming<'_>,
+        caller: &ConnectInfo,
     ) -> Result<Reply, Reply> {
         let body = self.read_query(body).await?;
         let published = &self.context.shared.published;
         let view = published.view().ok_or_else(not_found)?;
         let query = HashQuery::read(head, &body, &view)?;
+        self.check_secret(head, caller, &view)?;
         let _permit = published.peer_hashes.try_acquire().map_err(|_| HashQuery::busy_reply())?;
         Ok(query.reply(&view, &published.compute(&self.context.platform, query.task(&view)).await))
+    }
+
+    async fn handle_promotion(
+        &self,
+        head: &RequestHead,
+        caller: &ConnectInfo,
+    ) -> Result<Reply, Reply> {
+        let check = |view: &View| self.check_secret(head, caller, view);
+        self.context.shared.published.with_view(check).transpose()?;
+        promotion::handle(&self.context, head).await
     }
 
     /// Waits until this member's ID is known. Returns `None` if the peer disconnects first.
@@ -216,20 +256,23 @@ impl<P: Platform> PeerPort<P> {
         Some(match read {
             Ok((message, database)) => {
                 let sender = local.sender(head, &message);
-                let checked_cert = sender.and_then(|sender| {
+                let checked = sender.and_then(|sender| {
                     self.check_certificate(&local, head, sender, caller)?;
-                    self.access().check_message(message.from, caller.certificate.as_ref(), &view)
+                    self.access().check_message(
+                        message.from,
+                        caller.certificate.as_ref(),
+                        &view,
+                    )?;
+                    local.check_sender(message.from)?;
+                    self.check_secret(head, caller, &view)
                 });
-                if let Err(refusal) = checked_cert {
+                if let Err(refusal) = checked {
                     return Some(refusal);
                 }
                 self.remember_unknown_peer(&local, head, message.from);
                 let Some(start) = database else {
                     return Some(self.deliver(&local, message, intro, is_snapshot).await);
                 };
-                if let Err(refusal) = local.check_sender(message.from) {
-                    return Some(refusal);
-                }
                 let received = etcd_transfer::receive(&self.context, message, intro, &start, body);
                 match Box::pin(received).await {
                     Ok(()) => local.accepted(),
@@ -267,8 +310,8 @@ impl<P: Platform> PeerPort<P> {
     fn remember_unknown_peer(&self, local: &LocalMember<'_>, head: &RequestHead, from: MemberId) {
         let known = local.cluster.members.contains_key(&from);
         let urls = sender_peer_urls(head);
-        if !known && !urls.is_empty() && !local.cluster.removed.contains(&from) {
-            self.registry.insert_unknown(from, urls);
+        if !known && !urls.is_empty() {
+            self.registry.insert_unknown(from, (urls.into(), secret::shown(head)));
         }
     }
 
@@ -279,9 +322,6 @@ impl<P: Platform> PeerPort<P> {
         intro: Introduction,
         is_snapshot: bool,
     ) -> Reply {
-        if let Err(refusal) = local.check_sender(message.from) {
-            return refusal;
-        }
         if message.to == local.member
             && self.context.shared.mailbox.peers.send((message, intro)).await.is_ok()
         {
@@ -304,6 +344,8 @@ impl<P: Platform> PeerPort<P> {
             refusal_inputs(&view, head).into_iter().for_each(|input| self.context.notify(input));
         }
         let view = self.wait_for_member_id(body).await?;
+        // The request may have waited for this member's ID.
+        self.borrow_secret(head, &view);
         let Some(local) = view.local_member() else { return Some(not_found().into()) };
         let request = match local.check_stream(head) {
             Ok(request) => request,
@@ -315,6 +357,11 @@ impl<P: Platform> PeerPort<P> {
         if let Err(refusal) = self.check_certificate(&local, head, request.from, caller) {
             return Some(refusal.into());
         }
+        let release = api::peer::check_release(head, request.from, &view);
+        if let Err(refusal) = self.check_secret(head, caller, &view) {
+            // An earlier release cannot have the secret, and must learn the true cause.
+            return Some(release.err().unwrap_or(refusal).into());
+        }
         // The node must get the peer's introduction (its identity, and what it remembers of this
         // member) before any response is sent.
         self.context.notify(Input::Met { peer: request.from, said: sender_intro(head) });
@@ -323,12 +370,14 @@ impl<P: Platform> PeerPort<P> {
             return Some(not_found().into());
         };
         self.context.shared.metrics.record_release(request.from, head);
-        if let Err(refusal) = api::peer::check_release(head, request.from, &view) {
+        if let Err(refusal) = release {
             return Some(refusal.into());
         }
         let messages = slots.get(request.kind).attach(self.context.shared.options.queues.stream);
         let has_checksums = body.check.is_some();
-        let body = StreamBody::new(self.context.clone(), request, has_checksums, messages);
+        let mut body = StreamBody::new(self.context.clone(), request, has_checksums, messages);
+        body.is_tolerated =
+            secret::is_tolerated(self.access(), head, caller.certificate.as_ref(), &view);
         Some(ServerResponse::long_poll(local.stream_opened(request.from), body))
     }
 }

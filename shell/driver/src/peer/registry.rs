@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};
 
 use quorate_core::base::id::MemberId;
+use quorate_core::base::peer_secret::PeerSecret;
 use quorate_core::base::url::Url;
 use quorate_core::peer::headers::StreamKind;
 use quorate_core::raft::Message;
@@ -16,8 +17,11 @@ use crate::concurrency::sync::lock;
 #[derive(Debug, Default)]
 pub(super) struct StreamRegistry {
     peers: Mutex<BTreeMap<MemberId, Arc<StreamSlots>>>,
-    unknown_peers: Mutex<BTreeMap<MemberId, Arc<[Url]>>>,
+    unknown_peers: Mutex<BTreeMap<MemberId, UnknownCaller>>,
 }
+
+/// The URLs that a caller has claimed, and the peer secret that it has shown.
+pub(super) type UnknownCaller = (Arc<[Url]>, Option<PeerSecret>);
 
 const MAX_UNKNOWN_PEERS: usize = 64;
 
@@ -53,15 +57,15 @@ impl StreamRegistry {
     }
 
     /// Remembers the URLs of a cluster member that is not in this member's log yet.
-    pub(super) fn insert_unknown(&self, member: MemberId, urls: Vec<Url>) {
+    pub(super) fn insert_unknown(&self, member: MemberId, caller: UnknownCaller) {
         let mut unknown_peers = lock(&self.unknown_peers);
         if unknown_peers.len() < MAX_UNKNOWN_PEERS || unknown_peers.contains_key(&member) {
-            unknown_peers.insert(member, urls.into());
+            unknown_peers.insert(member, caller);
         }
     }
 
-    pub(super) fn unknown_urls(&self, member: MemberId) -> Option<Arc<[Url]>> {
-        lock(&self.unknown_peers).get(&member).map(Arc::clone)
+    pub(super) fn find_unknown(&self, member: MemberId) -> Option<UnknownCaller> {
+        lock(&self.unknown_peers).get(&member).cloned()
     }
 
     pub(super) fn clear_unknown(&self) {

@@ -94,11 +94,12 @@ async fn post<P: Platform>(
     let local = view.local_member().ok_or_else(|| "no member ID yet".to_owned())?;
     let by_pipeline = local.takes_snapshots_by_pipeline(message.to);
     let channel = Channel::choose(&message.body, OpenStreams::default(), by_pipeline);
-    let (path, headers, body) = if matches!(channel, Channel::Pipeline) {
+    let (path, mut headers, body) = if matches!(channel, Channel::Pipeline) {
         (PIPELINE_PATH, local.pipeline_headers(message.to), encode_message(message))
     } else {
         (SNAPSHOT_PATH, local.snapshot_headers(message.to), encode_snapshot_body(message))
     };
+    headers.extend(link.secret_header(&view));
     let mut connection = link.connect(url).await?;
     let request = build_request(url, Method::POST, path, headers, http::ClientBody::Full(body))?;
     let response = connection.send(request).await?;

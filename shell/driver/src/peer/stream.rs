@@ -6,6 +6,7 @@ use std::task::{Context, Poll};
 
 use bytes::{Bytes, BytesMut};
 use prometheus::IntCounter;
+use quorate_core::api::peer::secret;
 use quorate_core::base::id::MemberId;
 use quorate_core::interface::LinkEvent;
 use quorate_core::internal::{CHUNK_HEADER_BYTES, Input, StreamDirection, Threshold, seal_chunk};
@@ -31,6 +32,8 @@ pub(super) struct StreamBody<P: Platform> {
     heartbeat: Pin<Box<P::Sleep>>,
     sent_bytes: IntCounter,
     has_checksums: bool,
+    /// Whether the caller was admitted without the peer secret, only because auth was disabled.
+    pub(super) is_tolerated: bool,
     replaced: bool,
     _open: Option<OpenStream>,
 }
@@ -54,6 +57,7 @@ impl<P: Platform> StreamBody<P> {
             buffer: BytesMut::new(),
             heartbeat,
             has_checksums,
+            is_tolerated: false,
             replaced: false,
         }
     }
@@ -74,6 +78,11 @@ impl<P: Platform> BodyStream for StreamBody<P> {
         cx: &mut Context<'_>,
         _room: usize,
     ) -> Poll<Option<Result<Bytes, BodyError>>> {
+        if self.is_tolerated
+            && self.context.shared.published.with_view(secret::required).flatten().is_some()
+        {
+            return Poll::Ready(None);
+        }
         let is_heartbeat_due = self.poll_heartbeat(cx);
         let thresholds = &self.context.shared.thresholds;
         if self.pending.is_empty() {

@@ -3,11 +3,13 @@
 use std::sync::Arc;
 
 use quorate_core::api::audit::{access_lines, lease_lines};
+use quorate_core::api::peer::secret;
 use quorate_core::base::disk::Op;
 use quorate_core::base::dns::DnsQuery;
 use quorate_core::base::http::Call;
 use quorate_core::base::id::CallId;
 use quorate_core::base::note::Note;
+use quorate_core::base::peer_secret::PeerSecret;
 use quorate_core::base::time::{Duration, Instant, Now};
 use quorate_core::base::url::Url;
 use quorate_core::interface::{LinkEvent, View};
@@ -47,8 +49,8 @@ pub(super) struct Effects<P: Platform> {
     ops: Vec<Op>,
     feedback: Vec<Input>,
     readiness: ReadinessReporter,
-    /// Whether the log has said that the peer port is a way around auth.
-    has_reported_peer_access: bool,
+    /// Whether the peer port admits strangers, as it was last reported to the node.
+    admits_strangers: Option<bool>,
     /// When a failed snapshot was last logged.
     snapshot_failure_logged_at: Option<Instant>,
 }
@@ -80,7 +82,7 @@ impl<P: Platform> Effects<P> {
             ops,
             feedback,
             readiness,
-            has_reported_peer_access: false,
+            admits_strangers: None,
             snapshot_failure_logged_at: None,
         }
     }
@@ -205,7 +207,7 @@ impl<P: Platform> Effects<P> {
                 self.shared.metrics.capacity.record_view(now.mono, &self.shared.published);
                 self.observe_compaction(now, &view);
                 self.shared.published.with_view(|before| log::view_changes(before, &view));
-                self.report_peer_access(&view);
+                self.report_peer_port(&view);
                 lock(&self.shared.changes).record(&view, now);
                 self.audit(now, &view);
                 self.publish(view);
@@ -252,13 +254,14 @@ impl<P: Platform> Effects<P> {
         }
     }
 
-    fn report_peer_access(&mut self, view: &View) {
-        if view.ready
-            && !self.has_reported_peer_access
-            && let Some(opening) = self.shared.peer_access(&self.platform).warning(view)
+    /// Describes the peer port to a running member. A reload of the CAs can change that.
+    fn report_peer_port(&mut self, view: &View) {
+        let admits_strangers = self.shared.peer_access(&self.platform).admits_strangers();
+        if view.said.boots.is_some()
+            && self.admits_strangers.replace(admits_strangers) != Some(admits_strangers)
         {
-            self.has_reported_peer_access = true;
-            log::open_peer_port(&opening);
+            let spare = PeerSecret::new(self.platform.entropy());
+            self.feedback.push(Input::PeerPort { spare, admits_strangers });
         }
     }
 
@@ -310,7 +313,8 @@ impl<P: Platform> Effects<P> {
         });
     }
 
-    fn spawn_call(&self, call: CallId, request: Call) {
+    fn spawn_call(&self, call: CallId, mut request: Call) {
+        self.shared.published.with_view(|view| secret::add_to_call(view, &mut request));
         let http = Arc::clone(&self.http);
         self.spawn_input(async move { Input::Http { call, result: http.call(request).await } });
     }

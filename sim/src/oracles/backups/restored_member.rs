@@ -4,7 +4,7 @@ use std::collections::VecDeque;
 use std::sync::Arc;
 
 use quorate_core::base::disk::DiskOps;
-use quorate_core::base::time::{Duration, Instant, Now};
+use quorate_core::base::time::{Duration, Instant, Now, WallTime};
 use quorate_core::config::Settings;
 use quorate_core::interface::View;
 use quorate_core::internal::{Input, Output};
@@ -15,6 +15,7 @@ use quorate_core::tools::backup::{self, BackupHeader, RevisionBump};
 use quorate_core::{Config, Node};
 
 use super::keys_of;
+use crate::environment::clock::START_UNIX_NANOS;
 use crate::environment::disk::Disk;
 use crate::environment::machine::Machine as _;
 use crate::oracles::replicated_state::compare_stores;
@@ -41,12 +42,15 @@ pub(crate) fn start_restored_member(
         .flag("initial-advertise-peer-urls", PEER_URL);
     let mut config = Config::validate(settings, rng.seed()).expect("the flags are valid");
     config.wal_segment_bytes = SEGMENT_BYTES;
-    let bump = RevisionBump::default_for(header);
-    let (restored, written) = backup::restore_bumped(header, state.clone(), &config, bump)
-        .map_err(|refusal| format!("{header} cannot be restored: {refusal:?}"))?;
+    let (restored, written) =
+        backup::restore(header, state.clone(), &config, RevisionBump::ByClock)
+            .map_err(|refusal| format!("{header} cannot be restored: {refusal:?}"))?;
     let mut disk = write_directory(restored.content, written.clone(), rng)?;
     disk.lose_power(rng);
-    let mut now = Now { mono: Instant::default(), wall: header.taken };
+    let mut now = Now {
+        mono: Instant::default(),
+        wall: header.taken.max(WallTime::from_unix_nanos(START_UNIX_NANOS)),
+    };
     let mut node = Node::new(config, rng.seed(), now);
     let (mut inputs, mut is_compared, mut has_served) = (VecDeque::new(), false, false);
     for _ in 0..MAX_ITERATIONS {
@@ -57,7 +61,8 @@ pub(crate) fn start_restored_member(
         // The new leader soon expires keys, so only the loaded state equals the backup.
         if let (Some(store), Some(keys), false) = (node.image(), node.keys(), is_compared) {
             is_compared = true;
-            compare_stores([store, &written.store], [keys, &keys_of(state)])
+            let expected = if state.store.is_migrating() { &written } else { state };
+            compare_stores([store, &written.store], [keys, &keys_of(expected)])
                 .and_then(|()| compare_v2_data(store, &state.store))
                 .map_err(|cause| format!("the restored member differs: {cause} in the backup"))?;
         }
@@ -120,11 +125,16 @@ fn compare_v2_data(here: &StoreImage, there: &StoreImage) -> Result<(), String> 
     Ok(())
 }
 
-/// Checks that the member has the users of the backup, but nothing of the old cluster's identity.
+/// Checks that the member has the users of the backup, but neither its revisions nor its identity.
 fn check_view(view: &View, header: &BackupHeader, state: &StateSnapshot) -> Result<(), String> {
     let (members, removed) = (view.cluster.members.len(), view.cluster.removed.len());
     if view.cluster_id == Some(header.cluster) || (members, removed) != (1, 0) {
         return Err(format!("the restored cluster {:?} is {:?}", view.cluster_id, view.cluster));
+    }
+    if view.keys.compacted() <= keys_of(state).revision()
+        || view.store.history().start() <= state.store.index() + 1000
+    {
+        return Err(format!("the restored member serves {:?} without a raise", view.keys));
     }
     match &state.v3 {
         Some(v3) if view.users != v3.users => {

@@ -45,7 +45,12 @@ fn deliver(membership: &mut Membership, from: u64, term: u64, body: Body) {
 }
 
 fn vote(membership: &mut Membership, from: u64, term: u64) {
-    deliver(membership, from, term, Body::VoteResponse { pre: false, granted: true });
+    deliver(
+        membership,
+        from,
+        term,
+        Body::VoteResponse { pre: false, granted: true, despite_loss: false },
+    );
 }
 
 /// Like [`cluster`], but member 1 leads in term 2, with an entry of its own at index 5.

@@ -53,7 +53,7 @@ fn data_lost() -> Note {
 fn member_with_lost_data_counts_only_after_recovery() {
     let (node, _) = member();
     let mut oracle = restored(&node);
-    let vote = || Body::VoteResponse { pre: false, granted: true };
+    let vote = || Body::VoteResponse { pre: false, granted: true, despite_loss: false };
     assert_eq!(send(&mut oracle, &node, vote()), Ok(()), "the member has no evidence yet");
     assert!(oracle.may_have_undetected_loss(0));
     assert_eq!(oracle.on_note(0, &node, &data_lost()), Ok(()));

@@ -70,7 +70,7 @@ impl Campaigns {
     pub(super) fn check(&mut self, step: &Step<'_>) -> Result<(), Violation> {
         if let Some(message) = step.received() {
             match message.body {
-                Body::VoteResponse { pre, granted: true } => {
+                Body::VoteResponse { pre, granted: true, .. } => {
                     self.grants.insert((message.term, pre, message.from));
                 }
                 Body::TimeoutNow => {
@@ -172,7 +172,7 @@ impl Campaigns {
             return Ok(());
         };
         if let Some(message) = step.received().filter(|_| !begins)
-            && let Body::VoteResponse { pre: is_pre, granted: is_grant } = message.body
+            && let Body::VoteResponse { pre: is_pre, granted: is_grant, .. } = message.body
         {
             if !is_grant || step.handled().is_none() {
                 self.campaign = None;
@@ -217,7 +217,7 @@ impl Campaigns {
         let head_start = settings.election_timeout * u32::from(settings.priority == 0);
         let start = step.now + head_start;
         let grants_vote = || {
-            let grant = Body::VoteResponse { pre: false, granted: true };
+            let grant = Body::VoteResponse { pre: false, granted: true, despite_loss: false };
             step.decided.iter().any(|message| message.body == grant)
         };
         let resets = step.state.is_none()

@@ -142,7 +142,7 @@ impl Standing {
         if step.after.term > term {
             let deposes = step.handled().is_some_and(|message| match message.body {
                 Body::Vote { transfer, .. } => transfer,
-                Body::VoteResponse { pre: true, granted: true } => false,
+                Body::VoteResponse { pre: true, granted: true, .. } => false,
                 _ => message.term > term,
             });
             ensure!(step, deposes, "gives up term {term} at {:?}", step.cause);

@@ -32,6 +32,7 @@ use users::Users;
 use super::Violation;
 use crate::environment::machine::Machine;
 use crate::options::Options;
+use crate::oracles::raise::RaiseFollower;
 
 const NAME: &str = "admission";
 
@@ -47,6 +48,7 @@ pub(crate) struct Admission {
     index: u64,
     /// The v3 entries up to that index.
     entries: Vec<Entry>,
+    raises: RaiseFollower,
     /// The members that have ever used more than 90 % of a limit.
     were_full: BTreeSet<u64>,
 }
@@ -162,6 +164,25 @@ impl Admission {
                 break;
             };
             self.index = index;
+            if let Some(raise) = self.raises.on_entry(entry) {
+                let before = self.state_at(index);
+                let (mut after, revision) =
+                    (before.clone(), raise(before.keys.as_image().revision().unsigned_abs()));
+                after.keys.raise_to(revision.cast_signed());
+                // No call has this entry, so it stands as one that clients cannot send.
+                let (caller, proposal) =
+                    (RequestHeader::default(), Proposal::LeaseCheckpoint(Default::default()));
+                let result = Err(RpcError::PermissionDenied);
+                self.entries.push(Entry {
+                    index,
+                    committed: now,
+                    caller,
+                    proposal,
+                    result,
+                    before,
+                    after,
+                });
+            }
             let data = (entry.kind == EntryKind::Normal).then_some(&entry.data);
             let Some(Ok(EntryRequest::V3(request))) = data.map(EntryRequest::decode) else {
                 continue;

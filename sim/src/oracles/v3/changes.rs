@@ -19,12 +19,15 @@ const NAME: &str = "revisions";
 /// The revision of a new keyspace.
 const FIRST_REVISION: i64 = 1;
 
+/// No run has this many writes, so only a raise skips more revisions. It has no changes.
+const MAX_GAP: i64 = 100_000_000;
+
 /// The reference changes of a run.
 #[derive(Debug)]
 pub(super) struct Revisions {
-    /// The changes of each revision after [`FIRST_REVISION`]. `None` where they were compacted
-    /// before the oracle saw them.
-    events: Vec<Option<Vec<Event>>>,
+    /// The changes of each revision after [`FIRST_REVISION`], unless they were compacted before the
+    /// oracle saw them, or a raise has skipped the revision.
+    events: BTreeMap<i64, Vec<Event>>,
     /// All records of each key, by revision. A deletion has the version 0.
     records: BTreeMap<Bytes, Vec<KeyValue>>,
     /// The first revision from which `records` is complete.
@@ -44,7 +47,7 @@ pub(super) struct Revisions {
 impl Revisions {
     pub(super) fn new(members: usize) -> Self {
         Self {
-            events: Vec::new(),
+            events: BTreeMap::new(),
             records: BTreeMap::new(),
             complete_from: FIRST_REVISION,
             compared: vec![FIRST_REVISION; members],
@@ -67,13 +70,12 @@ impl Revisions {
 
     /// The highest revision that any member has reached.
     fn last(&self) -> i64 {
-        self.events.len() as i64 + FIRST_REVISION
+        self.events.last_key_value().map_or(FIRST_REVISION, |(revision, _)| *revision)
     }
 
     /// The changes of a revision, if they are known.
     pub(super) fn at(&self, revision: i64) -> Option<&[Event]> {
-        let at = usize::try_from(revision - FIRST_REVISION - 1).ok()?;
-        self.events.get(at)?.as_deref()
+        self.events.get(&revision).map(Vec::as_slice)
     }
 
     /// Whether `found` is the deletion `event`, whose `prev_kv` a compaction to exactly its revision
@@ -113,19 +115,20 @@ impl Revisions {
     }
 
     fn compare(&mut self, node: usize, revision: i64, events: Vec<Event>) -> Result<(), Violation> {
-        if events.is_empty() {
+        let is_raise = revision
+            - self.events.range(..revision).next_back().map_or(0, |(last, _)| *last)
+            > MAX_GAP;
+        if events.is_empty() && !is_raise {
             let detail = "the revision is taken, but nothing has changed".to_owned();
             return Err(violation(node, revision, detail));
         }
-        let at = (revision - FIRST_REVISION - 1) as usize;
-        if self.events.len() <= at {
-            self.events.resize(at + 1, None);
+        if revision > self.last() {
             for kv in events.iter().filter_map(|event| event.kv.clone()) {
                 self.records.entry(kv.key.clone()).or_default().push(kv);
             }
         }
-        let Some(first) = &self.events[at] else {
-            self.events[at] = Some(events);
+        let Some(first) = self.events.get(&revision) else {
+            self.events.insert(revision, events);
             return Ok(());
         };
         let is_same = |(event, found)| event == found || self.is_purged(event, found);
@@ -133,7 +136,8 @@ impl Revisions {
             return Ok(());
         }
         let detail = format!("the changes are {events:?} here, and {first:?} elsewhere");
-        let key = events[0].kv.as_ref().map(|kv| Subject::key(&kv.key));
+        let key =
+            events.first().and_then(|event| event.kv.as_ref()).map(|kv| Subject::key(&kv.key));
         Err(violation(node, revision, detail).about(key))
     }
 

@@ -19,6 +19,7 @@ use super::Violation;
 use crate::environment::machine::Machine;
 use crate::models::keyspace::{KeyspaceModel, Moment};
 use crate::oracles::log_follower::{LogFollower, LoggedWrites};
+use crate::oracles::raise::RaiseFollower;
 
 const NAME: &str = "keyspace_model";
 
@@ -26,6 +27,7 @@ const NAME: &str = "keyspace_model";
 pub(in crate::oracles) struct KeyspaceOracle {
     pub(in crate::oracles) log: LogFollower,
     pub(super) model: KeyspaceModel,
+    raises: RaiseFollower,
     /// All states of the model, oldest first.
     states: Vec<State>,
     /// The changes up to this revision were compared with a member's history.
@@ -60,6 +62,7 @@ impl KeyspaceOracle {
             log: LogFollower::new(members),
             states: vec![State { index: 0, time: 0, moment: model.now().clone() }],
             model,
+            raises: RaiseFollower::default(),
             compared_revision: 0,
             writes: LoggedWrites::new(),
             terms: BTreeMap::new(),
@@ -89,6 +92,14 @@ impl KeyspaceOracle {
     }
 
     fn apply(&mut self, entry: &Entry, now: u64) {
+        if let Some(raise) = self.raises.on_entry(entry) {
+            self.model.raise_to(raise(self.model.now().revision.unsigned_abs()).cast_signed());
+            self.states.push(State {
+                index: entry.index,
+                time: now,
+                moment: self.model.now().clone(),
+            });
+        }
         let is_request = entry.kind == EntryKind::Normal && !entry.data.is_empty();
         let request = is_request.then(|| EntryRequest::decode(&entry.data));
         let Some(Ok(EntryRequest::V3(request))) = request else { return };

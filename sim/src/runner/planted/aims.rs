@@ -55,7 +55,12 @@ pub(super) fn suits(bug: Bug, it: &Options) -> bool {
         JoinAnyCluster => it.auto_joins() && it.neighbours > 0,
         IgnoreFounderNames => it.default_token > 0 && it.neighbours > 0,
         ReadyBeforePromotion | DropRemovedAtOnce => it.routines > 0,
-        WaitDespiteAllLogs | IgnoreNewerLog => Outage::of(it) == Some(Outage::Rollback),
+        IgnorePeerSecret | EnforceSecretEarly | BorrowAnySecret | SendSecretToAnyone => {
+            it.v3_users > 0
+        }
+        WaitDespiteAllLogs | IgnoreNewerLog | ReuseRevisionsAfterLoss => {
+            Outage::of(it) == Some(Outage::Rollback)
+        }
         LeadWithStalledDisk | ResignAmongSlowDisks | ExpireWhileRenewing => has_sick_disks,
         HealthyWhileRetrying | RetryWithoutPause | NeverRetrySpare => it.full_mean_ms > 0,
         ForwardWhileFull => it.full_mean_ms > 0 && it.value_bytes >= 1000,
@@ -96,7 +101,7 @@ pub(super) fn suits(bug: Bug, it: &Options) -> bool {
         FollowHeirOfAddress => it.reused_address == 2,
         ServeBesideListedCluster | YieldToEmptyCluster => it.lone_members > 0,
         StayWithUnhealthyMember => it.proxy > 0 && it.service_fault > 0,
-        ForceUnasked => it.forced_starts > 0,
+        ForceUnasked | ForceWithoutRaise => it.forced_starts > 0,
         SkipLazyWrite => it.operations > 0,
         HashLaterState => it.corrupt_check_ms > 0,
         CompactToLatestSample => it.compaction_ms > 0,

@@ -102,7 +102,8 @@ fn common_flags(name: &str, options: &Options) -> Flags {
     let flags = Flags::default()
         .with("name", name)
         .with("data-dir", "/var/lib/etcd")
-        .with("proxy-refresh-interval", "500");
+        .with("proxy-refresh-interval", "500")
+        .with_optional("bcrypt-cost", (options.auth > 0).then_some("4"));
     if options.tls == 0 {
         return flags;
     }

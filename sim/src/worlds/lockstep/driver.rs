@@ -9,7 +9,7 @@ use quorate_core::base::id::ClientId;
 use quorate_core::base::note::Note;
 use quorate_core::base::transfer::TransferDirection;
 use quorate_core::interface::Response;
-use quorate_core::internal::{Input, Output, RestartCause};
+use quorate_core::internal::{Input, Notice, Output, RestartCause};
 use quorate_core::raft::Body;
 
 use super::host::{LiveProcess, PeerCall, Server};
@@ -247,6 +247,7 @@ impl World {
                 if let Some(running) = self.hosts[process.host].process(process) {
                     running.view = Some(view);
                 }
+                self.report_peer_port(process);
             }
             Output::Publish(view) => {
                 let verdict = self.oracles.on_publish(process.host, &view);
@@ -258,10 +259,12 @@ impl World {
                 if let Some(running) = self.hosts[process.host].process(process) {
                     running.view = Some(view);
                 }
+                self.report_peer_port(process);
             }
             // The clients of this world do not use HTTP, so no request is forwarded.
             Output::Route(_) => {}
             Output::Note(note) => self.handle_note(process, &note),
+            Output::Notice(Notice::Raised { .. }) => self.stats.raises += 1,
             Output::Notice(_) | Output::Decision(_) => {}
             Output::Restart(RestartCause::DamagedValue(_)) if self.divergence.is_some() => {
                 self.restart_during_divergence(process.host);

@@ -11,6 +11,7 @@ use quorate_core::base::disk::FileId;
 use quorate_core::base::http::RequestHead;
 use quorate_core::base::id::{CallId, ClientId, ClusterId, MemberId};
 use quorate_core::base::member::Member;
+use quorate_core::base::peer_secret::PeerSecret;
 use quorate_core::base::time::{Instant, Now};
 use quorate_core::config::Settings;
 use quorate_core::interface::View;
@@ -106,6 +107,8 @@ pub(super) struct LiveProcess {
     /// The statistics that the driver keeps for the status.
     pub(super) member_stats: Option<MemberStats>,
     pub(super) listening: bool,
+    /// Whether the node has got the description of its peer port.
+    pub(super) has_reported_port: bool,
     pub(super) peers: Vec<Link>,
     pub(super) streams: BTreeSet<(MemberId, StreamDirection)>,
     /// Inputs that wait while the process is paused.
@@ -208,9 +211,16 @@ pub(super) struct Link {
     pub(super) up: bool,
     /// When the last message arrives, if the link keeps the order.
     pub(super) last_at: u64,
+    /// The secret that an unlisted peer has shown.
+    pub(super) echo: Option<PeerSecret>,
 }
 
 impl LiveProcess {
+    /// Whether the stream that this process has dialled to a peer is open.
+    pub(super) fn has_dialed(&self, peer: MemberId) -> bool {
+        self.streams.contains(&(peer, StreamDirection::Outgoing))
+    }
+
     /// The link to a peer, if the peer is still listed at that host.
     pub(super) fn link(&mut self, to: PeerAddr) -> Option<&mut Link> {
         self.peers.iter_mut().find(|link| link.peer == to.peer && link.host == Some(to.host))
@@ -244,6 +254,7 @@ impl LiveProcess {
             listening: false,
             peers: Vec::new(),
             streams: BTreeSet::new(),
+            has_reported_port: false,
             paused: None,
             resume_at: 0,
             batch_open: false,

@@ -1,8 +1,9 @@
 //! The HTTP calls and DNS lookups of nodes in the `lockstep` world.
 
 use bytes::Bytes;
-use quorate_core::api::peer;
 use quorate_core::api::peer::join::JoinStep;
+use quorate_core::api::peer::leases::is_lease_path;
+use quorate_core::api::peer::{self, secret};
 use quorate_core::base::dns::DnsQuery;
 use quorate_core::base::http::{Call, CallResponse, Reply, RequestHead};
 use quorate_core::base::id::{CallId, ClientId};
@@ -12,6 +13,9 @@ use quorate_core::interface::{Request, Response};
 use quorate_core::internal::{CallError, CallErrorKind, Input, StreamDirection, refusal_inputs};
 use quorate_core::peer::headers::STREAM_PREFIX;
 use quorate_core::peer::join::JOIN_PATH;
+use quorate_core::peer::leases::RENEWAL_BATCH_PATH;
+use quorate_core::peer::members::PROMOTE_PREFIX;
+use quorate_core::peer::transfer::FILE_PREFIX;
 use quorate_core::proto::call::GrpcCall;
 
 use super::host::{PeerCall, PeerQuery};
@@ -29,6 +33,14 @@ use crate::worlds::renewal_batch::BatchedRenewal;
 /// Whether the call requests the list of members.
 fn is_members_call(request: &Call) -> bool {
     request.url.split('?').next().is_some_and(|url| url.ends_with("/members"))
+}
+
+/// Whether a route reads or changes keys, the log or the members.
+fn needs_secret(path: &str) -> bool {
+    [FILE_PREFIX, PROMOTE_PREFIX, peer::HASH_PATH, RENEWAL_BATCH_PATH]
+        .iter()
+        .any(|it| path.starts_with(it))
+        || is_lease_path(path)
 }
 
 fn origin(request: &Call) -> Option<Url> {
@@ -71,7 +83,10 @@ pub(super) fn request_head(call: &Call) -> RequestHead {
 
 impl World {
     /// Sends a node's call.
-    pub(super) fn send_call(&mut self, process: Process, call: CallId, request: Call) {
+    pub(super) fn send_call(&mut self, process: Process, call: CallId, mut request: Call) {
+        if let Some(view) = self.hosts[process.host].view() {
+            secret::add_to_call(view, &mut request);
+        }
         let Some(request) = self.border.divert(process, call, request) else { return };
         let host_count = self.hosts.len();
         let to = origin(&request).and_then(|url| {
@@ -200,6 +215,13 @@ impl World {
             let id = self.suspend_peer_call(process, direct);
             self.deliver_to_etcd(process, EtcdInput::Route { id, head, body });
             return Ok(None);
+        }
+        let verdict = self.check_secret(to, &direct.head);
+        self.lend_secret(to, &direct.head);
+        if let Err(refusal) = verdict
+            && needs_secret(&direct.head.path)
+        {
+            return Ok(Some(to_response(refusal)));
         }
         let view = self.hosts[to].view().ok_or("connection reset")?;
         // Only a dial of absent founders is a call for a stream, and every process refuses that.

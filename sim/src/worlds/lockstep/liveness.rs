@@ -6,6 +6,7 @@ use quorate_core::base::time::Now;
 use quorate_core::interface::View;
 
 use super::{Event, MS, World};
+use crate::oracles::open_peer_port;
 use crate::report::Violation;
 use crate::report::record::{Actor, Traced};
 use crate::workloads::Workload;
@@ -161,7 +162,9 @@ impl World {
         if !self.clients_paused {
             let unmet = liveness::unmet_condition(self, healthy).or_else(|| self.unmet_v3(healthy));
             let overdue = |host: &usize| {
-                self.oracles.overdue_task(*host, self.hosts[*host].view()?, healthy.len())
+                let view = self.hosts[*host].view()?;
+                let task = self.oracles.overdue_task(*host, view, healthy.len());
+                task.or_else(|| open_peer_port(view, healthy.len()))
             };
             // A removed member first finishes its calls. A last phase must not count on it.
             let leaving = |host: &usize| {

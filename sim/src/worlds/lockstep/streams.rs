@@ -11,6 +11,7 @@ use quorate_core::base::url::Url;
 use quorate_core::interface::LinkEvent;
 use quorate_core::internal::{Input, StreamDirection};
 
+use super::peer_secret::head_with;
 use super::{Event, MS, PeerAddr, Process, World};
 use crate::environment::members::DEAD_PORT;
 use crate::options::Firewall;
@@ -72,6 +73,7 @@ impl World {
         } else {
             self.refuse_removed_learners();
         }
+        self.lend_by_dials(UPDATE_INTERVAL);
         for (host, open) in self.open_streams().into_iter().enumerate() {
             let Some(process) = self.process_on(host) else { continue };
             let Some(running) = self.hosts[host].process(process) else { continue };
@@ -150,7 +152,8 @@ impl World {
         }
     }
 
-    /// The streams of each host. A member accepts a stream only from a peer that it knows.
+    /// The streams of each host. A member accepts a stream only from a peer that it knows, and that
+    /// has the peer secret.
     fn open_streams(&self) -> Vec<OpenStreams> {
         let links = |host: usize| self.hosts[host].running.iter().flat_map(|it| &it.peers);
         let member =
@@ -163,6 +166,13 @@ impl World {
                     && member(to) == Some(link.peer)
                     && links(to).any(|back| back.peer == caller)
                     && self.can_dial(from, to, link.by_name)
+                    && (self.hosts[from]
+                        .running
+                        .as_ref()
+                        .is_some_and(|it| it.has_dialed(link.peer))
+                        || self
+                            .check_secret(to, &head_with(self.secret_header(from, link.peer)))
+                            .is_ok())
                 {
                     streams[from].insert((link.peer, StreamDirection::Outgoing));
                     streams[to].insert((caller, StreamDirection::Incoming));

@@ -5,8 +5,10 @@
 //! snapshots are not duplicated: Raft would apply both copies of a proposal, and the delivery of a
 //! snapshot is confirmed.
 
+use quorate_core::api::peer::secret;
 use quorate_core::base::http::{Method, RequestHead};
 use quorate_core::base::id::MemberId;
+use quorate_core::base::peer_secret::PeerSecret;
 use quorate_core::base::url::Url;
 use quorate_core::interface::{LinkEvent, Peer};
 use quorate_core::internal::{Input, refusal_event, refusal_inputs};
@@ -18,6 +20,7 @@ use quorate_core::state::cluster::version::Version;
 
 use super::host::Link;
 use super::mixed::Attachment;
+use super::peer_secret::head_with;
 use super::{Event, MS, Packet, PeerAddr, Process, World};
 use crate::environment::etcd::Implementation;
 use crate::environment::machine::Machine as _;
@@ -61,7 +64,7 @@ impl World {
             let host = peer.urls.iter().find_map(|url| host_number(url.host(), host_count));
             let existing = old.iter().find(|link| link.peer == peer.id && link.host == host);
             let by_name = peer.urls.iter().any(has_host_name);
-            let new = Link { peer: peer.id, host, by_name, up: false, last_at: 0 };
+            let new = Link { peer: peer.id, host, by_name, up: false, last_at: 0, echo: None };
             running.peers.push(Link { by_name, ..existing.copied().unwrap_or(new) });
             if let Some(host) = host
                 && existing.is_none()
@@ -283,7 +286,9 @@ impl World {
         let never_duplicated = matches!(message.body, Body::Propose { .. } | Body::Snapshot(_))
             || matches!(message.body, Body::ReadIndex { .. })
                 && self.runs(to, Implementation::Etcd);
-        let packet = Box::new(Packet { from: process, to, sent, message, intro, attachment });
+        let secret = self.secret_header(process.host, message.to);
+        let packet =
+            Box::new(Packet { from: process, to, sent, message, intro, secret, attachment });
         if !reached || lost {
             self.stats.lost += u64::from(reached);
             return self.drop_packet(&packet, !reached || sent.is_multiple_of(2));
@@ -367,7 +372,7 @@ impl World {
             self.dial_empty_process(from, to, packet.message.to);
             return self.drop_packet(&packet, true);
         }
-        let Packet { message, attachment, .. } = packet;
+        let message = &packet.message;
         let peer = PeerAddr { peer: message.to, host: to };
         let is_same_cluster = !self.has_other_nonce(to, intro);
         // A leader keeps the streams of a removed member open while that drains.
@@ -389,6 +394,18 @@ impl World {
             self.link_event(from, peer, LinkEvent::SaysReplaced, MS);
             return;
         }
+        let head = head_with(packet.secret.clone());
+        // The receiver checks only what does not come on the stream that it has dialled itself.
+        let has_dialed =
+            self.hosts[to].running.as_ref().is_some_and(|it| it.has_dialed(message.from));
+        if !has_dialed || matches!(message.body, Body::Snapshot(_)) {
+            let verdict = self.check_secret(to, &head);
+            self.lend_secret(to, &head);
+            if verdict.is_err() {
+                return self.drop_packet(&packet, true);
+            }
+        }
+        let Packet { message, attachment, .. } = packet;
         self.stats.delivered += 1;
         if matches!(message.body, Body::Snapshot(_)) && attachment.is_none() {
             self.link_event(from, peer, LinkEvent::SnapshotDelivered, MS);
@@ -409,7 +426,7 @@ impl World {
                 let urls = self.peer_urls(from.host);
                 self.deliver_input(process, Input::UnlistedAt { from: message.from, urls });
             }
-            self.add_unknown_peer(process, message.from, from.host);
+            self.add_unknown_peer(process, message.from, from.host, secret::shown(&head));
             match attachment {
                 Some(it) => self.receive_database(from, process, message, intro, it),
                 None => self.deliver_input(process, Input::Peer { message, said: intro }),
@@ -455,7 +472,13 @@ impl World {
 
     /// Adds an unknown sender to the peers, at the host that it sends from, until the node has a
     /// new list of peers. The sender may know newer log entries, and it waits for responses.
-    fn add_unknown_peer(&mut self, process: Process, sender: MemberId, host: usize) {
+    fn add_unknown_peer(
+        &mut self,
+        process: Process,
+        sender: MemberId,
+        host: usize,
+        echo: Option<PeerSecret>,
+    ) {
         let Some(running) = self.hosts[process.host].process(process) else { return };
         if running.peers.iter().all(|link| link.peer != sender) {
             let by_name = self.host_states[host].is_addressable(true);
@@ -465,6 +488,7 @@ impl World {
                 by_name,
                 up: true,
                 last_at: 0,
+                echo,
             });
         }
     }

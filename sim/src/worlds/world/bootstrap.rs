@@ -105,6 +105,9 @@ impl Operator {
         if options.lone_members > 0 {
             self.list_lone_members().await?;
         }
+        if options.auth > 0 {
+            self.enable_auth().await?;
+        }
         let traffic = self.begin_traffic();
         for routine in [options.first_routine, options.second_routine] {
             self.do_routine(routine).await?;

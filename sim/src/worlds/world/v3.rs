@@ -31,6 +31,7 @@ use watchers::Watcher;
 use super::{Process, World, WorldState};
 use crate::options::Options;
 use crate::oracles::fairness::Fairness;
+use crate::oracles::open_peer_port;
 use crate::oracles::v3::V3Oracles;
 use crate::report::record::Actor;
 use crate::rng::{RngStream, SimRng};
@@ -184,7 +185,9 @@ impl WorldState {
         let views = || healthy.iter().filter_map(|host| self.hosts[*host].view());
         let overdue = views().find_map(|view| V3Oracles::overdue(&view.keys));
         let overdue_task = |host: &usize| {
-            self.oracles.overdue_task(*host, self.hosts[*host].view()?, healthy.len())
+            let view = self.hosts[*host].view()?;
+            let open_port = open_peer_port(view, healthy.len()).filter(|_| self.options().tls == 0);
+            self.oracles.overdue_task(*host, view, healthy.len()).or(open_port)
         };
         let overdue = overdue.or_else(|| healthy.iter().find_map(overdue_task));
         let has_v3 = views().any(|view| view.has_v3);

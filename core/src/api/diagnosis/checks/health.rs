@@ -24,6 +24,13 @@ pub(super) fn check(
         check_disk_quorum(report, members, found);
     }
     check_clocks(report, members, found);
+    // This is advice, because a rolling upgrade or a migration waits for a clean status, and ends it.
+    let mut obstacles = members
+        .iter()
+        .filter_map(|(it, own)| Some((it, own.vars.health.secret_obstacle.as_ref()?)));
+    if let Some((member, obstacle)) = obstacles.next() {
+        found.advise(format!("{} {}", member.label(), obstacle.problem), &obstacle.remedy);
+    }
 }
 
 #[deny(clippy::wildcard_enum_match_arm)]
@@ -69,6 +76,12 @@ fn check_member(
             problem.remedy()
         };
         found.warn(format!("{name} {}{colon}{cause}", problem.description()), remedy);
+    }
+    if let Some((cause, remedy)) =
+        responses.vars.health.raise_wait.as_ref().and_then(|it| it.split_once(". "))
+    {
+        found.cannot_commit = true;
+        found.add(Severity::Error, format!("{name} leads, and does not serve: {cause}"), remedy);
     }
     if let repairs @ 1.. = responses.vars.health.repairs {
         found.advise(

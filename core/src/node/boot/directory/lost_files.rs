@@ -12,7 +12,7 @@ use crate::state::v3::keyspace::segment::SegmentId;
 use crate::storage::checkpoint::SEGMENT_DIR;
 use crate::storage::disk_state::{JOIN_MEMBERS, RESERVE, ROOT, SNAP, WAL, find_file};
 use crate::storage::wal::RecoveredWal;
-use crate::storage::wal::end_marker::{self, DurableMarker, EndMarker};
+use crate::storage::wal::end_marker::{DurableMarker, EndMarker};
 use crate::storage::{roster, snap};
 
 /// The directories whose files can show that a member has had a log.
@@ -44,8 +44,7 @@ fn find_trace([root, snapshots, segments]: [&[DirEntry]; 3]) -> Option<Arc<str>>
         .or_else(|| find_file(root, roster::PATH).map(|_| roster::PATH.into()))
 }
 
-/// Checks the end of a log, given the listing of [`ROOT`]. `is_usable`
-/// says whether a member could start from it.
+/// Checks the end of a log, given the listing of [`ROOT`].
 ///
 /// # Errors
 /// The log has reached further before.
@@ -53,21 +52,11 @@ pub(crate) fn check_end(
     config: &Config,
     root: &[DirEntry],
     log: &RecoveredWal,
-    is_usable: bool,
 ) -> Result<(), Failure> {
     let Some(cause) = describe_lost_end(config, root, log) else { return Ok(()) };
-    let failure = Failure::damaged(format!("the end of the log is missing: {cause}"))
+    Err(Failure::damaged(format!("the end of the log is missing: {cause}"))
         .hint("a crash cannot do this, and the missing part may hold acknowledged writes")
-        .with_kind(FailureKind::MissingLogEnd);
-    if !is_usable {
-        return Err(failure);
-    }
-    Err(failure.last_hint(format!(
-        "as a last resort, the only member of a cluster can discard those writes: keep a copy of \
-         its data, and before the next start, run: rm {}/*.{}",
-        quote(&config.real_path(ROOT)),
-        end_marker::EXTENSION
-    )))
+        .with_kind(FailureKind::MissingLogEnd))
 }
 
 fn describe_lost_end(config: &Config, root: &[DirEntry], log: &RecoveredWal) -> Option<String> {
@@ -112,8 +101,14 @@ pub(crate) fn with_commands(config: &Config, failure: Failure) -> Failure {
         ),
         format!(
             "without a recent backup, first save the intact data, and list what is lost. For that, \
-             run: quorate salvage {} -to salvaged.backup",
-            quote(dir)
+             run: quorate salvage {}{} -to salvaged.backup",
+            quote(dir),
+            config
+                .storage
+                .wal_dir
+                .as_ref()
+                .map(|it| format!(" -wal-dir {}", quote(it)))
+                .unwrap_or_default()
         ),
     ])
 }

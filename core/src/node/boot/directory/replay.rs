@@ -116,7 +116,10 @@ impl LogReplay {
             Ok(Applied::V3 { result: Ok(V3Change::LeaseGrant { lease, .. }), .. }) => {
                 state.raise_short_ttl(lease, self.config.election_timeout);
             }
-            Ok(Applied::V3 { result: Ok(V3Change::Compaction { .. }), .. }) => self.sweep(),
+            Ok(
+                Applied::V3 { result: Ok(V3Change::Compaction { .. }), .. }
+                | Applied::Raised { .. },
+            ) => self.sweep(),
             Ok(_) => {}
         }
         self.restored.has_migrated |= self.restored.state.is_migrating();

@@ -153,6 +153,7 @@ impl LoadedMember {
             owner: self.owner,
             identity,
             origin: ClusterOrigin::default(),
+            secret: Default::default(),
             is_marked_migrating: false,
             is_first_start: false,
             stray_flags: None,
@@ -448,7 +449,7 @@ impl MemberLoader {
         let usable = Vec::from_iter(recovered.marks.iter().copied().chain(adopted));
         let choice =
             snap::choose_among(recovered.base, &usable, Vec::from_iter(readable), &incomplete);
-        lost_files::check_end(&self.config, root, &recovered, choice.is_ok())?;
+        lost_files::check_end(&self.config, root, &recovered)?;
         let choice = choice.map_err(|failure| match recovered.damage().last() {
             Some((_, cause)) if damaged.is_empty() => cause.clone(),
             _ => with_corrupt_segments(failure, &damaged),

@@ -3,10 +3,12 @@
 use crate::base::disk::{DirEntry, DiskOps, OpOutput, OpResult, Ticket};
 use crate::base::failure::Failure;
 use crate::base::id::LogOwner;
+use crate::base::peer_secret::PeerSecret;
 use crate::config::{Config, RuntimeFlags};
 use crate::node::boot::{list_dir, optional_file, read_file};
 use crate::state::cluster::identity::Identity;
 use crate::storage::disk_state::{DIVERGED, OUT_OF_SERVICE, ROOT, find_file};
+use crate::storage::peer_secret;
 use crate::storage::roster::{self, Roster};
 
 #[derive(Debug)]
@@ -74,17 +76,26 @@ impl StoredMember {
     }
 }
 
-/// Reads the marks in the directory, and then the roster.
+/// Reads the marks in the directory, the peer secret, and then the roster.
 #[derive(Debug)]
 pub(crate) struct StoredMemberReader {
     pub(crate) member: StoredMember,
     root: Ticket,
+    /// The content of the secret's file, once that is read.
+    pub(crate) secret: Option<PeerSecret>,
+    secret_read: Ticket,
     roster: Ticket,
 }
 
 impl StoredMemberReader {
     pub(crate) fn begin(member: StoredMember, ops: &mut DiskOps) -> Self {
-        Self { member, root: list_dir(ROOT, ops).0, roster: read_file(roster::PATH.into(), ops) }
+        Self {
+            member,
+            root: list_dir(ROOT, ops).0,
+            secret: None,
+            secret_read: read_file(peer_secret::PATH.into(), ops),
+            roster: read_file(roster::PATH.into(), ops),
+        }
     }
 
     /// Handles the result of a disk operation. Returns true once the member is complete.
@@ -92,6 +103,9 @@ impl StoredMemberReader {
         if done.ticket == self.roster {
             self.member.read_roster(optional_file(config, done.result)?.as_deref())?;
             return Ok(true);
+        }
+        if let (true, Ok(OpOutput::Bytes(file))) = (done.ticket == self.secret_read, &done.result) {
+            self.secret = peer_secret::decode(file);
         }
         if let (true, Ok(OpOutput::Entries(root))) = (done.ticket == self.root, &done.result) {
             self.member.divergence = divergence(config, root);

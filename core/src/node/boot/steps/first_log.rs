@@ -144,6 +144,7 @@ impl InitialWal {
         BootOutcome {
             owner: self.owner,
             identity: self.identity,
+            secret: Default::default(),
             is_marked_migrating: false,
             is_first_start: true,
             stray_flags: None,

@@ -4,6 +4,9 @@
 //! Every durable entry may have been acknowledged, so all entries become committed. The exception
 //! is configuration changes that are not known to be committed: they are dropped. Then all other
 //! members are removed. IDs do not change, so a returning member learns that it was removed.
+//!
+//! The removed members may have had later writes, and they know the peer secret. So the same write
+//! marks a raise of the revisions as pending, and revokes the secret.
 
 use alloc::vec::Vec;
 
@@ -14,6 +17,7 @@ use crate::base::error::Refusal;
 use crate::base::failure::Failure;
 use crate::base::id::{LogId, MemberId};
 use crate::base::member::Member;
+use crate::base::peer_secret::{SecretHash, SecretRecord};
 use crate::config::Config;
 use crate::node::boot::directory::restore::LoadedMember;
 use crate::node::boot::{BootOutcome, refusals};
@@ -21,7 +25,10 @@ use crate::raft::{Entry, EntryKind, HardState, Log};
 use crate::state::cluster::Cluster;
 use crate::state::cluster::identity::{Identity, Nonce};
 use crate::state::cluster::json::ConfChangeContext;
+use crate::state::cluster::mode::ClusterMode;
 use crate::state::entry::conf_change::{ConfChange, ConfChangeKind};
+use crate::state::entry::safeguard::SafeguardEntry;
+use crate::state::machine::State;
 use crate::state::v2::store::{Command, Store, StoreImage, Verb};
 use crate::storage::roster::Roster;
 use crate::storage::wal;
@@ -41,6 +48,8 @@ pub(crate) struct ForcedLogRewrite {
     /// The new entries, from the first one that differs.
     tail: Vec<Entry>,
     pub(crate) removed: Vec<MemberId>,
+    /// Whether writes may be lost, but etcd could not apply a raise.
+    pub(crate) skips_raise: bool,
     /// The membership before the removals.
     cluster: Cluster,
     /// The others may have committed another nonce in place of one that is only in the log.
@@ -51,9 +60,36 @@ pub(crate) struct ForcedLogRewrite {
 
 impl ForcedLogRewrite {
     fn push(&mut self, change: &ConfChange) {
+        self.push_entry(EntryKind::ConfChange, change.encode());
+    }
+
+    fn push_safeguard(&mut self, entry: SafeguardEntry) {
+        self.push_entry(EntryKind::Normal, entry.to_command().encode());
+    }
+
+    fn push_entry(&mut self, kind: EntryKind, data: Bytes) {
         let LogId { term, index } = self.next;
-        self.tail.push(Entry { term, index, kind: EntryKind::ConfChange, data: change.encode() });
+        self.tail.push(Entry { term, index, kind, data });
         self.next.index += 1;
+    }
+
+    /// Marks a raise as pending and revokes the peer secret, unless etcd may have to apply the log.
+    fn safeguard(&mut self, state: &State, log: &Log) {
+        plant!(ForceWithoutRaise, return);
+        let entries = || (log.base().index + 1..=log.last().index).filter_map(|at| log.get(at));
+        self.skips_raise = self.cluster.nonce.is_none() && begins_migration(state, entries());
+        if self.skips_raise {
+            return;
+        }
+        self.push_safeguard(SafeguardEntry::RaisePending);
+        let logged = entries().rev().find_map(|entry| match SafeguardEntry::from_entry(entry)? {
+            SafeguardEntry::PeerSecret(record) => Some(record),
+            SafeguardEntry::RaisePending | SafeguardEntry::Raise(_) => None,
+        });
+        if let Some(record) = logged.or_else(|| state.store.as_image().safeguards().peer_secret) {
+            let revoked = SecretRecord { hash: SecretHash::REVOKED, ..record };
+            self.push_safeguard(SafeguardEntry::PeerSecret(revoked));
+        }
     }
 
     fn remove(&mut self, node: MemberId) {
@@ -83,7 +119,7 @@ impl ForcedLogRewrite {
 
 impl ForceNewCluster {
     /// Prepares the new log. It is written only if the peers show no quorum. The `roster` has
-    /// the peers that a damaged log has lost.
+    /// the peers that a damaged log has lost. `has_lost_data` says that a repair has cut the log.
     ///
     /// # Errors
     /// According to its own log, this member is not in the cluster.
@@ -91,6 +127,7 @@ impl ForceNewCluster {
         config: &Config,
         loaded: LoadedMember,
         roster: Option<&Roster>,
+        has_lost_data: bool,
     ) -> Result<Self, Failure> {
         let local = loaded.owner.member;
         let image = loaded.restored.state.store.as_image();
@@ -98,6 +135,9 @@ impl ForceNewCluster {
         let mut rewrite = rewrite_log(local, image, loaded.hard, &loaded.log)
             .map_err(|cluster| refusals::not_a_member(local, &cluster, &config.data_dir))?;
         rewrite.remove_unknown(&listed);
+        if has_lost_data || !rewrite.removed.is_empty() {
+            rewrite.safeguard(&loaded.restored.state, &loaded.log);
+        }
         // The commit index on disk lags, so an addition after it may have been committed.
         let hard = HardState { commit: loaded.log.last().index, ..loaded.hard };
         let latest = rewrite_log(local, image, hard, &loaded.log)
@@ -108,7 +148,7 @@ impl ForceNewCluster {
     }
 
     pub(crate) fn write_log(&mut self, ops: &mut DiskOps) -> Ticket {
-        let Self { loaded, rewrite: ForcedLogRewrite { tail, removed, .. }, .. } = self;
+        let Self { loaded, rewrite: ForcedLogRewrite { tail, .. }, .. } = self;
         let base = loaded.log.base();
         let first = tail.first().map(|entry| entry.index);
         let retained = (base.index + 1..=loaded.log.last().index)
@@ -122,7 +162,7 @@ impl ForceNewCluster {
         loaded.hard.commit = loaded.log.last().index;
         let batch = wal::WalBatch { hard_state: Some(loaded.hard), entries: tail, mark: None };
         let ticket = loaded.wal.append(&batch, ops);
-        plant!(ForceWithoutCommit, loaded.hard.commit -= removed.len() as u64);
+        plant!(ForceWithoutCommit, loaded.hard.commit -= tail.len() as u64);
         ticket
     }
 
@@ -187,8 +227,14 @@ fn rewrite_log(
         cluster.members.keys().copied().filter(|id| *id != local).collect();
     let promotion = member.learner.then(|| promotion(member));
     let next = LogId { term: hard.term.max(log.last().term).max(1), index: log.last().index + 1 };
-    let mut rewrite =
-        ForcedLogRewrite { tail, removed: Vec::new(), cluster, committed_nonce, next };
+    let mut rewrite = ForcedLogRewrite {
+        tail,
+        removed: Vec::new(),
+        skips_raise: false,
+        cluster,
+        committed_nonce,
+        next,
+    };
     if let Some(promotion) = promotion {
         rewrite.push(&promotion);
     }
@@ -196,6 +242,20 @@ fn rewrite_log(
         rewrite.remove(member);
     }
     Ok(rewrite)
+}
+
+/// Whether a cluster without a nonce is migrating from etcd after these entries.
+fn begins_migration<'a>(state: &State, entries: impl Iterator<Item = &'a Entry>) -> bool {
+    let mut state = state.clone();
+    for entry in entries {
+        // A malformed entry stops the member when it replays the log.
+        if state.mode() != ClusterMode::Mixed
+            || state.apply(entry.clone(), |_, _, _| false).is_err()
+        {
+            break;
+        }
+    }
+    state.is_migrating()
 }
 
 fn apply_membership(entry: &Entry, cluster: &mut Cluster, store: &mut Store) {

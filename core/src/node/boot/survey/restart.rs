@@ -141,6 +141,7 @@ impl Forcer {
                 incarnation: Some(incarnation),
                 nonce,
                 knows_v3: true,
+                knows_safeguards: true,
                 ..Introduction::default()
             },
             peers: &BTreeMap::new(),

@@ -1,7 +1,7 @@
-//! The gate that every proposal passes while the cluster is migrating from etcd.
+//! The gate that every proposal passes. It is closed while the leader owes a [raise](super::raise).
 //!
-//! An etcd member exits at an entry that it does not know, and again at each restart. So the log
-//! gets only entries that etcd could have written, even if all members run Quorate: etcd may return.
+//! An etcd member exits at an entry that it does not know, and again at each restart. So during a
+//! migration, the log gets only entries that etcd could have written, even if all members run Quorate: etcd may return.
 //! The exception is the nonce, which finishes the migration.
 //!
 //! The parts of a replica avoid proposing anything else. The gate makes sure, both at the proposing
@@ -19,7 +19,7 @@ use crate::state::entry::request::EntryRequest;
 use crate::state::v2::store::{Command, Verb};
 
 impl Context {
-    /// Proposes an entry. Returns `None` if the migration forbids it.
+    /// Proposes an entry. Returns `None` if the gate refuses it.
     pub(crate) fn propose_entry(&mut self, kind: EntryKind, data: Bytes) -> Option<ProposeResult> {
         self.permits(kind, &data).then(|| match self.mode().is_pure() {
             true => self.raft.propose_in_term(kind, data),
@@ -28,7 +28,10 @@ impl Context {
     }
 
     /// Whether an entry may be appended to the log.
-    pub(crate) fn permits(&self, kind: EntryKind, data: &Bytes) -> bool {
+    pub(crate) fn permits(&mut self, kind: EntryKind, data: &Bytes) -> bool {
+        if self.owes_raise() {
+            return false;
+        }
         let is_safe = || match kind {
             EntryKind::Normal => self.is_safe_request(data),
             EntryKind::ConfChange => self.is_safe_change(data),

@@ -57,6 +57,7 @@ impl Replica {
             cx,
             self.data_loss.incarnation(),
             self.data_loss.is_marked_migrating,
+            self.secret.status.required,
             fx.ops,
         );
         let is_needed =

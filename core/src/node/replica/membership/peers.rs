@@ -26,7 +26,7 @@ use crate::base::fitness::Impairment;
 use crate::base::id::MemberId;
 use crate::base::note::Note;
 use crate::base::owner::Owner;
-use crate::base::release::lacks_v3;
+use crate::base::release::{lacks_safeguards, lacks_v3};
 use crate::base::retry::Retry;
 use crate::base::time::{Duration, Instant};
 use crate::config::Config;
@@ -72,6 +72,8 @@ pub(crate) struct KnownPeers {
     rejected_by: BTreeSet<MemberId>,
     /// Members whose release of etcd or Quorate cannot apply the entries of this cluster.
     incompatible: BTreeSet<MemberId>,
+    /// Members whose release skips the entries of the safeguards, which this cluster may log at any time.
+    without_safeguards: BTreeSet<MemberId>,
 }
 
 impl Default for KnownPeers {
@@ -90,6 +92,7 @@ impl Default for KnownPeers {
             current_refusals: CurrentRefusals::default(),
             rejected_by: BTreeSet::new(),
             incompatible: BTreeSet::new(),
+            without_safeguards: BTreeSet::new(),
         }
     }
 }
@@ -132,6 +135,14 @@ impl KnownPeers {
         if cx.state.mode().has_v3() && intro.is_quorate_without_v3() && !is_late {
             self.incompatible.insert(from);
             return Admission::Refused(lacks_v3(from));
+        }
+        if intro.is_quorate_without_safeguards() && !is_late {
+            self.without_safeguards.insert(from);
+        } else if intro.knows_safeguards && !is_late {
+            self.without_safeguards.remove(&from);
+        }
+        if self.lacks_safeguards(from) && cx.uses_safeguards() {
+            return Admission::Refused(lacks_safeguards(from));
         }
         if cx.mode() == ClusterMode::Restored
             && intro.incarnation.is_none()
@@ -247,8 +258,13 @@ impl KnownPeers {
     }
 
     /// Whether a peer can handle the entries of this cluster.
-    pub(crate) fn is_compatible(&self, peer: MemberId) -> bool {
-        !self.incompatible.contains(&peer)
+    pub(crate) fn is_compatible(&self, cx: &Context, peer: MemberId) -> bool {
+        !self.incompatible.contains(&peer) && !(self.lacks_safeguards(peer) && cx.uses_safeguards())
+    }
+
+    /// Whether a peer has last introduced itself with a release before 0.10.
+    pub(crate) fn lacks_safeguards(&self, peer: MemberId) -> bool {
+        self.without_safeguards.contains(&peer)
     }
 
     /// Changes the history of a peer, and schedules a write.
@@ -499,7 +515,9 @@ fn is_from_earlier_cluster(cx: &Context, intro: Introduction) -> bool {
 pub(crate) const fn ack_of(message: &Message) -> Option<AckPosition> {
     let term = message.term;
     match message.body {
-        Body::VoteResponse { pre: false, granted: true } => Some(AckPosition { term, index: 0 }),
+        Body::VoteResponse { pre: false, granted: true, .. } => {
+            Some(AckPosition { term, index: 0 })
+        }
         Body::Appended { index } => Some(AckPosition { term, index }),
         _ => None,
     }

@@ -301,6 +301,9 @@ impl DataLossDetector {
 
     pub(crate) fn write_if_due(&mut self, cx: &Context, ops: &mut DiskOps) {
         self.mark_if_migrating(cx);
+        if !self.identity.has_safeguards && cx.uses_safeguards() {
+            self.set_identity(Identity { has_safeguards: true, ..self.identity });
+        }
         if !self.file.is_due(cx.now) {
             return;
         }

@@ -72,9 +72,14 @@ impl Lifecycle {
         cx.raft.applied_index() >= self.auth_known_at && !self.auth_setup.is_pending(cx)
     }
 
+    /// Whether an earlier run had the last applied entry, and so has logged its events.
+    pub(crate) const fn is_replaying(&self, cx: &Context) -> bool {
+        cx.raft.applied_index() <= self.replayed_index
+    }
+
     /// Logs an event of the last applied entry, unless an earlier run has logged it.
     pub(crate) fn note_unless_replayed(&self, cx: &Context, note: Note, fx: &mut Effects<'_>) {
-        if cx.raft.applied_index() > self.replayed_index {
+        if !self.is_replaying(cx) {
             fx.log(note);
         }
     }

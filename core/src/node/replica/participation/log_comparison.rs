@@ -67,6 +67,8 @@ pub(crate) struct LogComparison {
     vote_floor: LogId,
     /// Whether this member votes, although it has lost data.
     overrides_loss: bool,
+    /// Whether the last verdict that needed such votes had no quorum of intact voters.
+    lacks_intact_quorum: bool,
     /// The summary in the last view, while there is no leader.
     published: Option<LogSummary>,
     /// What the last call to each URL has shown.
@@ -114,6 +116,7 @@ impl LogComparison {
             may_fork: false,
             vote_floor: LogId::default(),
             overrides_loss: false,
+            lacks_intact_quorum: false,
             published: None,
             activity: BTreeMap::new(),
             first_campaign: FirstCampaign::NotDue,
@@ -126,6 +129,11 @@ impl LogComparison {
 
     pub(crate) const fn overrides_loss(&self) -> bool {
         self.overrides_loss
+    }
+
+    /// Whether the vote of this member may elect a log that lacks acknowledged writes.
+    pub(crate) const fn may_drop_writes(&self) -> bool {
+        self.overrides_loss && self.lacks_intact_quorum
     }
 
     pub(crate) const fn has_seen_repair(&self) -> bool {
@@ -290,6 +298,7 @@ impl LogComparison {
                 }
             }
             LogVerdict::Require { newest, last, is_optional, .. } => {
+                self.lacks_intact_quorum = !is_optional;
                 if let Some(term) = stance.leaves_terms_up_to {
                     cx.raft.skip_past_term(cx.now, term);
                     cx.observe_leader();

@@ -24,6 +24,7 @@ impl Replica {
             .with(Impairment::DataUnverified, data_loss.integrity() == Integrity::Unsure)
             .with(Impairment::OutOfService, corruption.has_diverged(cx))
             .with(Impairment::CatchingUp, !cx.ready || self.lifecycle.auth_setup.is_pending(cx))
+            .with(Impairment::CatchingUp, cx.state.store.as_image().safeguards().is_raise_pending)
             .with(Impairment::LogExhausted, log.was_exhausted())
             .with(Impairment::NoRoomForEntries, log.wants_handover())
             .with(Impairment::NoCheckpoint, snapshots.wants_handover())
@@ -50,6 +51,7 @@ impl Replica {
     pub(crate) fn enforce_fitness(&mut self) {
         let fitness = self.assess_fitness();
         let before = core::mem::replace(&mut self.cx.fitness, fitness);
+        self.cx.raise.votes_despite_loss = self.log_comparison.may_drop_writes();
         let (now, local) = (self.cx.now, self.cx.owner.member);
         let raft = &mut self.cx.raft;
 

@@ -22,6 +22,7 @@ use super::tree::{LookupError, NODE_OVERHEAD, NodeTree, TreeNode, node_bytes};
 use super::{
     Action, NodeView, StoreError, StoreErrorCode, StoreEvent, StoreHistory, StoreStats, path,
 };
+use crate::base::safeguards::Safeguards;
 
 /// The identity of a migrating cluster. The cluster's nonce replaces it when the migration finishes.
 pub(super) const MIGRATING: &[u8] = b"migrating";
@@ -51,6 +52,7 @@ pub(super) struct StoreState {
     pub(super) stats: StoreStats,
     pub(super) identity: Bytes,
     pub(super) clock: LeaderClock,
+    pub(super) safeguards: Safeguards,
     /// Counts this member's non-quorum reads, across all images of this store.
     reads: Arc<ReadCounters>,
 }
@@ -81,8 +83,17 @@ impl StoreImage {
     }
 
     fn new(tree: NodeTree, index: u64, history: StoreHistory, stats: StoreStats) -> Self {
-        let (identity, clock, reads) = Default::default();
-        Self(Arc::new(StoreState { tree, index, history, stats, identity, clock, reads }))
+        let (identity, clock, safeguards, reads) = Default::default();
+        Self(Arc::new(StoreState {
+            tree,
+            index,
+            history,
+            stats,
+            identity,
+            clock,
+            safeguards,
+            reads,
+        }))
     }
 
     pub(super) fn state(&self) -> &StoreState {
@@ -183,6 +194,11 @@ impl StoreImage {
         self.0.clock
     }
 
+    /// Returns the value of [`Store::set_safeguards`](super::Store::set_safeguards).
+    pub fn safeguards(&self) -> Safeguards {
+        self.0.safeguards
+    }
+
     /// Returns the approximate memory of the keys and values. It is equal on all members.
     pub fn bytes(&self) -> u64 {
         self.0.tree.bytes()
@@ -224,7 +240,7 @@ impl StoreImage {
     }
 
     /// Returns a checksum of the replicated state, in linear time: the tree, index, history,
-    /// counters and identity. It omits local reads, and the leader's clock, which snapshots of
+    /// counters, identity and safeguards. It omits local reads, and the leader's clock, which snapshots of
     /// earlier releases lack.
     pub fn digest(&self) -> u64 {
         digest::digest(&self.0)
@@ -243,6 +259,7 @@ impl StoreImage {
     ///   regular field has U+FFFD for each invalid byte, as in etcd.
     /// - `Quorate` holds the identity, if there is one.
     /// - `QuorateClock` holds the leader's clock: the time, a space and the distance.
+    /// - `QuorateSafeguards` holds the safeguards as JSON in a string, if they are used.
     pub fn encode(&self) -> Bytes {
         let mut out = Vec::with_capacity(usize::try_from(self.bytes()).unwrap_or(0));
         StoreEncoder::default().write(self, None, usize::MAX, &mut out);

@@ -91,6 +91,17 @@ impl Keyspace {
         Ok(CompactionResponse::default())
     }
 
+    /// Continues from a higher revision, and compacts the history up to it.
+    pub fn raise_to(&mut self, revision: i64) {
+        let state = self.image.state_mut();
+        state.revision = revision;
+        // An open watch may have delivered writes that are lost now, so it must not skip ahead as after
+        // an ordinary compaction.
+        state.swept_revision = revision - 1;
+        // That fails only if the revision has reached its maximum, and is compacted already.
+        let _ = self.compact(&CompactionRequest { revision, physical: false });
+    }
+
     /// Frees at most `steps` compacted changes, and returns whether more remain. Sweeping does not
     /// affect responses or hashes.
     ///
@@ -244,7 +255,7 @@ impl KeyspaceState {
         let Some(change) = self.history.first().cloned() else { return };
         assert!(change.revision() < self.compacted, "only compacted changes are swept");
         self.history.pop_front();
-        self.swept_revision = change.revision();
+        self.swept_revision = self.swept_revision.max(change.revision());
         // A tombstone is dropped with its own change, even if a later one still points to it. So the
         // size equals that of a keyspace that is loaded from a snapshot.
         if let Some(before) = change.before().filter(|before| before.is_live()) {

@@ -12,7 +12,7 @@ use crate::state::machine::State;
 use crate::state::v2::store::Store;
 use crate::state::v3::auth::Users;
 use crate::storage::etcd_dir::frames::{FrameResult, next_frame};
-use crate::tools::backup::{decode_etcd_unbumped, decode_etcd_unverified};
+use crate::tools::backup::{decode_etcd, decode_etcd_unverified};
 
 const LOCAL: MemberId = MemberId(0x8e9e_05c5_2164_694d);
 
@@ -233,13 +233,13 @@ fn restored_cluster_id_depends_on_the_data() {
 #[test]
 fn database_with_a_bumped_revision_and_no_checksum_is_restored_only_if_asked() {
     let database = &restored()[1].1;
-    let refusal = decode_etcd_unbumped("db", database).unwrap_err();
+    let refusal = decode_etcd("db", database).unwrap_err();
     assert!(refusal.hints.iter().any(|hint| hint.contains("-skip-hash-check")), "{refusal:?}");
     let (header, state) = decode_etcd_unverified("db", database).unwrap();
     let keys = state.v3.unwrap().keys;
     assert_eq!((keys.revision(), keys.compacted(), keys.len()), (1009, 1009, 5));
 
     let wrong_checksum = Bytes::from([&database[..], &[0; 32]].concat());
-    assert!(decode_etcd_unbumped("db", &wrong_checksum).is_err());
+    assert!(decode_etcd("db", &wrong_checksum).is_err());
     assert_eq!(decode_etcd_unverified("db", &wrong_checksum).unwrap().0, header);
 }

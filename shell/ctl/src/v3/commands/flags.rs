@@ -165,7 +165,7 @@ pub(super) const RESTORE: [Flag; 10] = [
     flag(
         &["bump-revision"],
         Integer(""),
-        "raise the revision by this much; needs --mark-compacted",
+        "raise the revision by exactly this much; needs --mark-compacted, unless 0",
     ),
     flag(&["mark-compacted"], Switch, "compact the history up to the raised revision"),
     flag(&["initial-memory-map-size"], Integer(""), "has no effect"),

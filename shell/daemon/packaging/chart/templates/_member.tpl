@@ -76,9 +76,6 @@ spec:
     - -from=$(RESTORE_FROM)
     - -listen-peer-urls={{ include "quorate.scheme" . }}://0.0.0.0:2380
     - -initial-cluster-token={{ .Release.Namespace }}/{{ $name }}
-    # Clients outlive the cluster, and may have seen later revisions than the backup has.
-    - -bump-revision=1000000000
-    - -mark-compacted
     {{- if $tls }}
     {{- include "quorate.peerTlsFlags" . | nindent 4 }}
     {{- end }}

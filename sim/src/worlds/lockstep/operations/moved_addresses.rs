@@ -49,9 +49,8 @@ impl Operator<'_> {
         let view = self.view(source)?;
         let header = BackupHeader::of(&view, 0, self.rng.seed(), self.now(source).wall);
         let header = header.expect("the member has its IDs");
-        let bump = RevisionBump::default_for(&header);
         let (restored, state) =
-            backup::restore_bumped(&header, view.state_snapshot(), &config, bump)
+            backup::restore(&header, view.state_snapshot(), &config, RevisionBump::ByClock)
                 .map_err(|refusal| Failure::Wrong(refusal.message))?;
         let mut disk =
             write_directory(restored.content, state, &mut self.rng).map_err(Failure::Wrong)?;

@@ -5,7 +5,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use http_body_util::{BodyExt as _, Full};
 use hyper::Request;
-use hyper::header::{CONTENT_TYPE, HOST};
+use hyper::header::{AUTHORIZATION, CONTENT_TYPE, HOST};
 use prost::Message as _;
 use quorate_core::proto::kv::{RangeRequest, RangeResponse};
 use quorate_shell::Endpoint;
@@ -24,6 +24,9 @@ pub(super) const TIMEOUT: Duration = Duration::from_secs(10);
 /// Among faults, a write must not hold up the run.
 pub(super) const BRIEF_TIMEOUT: Duration = Duration::from_millis(300);
 const REQUEST_INTERVAL: u64 = 100 * MS;
+
+/// The user `root` with the password `root`.
+const ROOT_CREDENTIALS: &str = "Basic cm9vdDpyb290";
 
 /// The status and the body of a response; `None` if there is none.
 type Response = Option<(u16, Value)>;
@@ -143,7 +146,12 @@ impl Operator {
         let (method, path) = line.split_once(' ').expect("a method and a path");
         let to = self.endpoint(host);
         let format = if body.starts_with('{') { "json" } else { "x-www-form-urlencoded" };
-        let request = (Request::builder().method(method).uri(path))
+        let is_service = host == self.deployment.host(Spare::Service);
+        let mut request = Request::builder().method(method).uri(path);
+        if self.deployment.options.auth > 0 && !path.contains("/keys/") && !is_service {
+            request = request.header(AUTHORIZATION, ROOT_CREDENTIALS);
+        }
+        let request = request
             .header(HOST, format!("{}:{}", to.host, to.port))
             .header(CONTENT_TYPE, format!("application/{format}"))
             .body(Full::new(Bytes::from(body.to_owned())))

@@ -4,6 +4,7 @@ use serde_json::json;
 
 use super::{Operator, Verdict};
 use crate::oracles::guide::Outcome;
+use crate::oracles::open_peer_port;
 use crate::scenario::deployment::{Flags, Source, Spare};
 
 impl Operator {
@@ -23,7 +24,41 @@ impl Operator {
             _ => self.grow().await?,
         }
         self.world.lock().stats.routines += 1;
-        self.check_cluster().await
+        self.check_cluster().await?;
+        self.await_closed_ports().await
+    }
+
+    /// Enables v2 auth. Guests keep all keys, but the peer ports must close.
+    pub(super) async fn enable_auth(&mut self) -> Verdict {
+        let members = self.members();
+        let via = self.rng.pick(&members);
+        // As in etcd, auth needs the cluster version.
+        self.wait(|state| {
+            let version = state.hosts[via].view().and_then(|view| view.cluster.version.as_ref());
+            version.is_none().then(|| (via, "has no cluster version".to_owned()))
+        })
+        .await?;
+        let all = json!({ "kv": { "read": ["/*"], "write": ["/*"] } });
+        let guest = json!({ "role": "guest", "permissions": all }).to_string();
+        self.request(via, "PUT /v2/auth/roles/guest", &guest, &[201, 400, 409]).await?;
+        let root = json!({ "user": "root", "password": "root" }).to_string();
+        self.request(via, "PUT /v2/auth/users/root", &root, &[201, 200, 409]).await?;
+        self.request(via, "PUT /v2/auth/enable", "", &[200, 409]).await?;
+        self.await_closed_ports().await
+    }
+
+    /// Waits until all members require the peer secret, unless their certificates make it needless.
+    async fn await_closed_ports(&self) -> Verdict {
+        let members = self.members();
+        self.wait(|state| {
+            let open_port = |host: &usize| {
+                let view =
+                    state.hosts[*host].view().filter(|_| self.deployment.options.tls == 0)?;
+                Some((*host, open_peer_port(view, members.len())?))
+            };
+            members.iter().find_map(open_port)
+        })
+        .await
     }
 
     async fn restart_all(&mut self) -> Verdict {

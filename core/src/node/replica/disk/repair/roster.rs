@@ -5,6 +5,7 @@ use alloc::sync::Arc;
 use serde::{Deserialize, Serialize};
 
 use crate::base::disk::{DiskOps, Op, OpResult};
+use crate::base::peer_secret::SecretHash;
 use crate::base::retry::Retry;
 use crate::base::time::Instant;
 use crate::node::replica::context::Context;
@@ -17,13 +18,14 @@ use crate::storage::roster::{PATH, Roster};
 pub(crate) struct RosterFile {
     /// The file has the members of this cluster, or will have them once it is saved.
     cluster: Arc<Cluster>,
+    required_secret: Option<SecretHash>,
     pub(super) file: DurableFile,
 }
 
 impl Default for RosterFile {
     fn default() -> Self {
         let file = DurableFile::new(DurableFileKind::Roster, Retry::default());
-        Self { cluster: Arc::default(), file }
+        Self { cluster: Arc::default(), required_secret: None, file }
     }
 }
 
@@ -38,6 +40,7 @@ impl RosterFile {
         cx: &Context,
         incarnation: Incarnation,
         is_marked_migrating: bool,
+        required_secret: Option<SecretHash>,
         ops: &mut DiskOps,
     ) {
         let Some(nonce) = current_nonce(cx) else { return };
@@ -50,6 +53,9 @@ impl RosterFile {
                 self.file.mark_dirty();
             }
             self.cluster = Arc::clone(cluster);
+        }
+        if core::mem::replace(&mut self.required_secret, required_secret) != required_secret {
+            self.file.mark_dirty();
         }
         if !self.file.is_due(cx.now) {
             return;
@@ -69,6 +75,7 @@ impl RosterFile {
             members_index: cx.members_index(),
             incarnation: Some(incarnation),
             is_marked_migrating,
+            required_secret,
         };
         self.write(&roster, ops);
     }

@@ -156,7 +156,7 @@ impl Snapshots {
             |id: &MemberId| cx.state.is_migrating() && peers.runs_quorate(*id) == Some(false);
         let (mut etcd, targets): (Vec<_>, Vec<_>) =
             cx.raft.snapshot_targets().into_iter().partition(needs_database);
-        etcd.retain(|id| peers.is_compatible(*id));
+        etcd.retain(|id| peers.is_compatible(cx, *id));
         self.etcd_uploads.run(cx, &etcd, fx);
         self.track_followers(cx, targets);
         self.poll_followers(cx, fx);

@@ -205,7 +205,7 @@ fn v2_entries_are_forbidden_once_etcd_3_6_may_be_a_member() {
     for (version, peer, is_permitted) in
         [("3.5.0", "3.5.30", true), ("3.5.0", "3.6.6", false), ("3.6.0", QUORATE, false)]
     {
-        let cx = leader(version, &[peer]);
+        let mut cx = leader(version, &[peer]);
         for verb in [Verb::Put, Verb::Post, Verb::Delete, Verb::Get, Verb::Sync] {
             let data = Command::new(verb, "/1/a").into_entry(1);
             assert_eq!(cx.permits(EntryKind::Normal, &data), is_permitted, "{version} {verb:?}");
@@ -239,7 +239,7 @@ fn records_have_the_form_of_the_cluster_version() {
 fn learner_is_neither_updated_nor_promoted_unasked() {
     let mut cx = leader("3.5.0", &["3.5.30", QUORATE]);
     Arc::make_mut(&mut cx.state.cluster).members.get_mut(&MemberId(3)).unwrap().learner = true;
-    let permits = |change: ConfChange| cx.permits(EntryKind::ConfChange, &change.encode());
+    let mut permits = |change: ConfChange| cx.permits(EntryKind::ConfChange, &change.encode());
     let (kind, context) = (ConfChangeKind::UpdateNode, Bytes::new());
     let update = |node| ConfChange { id: 1, kind, node: MemberId(node), context: context.clone() };
     assert!(permits(update(2)) && !permits(update(3)));
@@ -310,7 +310,7 @@ fn member_reports_more_only_after_all_etcd_members_do() {
 
 #[test]
 fn joiner_follows_the_cluster_version_before_it_has_a_log() {
-    let cx = joiner(Settings::new(), Version::parse("3.6.0"));
+    let mut cx = joiner(Settings::new(), Version::parse("3.6.0"));
     assert_eq!(reported(&cx), "3.6.14");
     assert!(!cx.permits(EntryKind::Normal, &Command::new(Verb::Get, "/0").into_entry(1)));
     assert_eq!(reported(&joiner(Settings::new(), None)), "3.4.45");

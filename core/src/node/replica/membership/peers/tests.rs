@@ -121,14 +121,18 @@ fn nonce_excludes_etcd_members_and_other_clusters() {
 fn etcd_member_without_v2_api_is_refused_and_sent_nothing() {
     let mut known_peers = loaded(&[]);
     let etcd = |text| Introduction { server: Version::parse(text), ..Introduction::default() };
-    assert!(known_peers.is_compatible(MemberId(2)));
+    assert!(!known_peers.incompatible.contains(&MemberId(2)));
     let Admission::Refused(cause) = check(&mut known_peers, 2, etcd("3.6.1")) else {
         panic!("the peer was accepted")
     };
     assert!(cause.contains("etcd 3.6.1"), "{cause}");
     assert!(
-        !known_peers.is_compatible(MemberId(2)) && known_peers.etcd_peers.contains(&MemberId(2))
+        known_peers.incompatible.contains(&MemberId(2))
+            && known_peers.etcd_peers.contains(&MemberId(2))
     );
     assert!(matches!(check(&mut known_peers, 2, etcd("3.5.9")), Admission::Accepted));
-    assert!(known_peers.is_compatible(MemberId(2)), "the peer now runs a compatible version");
+    assert!(
+        !known_peers.incompatible.contains(&MemberId(2)),
+        "the peer now runs a compatible version"
+    );
 }

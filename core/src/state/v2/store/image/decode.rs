@@ -27,7 +27,7 @@ pub(super) fn decode(dump: &[u8]) -> Result<StoreImage, ParseError> {
     let mut tree = None;
     let mut index = None;
     let mut events = Vec::new();
-    let (mut stats, mut identity, mut clock) = Default::default();
+    let (mut stats, mut identity, mut clock, mut safeguards) = Default::default();
     read_members(&mut json, |json, name| {
         match name {
             "Root" => tree = Some(read_tree(json)?),
@@ -51,6 +51,10 @@ pub(super) fn decode(dump: &[u8]) -> Result<StoreImage, ParseError> {
                 let text = json.string()?;
                 clock = read_clock(&text).ok_or_else(|| json.malformed("expected two numbers"))?;
             }
+            "QuorateSafeguards" => {
+                let records = serde_json::from_str(&json.string()?);
+                safeguards = records.map_err(|_| json.malformed("expected the safeguards"))?;
+            }
             _ => json.skip()?,
         }
         Ok(())
@@ -63,6 +67,7 @@ pub(super) fn decode(dump: &[u8]) -> Result<StoreImage, ParseError> {
     let state = image.state_mut();
     state.identity = identity;
     state.clock = clock;
+    state.safeguards = safeguards;
     Ok(image)
 }
 

@@ -68,6 +68,7 @@ fn records(state: &StoreState) -> Vec<(String, String)> {
     let mut records = Vec::from([
         ("the store index".into(), state.index.to_string()),
         ("the identity of the cluster".into(), identity),
+        ("the safeguards".into(), format!("{:?}", state.safeguards)),
     ]);
     let counters = state.stats.named();
     records

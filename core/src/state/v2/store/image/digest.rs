@@ -1,6 +1,7 @@
 //! Computes a checksum of the v2 store, by which members can be compared.
 
 use super::StoreState;
+use super::encode::encode_safeguards;
 use crate::state::v2::store::tree::{NodeVisitor, TreeNode};
 use crate::state::v2::store::{NodeView, StoreEvent};
 
@@ -12,6 +13,9 @@ pub(super) fn digest(state: &StoreState) -> u64 {
         digest.number(count);
     }
     digest.bytes(&state.identity);
+    if let Some(safeguards) = encode_safeguards(state) {
+        digest.bytes(&safeguards);
+    }
     state.tree.walk(&mut digest);
     digest.numbers(state.history.start(), state.history.last());
     for event in state.history.events() {

@@ -112,7 +112,16 @@ fn write_trailer(json: &mut JsonWriter, state: &StoreState) {
         json.raw(r#","QuorateClock":"#);
         json.plain_string(format_args!("{time} {distance}"));
     }
+    if let Some(safeguards) = encode_safeguards(state) {
+        json.raw(r#","QuorateSafeguards":"#);
+        json.string(&safeguards);
+    }
     json.raw("}");
+}
+
+/// `None` if the safeguards are unused, so that the dump and its digest are those of earlier releases.
+pub(super) fn encode_safeguards(state: &StoreState) -> Option<Vec<u8>> {
+    state.safeguards.are_used().then(|| serde_json::to_vec(&state.safeguards).ok())?
 }
 
 #[inline]

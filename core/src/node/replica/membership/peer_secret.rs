@@ -1,0 +1,266 @@
+//! Keeps this member's copy of the [peer secret](crate::base::peer_secret), and decides when callers
+//! must show it. The leader's part is the [`rollout`].
+
+mod rollout;
+
+use alloc::format;
+use alloc::string::String;
+use alloc::vec::Vec;
+
+use serde::{Deserialize, Serialize};
+
+use super::peers::KnownPeers;
+use crate::base::disk::{DiskOps, OpResult};
+use crate::base::id::MemberId;
+use crate::base::migration::Implementation;
+use crate::base::peer_secret::{
+    PeerSecret, SecretHash, SecretObstacle, SecretReport, SecretStatus,
+};
+use crate::base::release::RELEASE;
+use crate::base::retry::Retry;
+use crate::base::time::Instant;
+use crate::interface::Response;
+use crate::internal::{Effects, Notice, Output};
+use crate::node::boot::BootSecret;
+use crate::node::replica::context::Context;
+use crate::node::replica::durable_file::{DurableFile, DurableFileKind, WriteEvent};
+use crate::storage::peer_secret;
+use rollout::Rollout;
+
+/// The election timeouts before an obstacle is logged. A rollout among running members is faster.
+const REPORT_TIMEOUTS: u32 = 3;
+
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub(crate) struct SecretKeeper {
+    pub(crate) status: SecretStatus,
+    /// The driver's report: a secret that this member may draw, and whether its port admits strangers.
+    port: Option<(PeerSecret, bool)>,
+    /// The hash that the roster requires. It stands in for the state until this member has caught up.
+    roster_hash: Option<SecretHash>,
+    file: DurableFile,
+    /// The hash of the secret in the file.
+    saved: Option<SecretHash>,
+    /// The same for the write in flight.
+    written: Option<SecretHash>,
+    pub(crate) rollout: Rollout,
+    /// When to log the current obstacle, unless that is done.
+    report_at: Option<Instant>,
+    #[serde(skip)]
+    delayed: Option<DelayedResponse>,
+}
+
+/// The response to the request that has enabled auth. Its client takes it for the end of all open access.
+#[derive(Clone, Debug)]
+struct DelayedResponse {
+    request: u64,
+    response: Response,
+    term: u64,
+    until: Instant,
+}
+
+impl SecretKeeper {
+    pub(crate) fn new(booted: BootSecret) -> Self {
+        Self {
+            status: booted.status(),
+            port: None,
+            roster_hash: booted.roster_hash,
+            file: DurableFile::new(DurableFileKind::PeerSecret, Retry::default()),
+            saved: booted.saved,
+            written: None,
+            rollout: Rollout::default(),
+            report_at: None,
+            delayed: None,
+        }
+    }
+
+    pub(crate) const fn set_port(&mut self, spare: PeerSecret, admits_strangers: bool) {
+        self.port = Some((spare, admits_strangers));
+    }
+
+    fn admits_strangers(&self) -> bool {
+        self.port.is_some_and(|(_, admits_strangers)| admits_strangers)
+    }
+
+    pub(crate) fn borrow(&mut self, cx: &mut Context, loan: PeerSecret) {
+        if loan.replaces(self.status.held, cx.secret_record(), cx.ready) {
+            self.status.held = Some(loan);
+            cx.view_dirty = true;
+        }
+    }
+
+    /// Whether this member holds the secret of the applied record.
+    fn holds_current(&self, cx: &Context) -> bool {
+        cx.secret_record()
+            .zip(self.status.held)
+            .is_some_and(|(record, held)| record.hash == held.hash())
+    }
+
+    /// Follows the applied state. `knows_auth` says whether that shows if auth is on.
+    pub(crate) fn advance(
+        &mut self,
+        cx: &mut Context,
+        peers: &KnownPeers,
+        knows_auth: bool,
+        fx: &mut Effects<'_>,
+    ) {
+        let record = cx.secret_record();
+        let drawn = self.port.map(|(spare, _)| spare);
+        let held = drawn
+            .filter(|it| record.is_some_and(|record| record.hash == it.hash()))
+            .or(self.status.held);
+        cx.view_dirty |= core::mem::replace(&mut self.status.held, held) != held;
+        // An unchecked loan must not replace the file.
+        let current = held.filter(|_| self.holds_current(cx));
+        match current {
+            Some(secret) if self.saved != Some(secret.hash()) => self.save(cx.now, secret, fx.ops),
+            _ => self.file.mark_clean(),
+        }
+        let report = self
+            .port
+            .map(|(_, admits_strangers)| SecretReport { admits_strangers, saved: self.saved });
+        if let Some(report) = report {
+            self.rollout.advance(cx, drawn, current.is_some(), report, fx);
+        }
+        let required = self.required(cx, knows_auth);
+        if required.is_some() && self.status.required.is_none() && cx.ready {
+            fx.out.push(Output::Notice(Notice::PeerSecretRequired));
+        }
+        let status = SecretStatus { held, required, report, obstacle: self.obstacle(cx, peers) };
+        if status.obstacle != self.status.obstacle {
+            self.report_at = Some(cx.now + cx.config.election_timeout * REPORT_TIMEOUTS);
+        }
+        cx.view_dirty |= status != self.status;
+        self.status = status;
+        // The directory check wakes a member each second, so this needs no timer.
+        if self.report_at.take_if(|at| *at <= cx.now).is_some()
+            && let Some(SecretObstacle { problem, remedy }) = self.status.obstacle.clone()
+        {
+            fx.out.push(Output::Notice(Notice::PeerSecretObstacle { problem, remedy }));
+        }
+    }
+
+    fn save(&mut self, now: Instant, secret: PeerSecret, ops: &mut DiskOps) {
+        if self.file.is_saved() {
+            self.file.mark_dirty();
+        }
+        if self.file.is_due(now) {
+            self.written = Some(secret.hash());
+            self.file.begin(ops, |ops| peer_secret::write(secret, ops));
+        }
+    }
+
+    pub(crate) fn handle_disk(&mut self, cx: &mut Context, done: &OpResult, ops: &mut DiskOps) {
+        match self.file.handle_disk(cx, done, ops) {
+            WriteEvent::Progress => {}
+            WriteEvent::Durable => self.saved = self.written,
+            WriteEvent::Failed => self.saved = None,
+        }
+    }
+
+    /// The hash of the secret that callers must show.
+    fn required(&self, cx: &Context, knows_auth: bool) -> Option<SecretHash> {
+        // A new member replays records from before its time. It would refuse its leader for those.
+        let is_listed = cx.state.cluster.members.contains_key(&cx.owner.member);
+        let may_have_auth = cx.has_auth() || !cx.ready && !knows_auth;
+        let applies = may_have_auth && (is_listed || self.holds_current(cx));
+        let record = cx.secret_record().filter(|record| record.is_enforced && applies);
+        record.map(|record| record.hash).or_else(|| self.roster_hash.filter(|_| !cx.ready))
+    }
+
+    fn obstacle(&self, cx: &Context, peers: &KnownPeers) -> Option<SecretObstacle> {
+        if !cx.ready || !cx.has_auth() {
+            return None;
+        }
+        let obstacle =
+            |problem: String, remedy: &str| Some(SecretObstacle { problem, remedy: remedy.into() });
+        if let Some(record) = cx.secret_record().filter(|record| record.is_enforced) {
+            if self.holds_current(cx) || record.hash == SecretHash::REVOKED || !cx.raft.leads() {
+                return None;
+            }
+            let problem = "has lost the peer secret, so it can give it to no new member";
+            return obstacle(
+                problem.into(),
+                "start the other members, which have it, or remove them",
+            );
+        }
+        let open = |cause| {
+            format!("has auth on, but a peer port gives all keys to any caller, because {cause}")
+        };
+        let unshown = self.rollout.awaited(cx);
+        if unshown.is_empty() && !self.admits_strangers() {
+            return None;
+        }
+        let runs_etcd =
+            cx.implementations().filter(|(_, it)| matches!(it, Implementation::Etcd(_)));
+        let etcd = Vec::from_iter(runs_etcd.map(|(id, _)| id));
+        let old = Vec::from_iter(
+            cx.other_members().map(|it| it.id).filter(|id| peers.lacks_safeguards(*id)),
+        );
+        let names = |ids: &[MemberId]| {
+            Vec::from_iter(ids.iter().map(|id| cx.members().display_name(*id))).join(", ")
+        };
+        let private = "keep the peer ports in a private network until";
+        if !etcd.is_empty() {
+            obstacle(
+                open(format!("etcd runs on {}", names(&etcd))),
+                &format!("{private} all members run Quorate"),
+            )
+        } else if cx.is_migrating() {
+            obstacle(
+                open("the way back to etcd is open".into()),
+                &format!("{private} you run quorate migrate finish"),
+            )
+        } else if !old.is_empty() {
+            let cause = format!("an earlier release runs on {}", names(&old));
+            obstacle(open(cause), &format!("upgrade all members to Quorate {RELEASE}"))
+        } else if !unshown.is_empty() {
+            let cause = format!("the peer secret has not reached {}", names(&unshown));
+            obstacle(
+                open(cause),
+                "start each such member where the leader can reach it, or remove it",
+            )
+        } else {
+            None
+        }
+    }
+
+    /// Passes a response on, unless its request has just enabled auth, and the peer port is still open.
+    pub(crate) fn delay(
+        &mut self,
+        cx: &Context,
+        request: u64,
+        response: Response,
+    ) -> Option<Response> {
+        let is_enforced = cx.secret_record().is_some_and(|record| record.is_enforced);
+        if is_enforced || !self.admits_strangers() || !cx.mode().is_pure() || self.delayed.is_some()
+        {
+            return Some(response);
+        }
+        let until = cx.now + cx.config.election_timeout;
+        self.delayed = Some(DelayedResponse { request, response, term: cx.state.term, until });
+        None
+    }
+
+    /// Returns the delayed response and its request, once the port is closed or the wait is over. In a
+    /// new term, the request would count as lost, and be proposed again.
+    pub(crate) fn release(&mut self, cx: &Context) -> Option<(u64, Response)> {
+        let is_enforced = cx.secret_record().is_some_and(|record| record.is_enforced);
+        let is_over = |it: &mut DelayedResponse| {
+            is_enforced || it.term != cx.state.term || it.until <= cx.now
+        };
+        let DelayedResponse { request, mut response, .. } = self.delayed.take_if(is_over)?;
+        if let Response::Keys { stamp, .. } = &mut response {
+            stamp.raft_index = cx.raft.commit();
+        }
+        Some((request, response))
+    }
+
+    pub(crate) const fn is_delaying(&self) -> bool {
+        self.delayed.is_some()
+    }
+
+    pub(crate) fn deadline(&self) -> Option<Instant> {
+        let delayed = self.delayed.as_ref().map(|it| it.until);
+        [self.file.deadline(), self.rollout.deadline(), delayed].into_iter().flatten().min()
+    }
+}

@@ -1,0 +1,100 @@
+//! The `peer_secret` oracle: while auth is on, the peer ports close, and stay closed to strangers. No
+//! member is locked out by that, and no stranger gets the secret or takes it from a member.
+
+use std::collections::BTreeSet;
+
+use quorate_core::api::peer::secret;
+use quorate_core::base::http::{Method, RequestHead};
+use quorate_core::base::id::MemberId;
+use quorate_core::base::peer_secret::{SecretHash, SecretRecord};
+use quorate_core::interface::View;
+use quorate_core::internal::PeerAccess;
+
+use super::Violation;
+
+const NAME: &str = "peer_secret";
+
+/// No member has this ID.
+const STRANGER: MemberId = MemberId(1);
+
+#[derive(Debug, Default)]
+pub(super) struct PeerSecrets {
+    /// The members that had started when the first view had a record that was not enforced.
+    early_members: Option<BTreeSet<MemberId>>,
+    /// Each member, with each secret that it has ever held.
+    holders: Vec<(MemberId, SecretHash)>,
+    /// The processes that hold the enforced secret, by their hosts.
+    has_secret: BTreeSet<usize>,
+    /// Whether a view has had an enforced record.
+    pub(super) was_enforced: bool,
+}
+
+fn has_auth(view: &View) -> bool {
+    view.auth.enabled || view.users.enabled()
+}
+
+impl PeerSecrets {
+    pub(super) fn on_start(&mut self, node: usize) {
+        self.has_secret.remove(&node);
+    }
+
+    pub(super) fn on_publish(&mut self, node: usize, view: &View) -> Result<(), Violation> {
+        let held = secret::held(view).map(|secret| secret.hash());
+        if let Some(holder) = view.member.zip(held).filter(|it| !self.holders.contains(it)) {
+            self.holders.push(holder);
+        }
+        let record = view.store.safeguards().peer_secret;
+        if record.is_none() && has_auth(view) {
+            let started =
+                view.cluster.iter().filter(|it| !it.client_urls.is_empty()).map(|it| it.id);
+            self.early_members.get_or_insert_with(|| started.collect());
+        }
+        let Some(SecretRecord { hash, is_enforced: true }) = record else { return Ok(()) };
+        let fail =
+            |detail: &str| Err(Violation::safety(NAME, node, detail.to_owned()).at(view.applied));
+        if !std::mem::replace(&mut self.was_enforced, true) {
+            let mut early = self
+                .early_members
+                .iter()
+                .flatten()
+                .filter(|id| view.cluster.members.contains_key(id));
+            if let Some(id) = early.find(|id| !self.holders.contains(&(**id, hash))) {
+                return fail(&format!("enforces a secret that member {id} has never had"));
+            }
+        }
+        if secret::header_for(view, STRANGER, None).is_some() {
+            return fail("would send the secret to a caller that has only claimed to be a member");
+        }
+        if !view.ready || hash == SecretHash::REVOKED {
+            return Ok(());
+        }
+        if held == Some(hash) {
+            self.has_secret.insert(node);
+        } else if self.has_secret.contains(&node) {
+            return fail("has given up the secret for a wrong one");
+        }
+        let head = RequestHead {
+            method: Method::Get,
+            path: String::new(),
+            query: String::new(),
+            headers: Vec::new(),
+        };
+        let is_listed = view.member.is_some_and(|id| view.cluster.members.contains_key(&id));
+        if is_listed
+            && has_auth(view)
+            && secret::check(PeerAccess::default(), &head, None, view).is_ok()
+        {
+            return fail("admits a caller without the secret");
+        }
+        Ok(())
+    }
+}
+
+/// Describes a peer port that is still open, although all `healthy` members are in this view.
+/// Members with certificates of their own need no secret.
+pub(crate) fn open_peer_port(view: &View, healthy: usize) -> Option<String> {
+    let is_due =
+        has_auth(view) && view.cluster.nonce.is_some() && view.cluster.members.len() == healthy;
+    (is_due && secret::required(view).is_none())
+        .then(|| "auth is on, but the peer secret is not enforced".to_owned())
+}
