@@ -35,6 +35,7 @@ pub(crate) mod release;
 pub mod repair;
 pub(crate) mod retry;
 pub mod rng;
+pub(crate) mod root_password;
 pub mod safeguards;
 pub(crate) mod scan;
 pub mod secret;

@@ -12,3 +12,11 @@ pub(crate) mod span;
 pub(crate) mod tree;
 pub mod v2;
 pub mod v3;
+
+use v2::store::{KEYS_DIR, StoreImage};
+use v3::keyspace::KeyspaceImage;
+
+/// Whether a state has keys in either API.
+pub(crate) fn has_keys(v3: &KeyspaceImage, v2: &StoreImage) -> bool {
+    !v3.is_empty() || v2.has_children(KEYS_DIR)
+}

@@ -22,7 +22,6 @@ use alloc::string::{String, ToString as _};
 use bytes::Bytes;
 
 use super::page::is_for_browser;
-use super::v2::KEYS_DIR;
 use super::v2::error::{V2Code, V2Error};
 use super::v2::keys::parse_uint;
 use super::{LocalRead, health, path};
@@ -30,7 +29,7 @@ use crate::base::http::{CallResponse, Method, Reply, RequestHead, reply};
 use crate::base::time::Duration;
 use crate::discovery::response::ServiceResponse;
 use crate::state::cluster::list::InitialCluster;
-use crate::state::v2::store::{Command, Expiry, Verb, Watch};
+use crate::state::v2::store::{Command, Expiry, KEYS_DIR, Verb, Watch};
 
 pub use backend::{Backend, forward_response, to_response, unavailable};
 pub use expiry::{TokenSweeper, activity};

@@ -14,7 +14,6 @@ mod transfer;
 use alloc::string::ToString as _;
 use alloc::vec::Vec;
 
-use crate::api::v2::KEYS_DIR;
 use crate::base::fitness::Fitness;
 use crate::base::http::{Method, Reply, RequestHead, reply};
 use crate::base::json::JsonWriter;
@@ -33,8 +32,7 @@ use crate::peer::members as headers;
 use crate::peer::records::STATE_REPAIRING;
 use crate::peer::transfer::{FILE_PREFIX, STATUS_PATH};
 use crate::state::cluster::version::{NOT_DECIDED, Version};
-use crate::state::v2::store::StoreImage;
-use crate::state::v3::keyspace::KeyspaceImage;
+use crate::state::has_keys;
 pub use hash::{HASH_PATH, HashQuery, hash_reply, parse_hash_request};
 pub use releases::check_release;
 
@@ -165,11 +163,6 @@ pub fn members(view: &View) -> Reply {
     // The headers of this member's introduction: its incarnation and the cluster's nonce.
     reply.headers.extend(view.said.headers());
     reply
-}
-
-/// Whether a state has keys in either API.
-pub(crate) fn has_keys(v3: &KeyspaceImage, v2: &StoreImage) -> bool {
-    !v3.is_empty() || v2.has_children(KEYS_DIR)
 }
 
 /// `GET /version`: the etcd release whose peer protocol this member speaks, and the cluster version.

@@ -14,6 +14,3 @@ pub mod stats;
 #[cfg(test)]
 mod tests;
 pub(crate) mod write_time;
-
-/// The store directory that holds all client keys.
-pub(crate) const KEYS_DIR: &str = "/1";

@@ -13,14 +13,12 @@ use super::{
     Flag, GivenValue, Scope, Settings, ValueSource, closest, flags, sanitize, variable_name,
 };
 use crate::base::error::Refusal;
+use crate::base::root_password::PASSWORD_VARIABLE;
 use crate::base::secret::Secret;
 pub use crate::compat::config::environment::*;
 
 /// The only etcd variable without a flag. etcd needs it to start on some CPU architectures.
 const ARCH_VARIABLE: &str = "ETCD_UNSUPPORTED_ARCH";
-
-/// With this variable, the start script of Bitnami's image enables auth.
-pub(crate) const PASSWORD_VARIABLE: &str = "ETCD_ROOT_PASSWORD";
 
 /// The variables that were not used.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]

@@ -4,36 +4,10 @@ use alloc::format;
 use alloc::string::String;
 use alloc::vec::Vec;
 
-use serde::{Deserialize, Serialize};
-
-use super::environment::PASSWORD_VARIABLE;
 use crate::base::error::Refusal;
+use crate::base::root_password::{PASSWORD_VARIABLE, RootPassword};
 use crate::config::{Config, Settings};
 use crate::state::v2::auth::password::{check_length, hash_configured};
-
-/// The password that the operator has configured for root.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct RootPassword {
-    /// The hash, which a recording redacts like any other, or why the password is unusable. That
-    /// matters only while auth is off: an operator may delete the file after the setup.
-    pub(crate) hash: Result<String, String>,
-    /// Whether it is from `ETCD_ROOT_PASSWORD`, which may be a leftover from another image.
-    pub(crate) is_variable: bool,
-}
-
-impl RootPassword {
-    /// The name of the setting, for messages.
-    pub(crate) const fn setting(&self) -> &'static str {
-        if self.is_variable { PASSWORD_VARIABLE } else { "-root-password-file" }
-    }
-
-    /// The refusal if auth is off, and the password is unusable for this `cause`.
-    pub(crate) fn unusable(&self, cause: &str) -> Refusal {
-        Refusal::new(cause)
-            .hint("auth is off, so this member needs root's password: one line of at most 72 bytes")
-            .hint(format!("to serve clients without auth, remove {}", self.setting()))
-    }
-}
 
 /// Adds the password that `settings` name, if any, to their `config`. `read` returns the content of
 /// a file, and `entropy` is random bytes.

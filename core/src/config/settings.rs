@@ -13,9 +13,9 @@ use once_cell::race::OnceBox;
 use serde::{Deserialize, Serialize};
 
 use self::stored::StoredSettings;
-use super::root_password::RootPassword;
 use super::{Flag, ParsedFlags, RejoinCause, feature_gates, flags};
 use crate::base::disk::{DirEntry, DiskError};
+use crate::base::root_password::RootPassword;
 use crate::base::secret::{REDACTED, Secret, redact};
 use crate::base::thresholds::Thresholds;
 use crate::state::entry::redactor::Redactor;

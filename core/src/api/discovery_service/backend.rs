@@ -8,12 +8,11 @@ use bytes::Bytes;
 
 use super::registry_read;
 use crate::api::LocalRead;
-use crate::api::v2::KEYS_DIR;
 use crate::base::http::{Call, CallResponse, Method, Reply, reply};
 use crate::base::server_url::ServerUrl;
 use crate::base::time::Duration;
 use crate::base::tls::TlsRole;
-use crate::state::v2::store::{Command, Verb, Watch};
+use crate::state::v2::store::{Command, KEYS_DIR, Verb, Watch};
 
 /// The timeout of all requests but long polls. It exceeds etcd's own wait for a quorum.
 const TIMEOUT: Duration = Duration::from_secs(10);

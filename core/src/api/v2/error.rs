@@ -2,12 +2,11 @@
 
 use alloc::string::{String, ToString as _};
 
-use super::KEYS_DIR;
 use crate::base::http::{Reply, reply};
 use crate::base::id::ClusterId;
 use crate::base::json::JsonWriter;
 pub use crate::compat::api::v2::error::*;
-use crate::state::v2::store::{StoreError, StoreErrorCode};
+use crate::state::v2::store::{KEYS_DIR, StoreError, StoreErrorCode};
 
 /// The error codes that clients see. etcd lists a few more, which no release ever sends.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -6,7 +6,6 @@ use alloc::vec::Vec;
 
 use bytes::Bytes;
 
-use super::KEYS_DIR;
 use super::error::{V2Code, V2Error};
 use super::form::{Form, Param};
 use super::read::LocalRead;
@@ -15,7 +14,7 @@ use crate::base::http::{Method, Reply, RequestHead};
 use crate::base::id::ClusterId;
 pub use crate::compat::api::v2::keys::*;
 use crate::state::v2::auth::Access;
-use crate::state::v2::store::{Command, Expiry, Verb, Watch};
+use crate::state::v2::store::{Command, Expiry, KEYS_DIR, Verb, Watch};
 
 /// The maximum number of components of a key. etcd has no limit, but Quorate walks its key tree
 /// recursively, so a deeper key could overflow the stack.

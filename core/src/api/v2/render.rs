@@ -5,7 +5,6 @@ use alloc::vec::Vec;
 
 use bytes::Bytes;
 
-use super::KEYS_DIR;
 use super::error::{V2Code, V2Error};
 use crate::base::http::{Reply, reply};
 use crate::base::id::{ClusterId, hex};
@@ -15,7 +14,7 @@ use crate::base::time::rfc3339::Rfc3339;
 pub use crate::compat::api::v2::render::*;
 use crate::interface::response::failure_message;
 use crate::interface::{IndexStamp, Response};
-use crate::state::v2::store::{Action, NodeView, StoreEvent};
+use crate::state::v2::store::{Action, KEYS_DIR, NodeView, StoreEvent};
 
 pub(super) const NANOS_PER_SECOND: i128 = 1_000_000_000;
 

@@ -7,8 +7,8 @@ use alloc::string::String;
 use serde::{Deserialize, Serialize};
 
 use super::{GivenFlags, GivenValue, HostFacts, ParsedCache, RejoinCause, RestartState, Settings};
+use crate::base::root_password::RootPassword;
 use crate::base::thresholds::Thresholds;
-use crate::config::root_password::RootPassword;
 
 #[derive(Serialize, Deserialize)]
 #[serde(rename = "Settings", expecting = "struct Settings")]

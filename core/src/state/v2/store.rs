@@ -34,9 +34,12 @@ pub use write::{Precondition, Ttl};
 pub(crate) use tree::NodeCursor;
 use tree::Subtree;
 
+/// The directory that holds all client keys.
+pub(crate) const KEYS_DIR: &str = "/1";
+
 /// The directories that always exist and cannot be written: `/0` for the cluster, `/1` for the
 /// keys. The auth directory `/2` is created by the first write to it.
-const NAMESPACES: [&str; 2] = ["/0", "/1"];
+const NAMESPACES: [&str; 2] = ["/0", KEYS_DIR];
 
 /// The mutable v2 store of a member.
 #[derive(Clone, Debug)]

@@ -9,11 +9,10 @@ use alloc::vec::Vec;
 
 use bytes::Bytes;
 
-use crate::api::v2::KEYS_DIR;
 use crate::proto::bbolt::read::Database;
 use crate::state::cluster::record::{MEMBERS_DIR, REMOVED_DIR, VERSION_KEY};
 use crate::state::v2::auth::{ROLES_DIR, USERS_DIR};
-use crate::state::v2::store::{LeaderClock, Store, StoreImage};
+use crate::state::v2::store::{KEYS_DIR, LeaderClock, Store, StoreImage};
 use crate::storage::dump::{StateChunks, StateSnapshot};
 use crate::storage::error::{DecodeError, corrupt};
 

@@ -19,14 +19,11 @@ use crate::state::entry::command::ClockUpdate;
 use crate::state::entry::conf_change::ConfChange;
 use crate::state::entry::request::EntryRequest;
 use crate::state::v2::auth;
-use crate::state::v2::store::{Command, LeaderClock, Store, StoreImage, Verb};
+use crate::state::v2::store::{Command, KEYS_DIR, LeaderClock, Store, StoreImage, Verb};
 use crate::state::v3::auth::password;
 use crate::storage::dump::StateSnapshot;
 use crate::storage::error::{DecodeError, corrupt};
 use crate::storage::etcd::EtcdDatabaseState;
-
-/// The directory of the clients' keys in the v2 store.
-const V2_KEYS_DIR: &str = "/1";
 
 /// A summary of the imported v3 data.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -54,7 +51,7 @@ pub(super) fn has_v2_keys(before: Option<&Snapshot>, entries: &[Entry]) -> bool 
         for entry in entries {
             state.apply(entry);
         }
-        state.store.as_image().has_children(V2_KEYS_DIR)
+        state.store.as_image().has_children(KEYS_DIR)
     })
 }
 

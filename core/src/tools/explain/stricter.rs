@@ -8,11 +8,11 @@ use alloc::vec::Vec;
 use serde::Serialize;
 
 use crate::api::peer::access::PeerAccess;
-use crate::api::v2::KEYS_DIR;
 use crate::base::url::Scheme;
 use crate::config::{Config, ProxyMode, V2Keys};
 use crate::node::boot::listed_peer_urls;
 use crate::state::machine::State;
+use crate::state::v2::store::KEYS_DIR;
 
 /// A rule that may lock out clients of the explained member or proxy.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]

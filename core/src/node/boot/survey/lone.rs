@@ -6,7 +6,6 @@
 use alloc::vec::Vec;
 
 use super::observations::{BootQuery, Observations, Target};
-use crate::api::peer::has_keys;
 use crate::base::id::{ClusterId, LogOwner};
 use crate::base::member::Member;
 use crate::base::status::LoneStart;
@@ -20,6 +19,7 @@ use crate::raft::EntryKind;
 use crate::state::cluster::identity::Nonce;
 use crate::state::cluster::list::InitialCluster;
 use crate::state::entry::conf_change::ConfChange;
+use crate::state::has_keys;
 use crate::state::machine::State;
 
 /// Such a member, as of the end of its log.

@@ -14,9 +14,7 @@ use crate::raft::Message;
 use crate::state::cluster::identity::Introduction;
 use crate::state::cluster::mode::ClusterMode;
 use crate::state::cluster::version::{DEFAULT_VERSION, Version, VersionProfile};
-
-/// The directory of the keys of v2 clients.
-const V2_KEYS_DIR: &str = "/1";
+use crate::state::v2::store::KEYS_DIR;
 
 /// What a member knows about a migration, apart from its replicated state.
 #[derive(Clone, Debug, Serialize, Deserialize)]
@@ -156,7 +154,7 @@ impl Context {
             );
         }
         let is_in_use =
-            self.state.auth.enabled || self.state.store.as_image().has_children(V2_KEYS_DIR);
+            self.state.auth.enabled || self.state.store.as_image().has_children(KEYS_DIR);
         (!is_in_use && self.migration.v2_keys != V2Keys::On).then_some(
             "the v2 API is off while this cluster migrates from etcd 3.5, because v2 keys would \
              block an upgrade to etcd 3.6; set -enable-v2, or finish the migration",

@@ -12,10 +12,9 @@ use alloc::format;
 
 use serde::{Deserialize, Serialize};
 
-use crate::api::v2::KEYS_DIR;
 use crate::base::error::Refusal;
+use crate::base::root_password::RootPassword;
 use crate::base::time::Instant;
-use crate::config::root_password::RootPassword;
 use crate::internal::Exit;
 use crate::node::replica::context::Context;
 use crate::proto::auth::{
@@ -25,6 +24,7 @@ use crate::proto::log::Proposal;
 use crate::proto::maintenance::AlarmType;
 use crate::state::machine::State;
 use crate::state::v2::auth::password::is_configured;
+use crate::state::v2::store::KEYS_DIR;
 use crate::state::v3::auth::{ROOT, UsersImage, password};
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
