@@ -7,6 +7,7 @@ use std::ops::Range;
 use std::sync::Arc;
 
 use quorate_core::api::peer::secret;
+use quorate_core::base::peer_secret::PeerSecret;
 use quorate_core::base::time::Now;
 use quorate_core::interface::View;
 use quorate_core::internal::{Input, Output, Thresholds};
@@ -29,7 +30,7 @@ struct CopyingWrapper {
     /// The applied index before which no copy is made.
     paused_until: u64,
     /// The driver's report with the secret that the member may draw.
-    peer_port: Option<Input>,
+    peer_port: Option<(PeerSecret, bool)>,
 }
 
 impl CopyingWrapper {
@@ -69,7 +70,11 @@ impl NodeWrapper for CopyingWrapper {
     fn handle(&mut self, node: &mut Node, now: Now, input: Input, out: &mut Vec<Output>) {
         let woken = matches!(input, Input::Wake);
         if let Input::PeerPort { spare, admits_strangers } = input {
-            self.peer_port = Some(Input::PeerPort { spare, admits_strangers });
+            self.peer_port = Some((spare, admits_strangers));
+        }
+        // The copy of the last iteration has only the hash of that secret.
+        if let Some((spare, admits_strangers)) = self.peer_port.filter(|_| self.iterations == 0) {
+            node.step(now, Input::PeerPort { spare, admits_strangers }, out);
         }
         let before = out.len();
         node.step(now, input, out);
@@ -89,9 +94,6 @@ impl NodeWrapper for CopyingWrapper {
         {
             *node = copy;
             self.iterations = 0;
-            if let Some(Input::PeerPort { spare, admits_strangers }) = self.peer_port {
-                node.step(now, Input::PeerPort { spare, admits_strangers }, out);
-            }
         }
     }
 }

@@ -14,10 +14,12 @@ const { Etcd3 } = require('etcd3');
 const [hosts, ...files] = process.argv.slice(2);
 const [rootCertificate, certChain, privateKey] = files.map(file => fs.readFileSync(file));
 const credentials = rootCertificate && { rootCertificate, certChain, privateKey };
+// Node.js refuses an address as the server's name.
+const grpcOptions = credentials ? { 'grpc.ssl_target_name_override': 'member.test' } : {};
 
 const clients = [];
 function client(more) {
-  clients.push(new Etcd3({ hosts: hosts.split(','), credentials, ...more }));
+  clients.push(new Etcd3({ hosts: hosts.split(','), credentials, grpcOptions, ...more }));
   return clients[clients.length - 1];
 }
 

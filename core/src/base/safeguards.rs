@@ -62,7 +62,7 @@ impl RaiseClock {
 
     /// Raises a revision or a v2 index. `previous` is the clock of the cluster's last raise.
     ///
-    /// For some hours after a raise, a revision plus [`MIN_RAISE`] is still above the clock. Two
+    /// For some hours after a raise, a revision plus 10^9 is still above the clock. Two
     /// restores of a backup from those hours would get the same revision, so the time since that
     /// raise counts too. It counts half, so that the clock takes over again. A snapshot in etcd's
     /// format may not have that time, but a raised revision is close to it.
