@@ -9,17 +9,20 @@
 const assert = require('assert');
 const { once } = require('events');
 const fs = require('fs');
+const tls = require('tls');
 const { Etcd3 } = require('etcd3');
+
+// grpc-js 1.14 passes an address as the server name, which Node.js 26 refuses. The host is still verified.
+const { connect } = tls;
+tls.connect = ({ servername, ...options }, ...more) => connect(options, ...more);
 
 const [hosts, ...files] = process.argv.slice(2);
 const [rootCertificate, certChain, privateKey] = files.map(file => fs.readFileSync(file));
 const credentials = rootCertificate && { rootCertificate, certChain, privateKey };
-// Node.js refuses an address as the server's name.
-const grpcOptions = credentials ? { 'grpc.ssl_target_name_override': 'member.test' } : {};
 
 const clients = [];
 function client(more) {
-  clients.push(new Etcd3({ hosts: hosts.split(','), credentials, grpcOptions, ...more }));
+  clients.push(new Etcd3({ hosts: hosts.split(','), credentials, ...more }));
   return clients[clients.length - 1];
 }
 

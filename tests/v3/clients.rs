@@ -4,7 +4,6 @@ use std::path::PathBuf;
 use std::process::Command;
 use std::thread;
 
-use crate::support::certificates::TestCa;
 use crate::support::cluster::Cluster;
 use crate::support::require;
 
@@ -29,7 +28,7 @@ impl ClientScript {
         require::installed(&library, Command::new(self.program).args(self.probe));
         thread::scope(|scope| {
             scope.spawn(|| self.run(Cluster::new(members), addresses, false));
-            scope.spawn(|| self.run(member_with_tls(), addresses, true));
+            scope.spawn(|| self.run(Cluster::new(1).with_tls(), addresses, true));
         });
     }
 
@@ -59,14 +58,6 @@ fn host_and_port(cluster: &Cluster) -> Vec<String> {
     let url = cluster.url(0, "");
     let (_, address) = url.split_once("://").expect("a URL");
     address.split(':').map(str::to_owned).collect()
-}
-
-/// Its certificate has a name too, because grpc-js on Node.js 26 refuses TLS to an address.
-fn member_with_tls() -> Cluster {
-    let ca = TestCa::new("the CA");
-    let cluster = Cluster::new(1).with_tls_by(&ca, "infra");
-    ca.issue(&[cluster.host(), "member.test"]).write(cluster.dir(), "member");
-    cluster
 }
 
 #[test]
