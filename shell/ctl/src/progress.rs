@@ -54,6 +54,11 @@ impl Progress {
         self.bar.inc_length(delta);
     }
 
+    /// The number of units that are done.
+    pub fn position(&self) -> u64 {
+        self.bar.position()
+    }
+
     /// Advances the position.
     pub fn inc(&self, delta: u64) {
         self.bar.inc(delta);

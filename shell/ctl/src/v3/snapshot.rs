@@ -34,6 +34,9 @@ const RESTORE_FLAGS: [&str; 6] = [
     "skip-hash-check",
 ];
 
+const NEEDS_LEADER: &str = "--endpoints must name a member that has a leader. If the quorum is lost, \
+                            --local saves what this member has, which may lack the last writes";
+
 pub(super) fn file_argument<'a>(line: &'a CommandLine, usage: &str) -> Result<&'a Path, CliError> {
     match line.arguments.as_slice() {
         [path] => Ok(Path::new(OsStr::from_bytes(path))),
@@ -58,11 +61,15 @@ pub(super) async fn save<P: Platform>(context: &Context<'_, P>) -> Result<(), Cl
     let progress = Progress::new("receiving", Unit::Bytes, 0);
     let limit = Some(settings.common.total_timeout)
         .filter(|limit| settings.has_command_timeout && !limit.is_zero());
+    let is_local = line.flags.is_set("local");
     let receiving = async {
-        let receiving =
-            receive(client, line.flags.is_set("local"), &mut part.file, path, &progress);
+        let receiving = receive(client, is_local, &mut part.file, path, &progress);
         with_timeout(client.platform(), limit, receiving).await.unwrap_or_else(|| {
-            let remedy = "without --command-timeout, a snapshot may take as long as it needs";
+            // The wait for the first response has the same limit, so either timer may expire first.
+            let remedy = match progress.position() {
+                0 if !is_local => NEEDS_LEADER,
+                _ => "without --command-timeout, a snapshot may take as long as it needs",
+            };
             Err(error(INTERRUPTED, "context deadline exceeded").hint(remedy))
         })
     };
@@ -87,10 +94,7 @@ async fn receive<P: Platform>(
         false => client.open(&request).await,
     };
     let (first, mut stream) = opened.map_err(|error| match error.is_transient() && !is_local {
-        true => failed(error).hint(
-            "--endpoints must name a member that has a leader. If the quorum is lost, --local saves \
-             what this member has, which may lack the last writes",
-        ),
+        true => failed(error).hint(NEEDS_LEADER),
         false => failed(error),
     })?;
     progress.inc_length(first.remaining_bytes.saturating_add(first.blob.len() as u64));
