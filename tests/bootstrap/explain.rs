@@ -298,3 +298,37 @@ fn explain_lists_the_certificates_that_a_trusted_ca_requires() {
     let report = run_explain(&command).expect("explain prints a report");
     assert_eq!(stricter_rules(&report), ["client-certificates", "peer-certificates"]);
 }
+
+#[test]
+fn explain_lists_the_peer_secret_for_one_ca_in_two_files_and_for_plain_peers() {
+    let cluster = Cluster::new(1).with_cheap_passwords().with_tls().launch();
+    let copy = cluster.dir().join("copy.pem");
+    fs::copy(cluster.dir().join("ca.pem"), &copy).expect("the CA exists");
+    enable_auth(&cluster);
+    let report = run_explain(cluster.command(0).arg("-trusted-ca-file").arg(copy));
+    assert_eq!(stricter_rules(&report.expect("a report")), ["passwords", "peer-secret"]);
+
+    let cluster = Cluster::new(1).with_tls().with_plain_peers().launch();
+    let report = run_explain(&cluster.command(0));
+    assert_eq!(stricter_rules(&report.expect("a report")), ["peer-secret"]);
+}
+
+#[test]
+fn explain_lists_the_restrictions_that_apply_beside_a_configuration_file() {
+    let cluster = Cluster::started(1);
+    let [file, password] = ["config.yaml", "password"].map(|name| cluster.dir().join(name));
+    let (data_dir, client, peer) = (cluster.data_dir(0), cluster.url(0, ""), cluster.peer_url(0));
+    let settings = format!(
+        "{{name: infra0, data-dir: {data_dir:?}, host-whitelist: '*', bcrypt-cost: 4,
+          listen-client-urls: '{client}', advertise-client-urls: '{client}',
+          listen-peer-urls: '{peer}', initial-advertise-peer-urls: '{peer}'}}"
+    );
+    fs::write(&file, settings).expect("the directory exists");
+    fs::write(&password, "secret").expect("the directory exists");
+    let explain = |flag: &str| {
+        let report = run_explain(clean_command(QUORATE).arg("-config-file").arg(&file).arg(flag));
+        stricter_rules(&report.expect("a report"))
+    };
+    assert_eq!(explain("-enable-v2=false"), ["v2-off-beside-file"]);
+    assert_eq!(explain(&format!("-root-password-file={}", password.display())), ["root-password"]);
+}

@@ -1,4 +1,5 @@
-//! Tests that auth closes the peer port to all but the members, and that members still get in.
+//! Tests that auth or client certificates close the peer port to all but the members, and that members
+//! still get in.
 
 use std::collections::BTreeMap;
 use std::fs;
@@ -139,6 +140,15 @@ fn certificate_of_a_client_does_not_pass_as_that_of_a_member() {
     wait_until("the peer port is closed", || {
         call_as_stranger(&cluster, &stranger, 0, RECORDS).status == 401
     });
+}
+
+#[test]
+fn client_certificates_close_a_peer_port_that_requires_none() {
+    let cluster = Cluster::new(2).with_tls().with_plain_peers().launch();
+    for member in [0, 1] {
+        await_closed(&cluster, member);
+        cluster.put(member, "/k", "v");
+    }
 }
 
 #[test]

@@ -110,6 +110,13 @@ impl Cluster {
         self
     }
 
+    /// Takes back the TLS of the peer port.
+    pub(crate) fn with_plain_peers(mut self) -> Self {
+        self.peer_scheme = "http";
+        self.flags.retain(|flag| !flag.starts_with("-peer-"));
+        self
+    }
+
     /// Uses mutual TLS for peers and clients.
     pub(crate) fn with_tls(self) -> Self {
         self.with_tls_by(&TestCa::new("members and clients"), "infra")

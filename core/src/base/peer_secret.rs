@@ -1,4 +1,5 @@
-//! The secret by which members recognize each other at the peer port, while auth is on.
+//! The secret by which members recognize each other at the peer port, while clients need a login or
+//! a certificate.
 //!
 //! Only its hash is replicated. A member sends the secret on each call to a listed peer URL, and a
 //! member that lacks it borrows it from such a call. So the proof of membership is to be reachable at
@@ -48,7 +49,7 @@ impl TryFrom<String> for SecretHash {
 pub struct SecretRecord {
     /// The hash of the secret.
     pub hash: SecretHash,
-    /// Whether members refuse a caller without the secret, while auth is on.
+    /// Whether members refuse a caller without the secret, while they restrict their clients.
     pub is_enforced: bool,
 }
 

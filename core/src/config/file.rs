@@ -120,6 +120,7 @@ impl Settings {
             self.given("data-dir").filter(|_| contents.settings.given("data-dir").is_none());
         let host = &mut contents.settings.host;
         host.dropped_dir = dropped.map(|it| (display_name("data-dir", it.source), it.text.clone()));
+        host.disables_v2_beside_file = kept.iter().any(|name| *name != "root-password-file");
         host.password_variable.clone_from(&self.host.password_variable);
         Ok((contents.settings, notices))
     }

@@ -6,7 +6,7 @@ use core::net::IpAddr;
 
 use super::feature_gates::FeatureGate;
 use super::refusals::flag_error;
-use super::security::{CertSource, incomplete_pair};
+use super::security::{CertSource, has_tls, incomplete_pair};
 use super::{Config, Security, Settings, grammar};
 use crate::base::error::Refusal;
 use crate::base::listen::{differ_only_in_tls, is_same_address};
@@ -102,6 +102,21 @@ impl Config {
     /// The listen URLs of the client port, for gRPC and for HTTP.
     pub(crate) fn client_listeners(&self) -> Vec<Url> {
         [&self.listen_client_urls[..], &self.parsed().network.http_urls].concat()
+    }
+
+    /// Whether a caller can connect to the peer port without a certificate.
+    pub(crate) fn has_open_peer_port(&self) -> bool {
+        let is_open = |url: &Url| !self.security.peer.demand || url.scheme() == Scheme::Http;
+        self.listen_peer_urls.iter().any(is_open)
+    }
+
+    /// Whether clients need a certificate, but callers of the peer port do not.
+    pub(crate) fn requires_only_client_certificates(&self) -> bool {
+        self.security.client.demand
+            && self.has_open_peer_port()
+            && [&self.listen_client_urls, &self.parsed().network.http_urls]
+                .iter()
+                .any(|urls| has_tls(urls))
     }
 
     /// Checks the TLS settings against the listeners. `peer` is empty if there is no peer port.

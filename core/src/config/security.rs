@@ -171,7 +171,7 @@ impl Security {
     }
 }
 
-fn has_tls(urls: &[Url]) -> bool {
+pub(super) fn has_tls(urls: &[Url]) -> bool {
     urls.iter().any(|url| url.scheme() == Scheme::Https)
 }
 

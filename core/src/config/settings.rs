@@ -60,6 +60,8 @@ pub(crate) struct HostFacts {
     pub(super) literal_dir: Option<String>,
     /// The setting and its data directory, if a configuration file without one has replaced it.
     pub(super) dropped_dir: Option<(String, String)>,
+    /// Whether a flag or variable beside the configuration file turns the v2 keys off.
+    pub(crate) disables_v2_beside_file: bool,
     memory: Option<u64>,
     disk: Option<u64>,
     free_disk: Option<u64>,
@@ -139,6 +141,7 @@ impl Settings {
                 etcd_dir: None,
                 literal_dir: None,
                 dropped_dir: None,
+                disables_v2_beside_file: false,
                 memory: None,
                 disk: None,
                 free_disk: None,

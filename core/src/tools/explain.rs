@@ -29,6 +29,7 @@ use alloc::string::String;
 use alloc::sync::Arc;
 use alloc::vec::Vec;
 
+use crate::api::peer::access::PeerAccess;
 use crate::base::disk::{DiskErrorKind, Op, OpOutput, OpResult, Ticket};
 use crate::base::dns::DnsQuery;
 use crate::base::error::Refusal;
@@ -60,6 +61,7 @@ pub struct Explainer {
     node: Node,
     findings: Findings,
     config: Config,
+    access: PeerAccess,
     progress: DryRunProgress,
     listings: Listings,
     lookups: BTreeMap<CallId, DnsQuery>,
@@ -86,6 +88,7 @@ impl Explainer {
         Self {
             node: Node::new(config.clone(), seed, now),
             progress: DryRunProgress::new(now.mono, config.peer_slack()),
+            access: PeerAccess::of(&config),
             config,
             findings,
             listings: Listings::default(),
@@ -107,6 +110,11 @@ impl Explainer {
     pub fn assume_member_stops(&mut self) {
         self.findings.is_running = true;
         self.findings.status_url = self.status_url();
+    }
+
+    /// Records whether the CA files of the two ports have a CA in common, once the driver has loaded them.
+    pub const fn set_shared_ca(&mut self, is_shared: bool) {
+        self.access = self.access.with_shared_ca(is_shared);
     }
 
     /// Whether the driver must report an address that is in use as free.
@@ -212,7 +220,7 @@ impl Explainer {
 
     /// Adds the findings that depend on the data, once the node has decided.
     fn judge_data(&mut self) {
-        let Self { findings, config, node, .. } = self;
+        let Self { findings, config, access, node, .. } = self;
         let observed = findings.observed;
         if findings.is_running && observed.has_unusable_file {
             findings.mark_data_unknown();
@@ -225,7 +233,7 @@ impl Explainer {
             findings.refuse(refusal);
             findings.reason = "auth is off as of the last entry in this member's log".into();
         }
-        findings.stricter = stricter::rules(config, observed.earlier_role, state.as_ref());
+        findings.stricter = stricter::rules(config, *access, observed.earlier_role, state.as_ref());
     }
 
     /// Passes an input to the node, followed by the faked results of the outputs that it causes.

@@ -60,11 +60,11 @@ fn dry_run(cli: &mut CommandLine) -> Result<Findings, Refusal> {
         explainer.assume_member_stops();
     }
     let platform = platform.dry_run(explainer.ignores_busy_ports());
-    let shared =
-        SharedExplainer(Arc::new(Mutex::new(DryRun { explainer, resumed_flags: Vec::new() })));
+    let run = DryRun { explainer, platform: platform.clone(), resumed_flags: Vec::new() };
+    let shared = SharedExplainer(Arc::new(Mutex::new(run)));
     let driver = NodeDriver::from_config(platform.clone(), shared.clone(), &config, add_signer);
     runtime.block_on(driver.run());
-    let DryRun { explainer, resumed_flags } = &*shared.lock();
+    let DryRun { explainer, resumed_flags, .. } = &*shared.lock();
     for (flag, value) in resumed_flags {
         cli.settings = cli.settings.clone().flag(flag, value);
     }
@@ -79,15 +79,15 @@ fn dry_run(cli: &mut CommandLine) -> Result<Findings, Refusal> {
     Ok(findings)
 }
 
-#[derive(Debug)]
 struct DryRun {
     explainer: Explainer,
+    platform: TokioPlatform,
     /// The bootstrap flags that the start takes from its directory.
     resumed_flags: Vec<(String, String)>,
 }
 
 /// Shares the explainer with the driver, so that its findings can be read after the run.
-#[derive(Clone, Debug)]
+#[derive(Clone)]
 struct SharedExplainer(Arc<Mutex<DryRun>>);
 
 impl SharedExplainer {
@@ -99,6 +99,8 @@ impl SharedExplainer {
 impl Machine for SharedExplainer {
     fn step(&mut self, now: Now, input: Input, out: &mut Vec<Output>) {
         let mut run = self.lock();
+        let has_shared_ca = run.platform.has_shared_ca();
+        run.explainer.set_shared_ca(has_shared_ca);
         run.explainer.step(now, input, out);
         for output in out {
             if let Output::Notice(Notice::BootstrapResumed { flags }) = output {

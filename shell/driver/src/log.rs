@@ -109,7 +109,8 @@ pub(crate) fn note_with_names(note: &Note, names: MemberNames<'_>) {
         ),
         Note::PlainPeers { url } => warn!(
             event = "peer_tls_off",
-            "the peer port {url} has no TLS: anyone who can connect can act as a member; see \
+            "the peer port {url} has no TLS: anyone who can read its traffic can act as a member, \
+             and so can any caller unless clients need a login or a certificate; see \
              -peer-cert-file, -peer-trusted-ca-file and -peer-client-cert-auth"
         ),
         Note::NameIsLoopback { url, address, flag } => warn!(

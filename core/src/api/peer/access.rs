@@ -9,7 +9,6 @@ use crate::base::fitness::Impairment;
 use crate::base::http::{Reply, reply};
 use crate::base::id::MemberId;
 use crate::base::tls::{AllowedCerts, Certificate};
-use crate::base::url::{Scheme, Url};
 use crate::config::{Config, PeerLinkConfig};
 use crate::interface::View;
 use crate::interface::condition::OpenAccess;
@@ -25,6 +24,8 @@ pub struct PeerAccess {
     has_shared_ca: bool,
     /// Whether a caller can connect without a certificate.
     is_open: bool,
+    /// Whether clients need a certificate all the same.
+    bypasses_client_certificates: bool,
     checks_hosts: bool,
 }
 
@@ -32,12 +33,12 @@ impl PeerAccess {
     /// The access of a member with this configuration, as far as its flags show.
     pub fn of(config: &Config) -> Self {
         let (peer, client) = (&config.security.peer, &config.security.client);
-        let is_open = |url: &Url| !peer.demand || url.scheme() == Scheme::Http;
         Self {
             verifies_certificates: peer.demand,
             accepts_any_name: peer.demand && peer.allowed == AllowedCerts::All,
             has_shared_ca: client.authorities.is_some() && client.authorities == peer.authorities,
-            is_open: config.listen_peer_urls.iter().any(is_open),
+            is_open: config.has_open_peer_port(),
+            bypasses_client_certificates: config.requires_only_client_certificates(),
             checks_hosts: PeerLinkConfig::of(config).checks_certificate_hosts,
         }
     }
@@ -52,6 +53,11 @@ impl PeerAccess {
     /// counts too, because auth also keeps the other users of a machine out.
     pub const fn admits_strangers(self) -> bool {
         self.is_open || self.accepts_any_name && self.has_shared_ca
+    }
+
+    /// Whether the client port requires a login or a certificate that a stranger here need not have.
+    pub(super) fn restricts_clients(self, view: &View) -> bool {
+        self.bypasses_client_certificates || has_auth(view)
     }
 
     /// Whether the handshake has verified this certificate, and no client can have such a one.
@@ -115,7 +121,7 @@ impl PeerAccess {
     }
 }
 
-pub(super) fn has_auth(view: &View) -> bool {
+fn has_auth(view: &View) -> bool {
     view.auth.enabled || view.users.enabled()
 }
 

@@ -5,7 +5,7 @@
 use alloc::format;
 use alloc::string::String;
 
-use super::access::{PeerAccess, has_auth};
+use super::access::PeerAccess;
 use crate::base::http::{Call, Reply, RequestHead, reply};
 use crate::base::id::{LogOwner, MemberId};
 use crate::base::peer_secret::{PeerSecret, SecretHash};
@@ -17,7 +17,8 @@ use crate::peer::headers::sender_id;
 use crate::peer::records::RECORDS_PATH;
 use crate::peer::secret;
 
-const MISSING: &str = "auth is on, so the peer port requires the peer secret of this cluster";
+const MISSING: &str =
+    "this cluster restricts its clients, so the peer port requires the peer secret";
 
 const REMEDY: &str = "A member gets the secret when another one reaches it at its peer URL. If every \
                       member has lost member/peer-secret, stop all, and start one with \
@@ -87,23 +88,24 @@ pub fn check(
             Err(reply::text_error(401, format!("{MISSING}. {REMEDY}\n")))
         }
         None if head.path == RECORDS_PATH
+            && access.restricts_clients(view)
             && awaits_first_leader(view)
             && !access.proves_membership(certificate) =>
         {
-            Err(reply::text_error(503, "auth is on, and this member has not met its cluster yet\n"))
+            Err(reply::text_error(503, "this member has not met its cluster yet\n"))
         }
         _ => Ok(()),
     }
 }
 
-/// Whether this member has keys that auth protects, but cannot know the secret yet, as after a restore.
+/// Whether this member may have keys, but cannot know the secret yet, as after a restore.
 /// The other routes give no keys without a leader.
 fn awaits_first_leader(view: &View) -> bool {
     let local = view.member.and_then(|id| view.cluster.members.get(&id));
-    has_auth(view) && local.is_some_and(|member| !member.has_started())
+    local.is_some_and(|member| !member.has_started())
 }
 
-/// Whether [`check`] passes a caller only because auth is disabled. Its stream must end as soon as
+/// Whether [`check`] passes a caller only because clients are not restricted. Its stream must end as soon as
 /// the secret is [`required`] again.
 pub fn is_tolerated(
     access: PeerAccess,

@@ -258,6 +258,12 @@ impl Context {
         self.state.auth.enabled || self.state.users.as_image().enabled()
     }
 
+    /// Whether the client port requires a login or a certificate that a caller of the peer port may
+    /// lack. Only the peer secret then keeps such a caller from the keys.
+    pub(super) fn restricts_clients(&self) -> bool {
+        self.has_auth() || self.config.requires_only_client_certificates()
+    }
+
     pub(super) fn secret_record(&self) -> Option<SecretRecord> {
         self.state.store.as_image().safeguards().peer_secret
     }

@@ -45,6 +45,7 @@ pub(super) enum EarlierRole {
 /// The flags and the data by which a rule applies.
 struct Subject<'a> {
     config: &'a Config,
+    access: PeerAccess,
     is_proxy: bool,
     /// `None` if the data could not be read.
     state: Option<&'a State>,
@@ -75,7 +76,8 @@ const RULES: &[Rule] = &[
         },
         rule: "-trusted-ca-file always requires client certificates",
         locks_out: "clients and health checks without a certificate from that CA",
-        remedy: "give them certificates; to admit any client, remove -trusted-ca-file",
+        remedy: "give them certificates. To admit any client, remove -trusted-ca-file; if that CA \
+                 also signs the peers, set -peer-cert-allowed-cn first",
     },
     Rule {
         name: "peer-certificates",
@@ -106,6 +108,27 @@ const RULES: &[Rule] = &[
                  -enable-v2",
     },
     Rule {
+        name: "v2-off-beside-file",
+        applies: |it| {
+            let is_kept = it.config.first_start.host.disables_v2_beside_file;
+            Some(is_kept && it.config.exposure().v2_keys == V2Keys::Off)
+        },
+        rule: "-enable-v2=false and -v2-deprecation apply beside a configuration file",
+        locks_out: "all clients of the v2 keys",
+        remedy: "move them to v3, or remove that flag or variable",
+    },
+    Rule {
+        name: "root-password",
+        applies: |it| match it.config.first_start.host.root_password {
+            Some(_) => it.data(|state| !state.users.as_image().enabled()),
+            None => Some(false),
+        },
+        rule: "a configured root password enables auth, also beside a configuration file",
+        locks_out: "all clients without a login",
+        remedy: "give them users; to serve without auth, remove -root-password-file and \
+                 ETCD_ROOT_PASSWORD",
+    },
+    Rule {
         name: "guest-recursion",
         applies: |it| it.data(|state| state.auth.enabled && state.auth.has_exact_guest_pattern()),
         rule: "a permission of the v2 role guest for one key covers no recursive request",
@@ -122,7 +145,8 @@ const RULES: &[Rule] = &[
     },
     Rule {
         name: "peer-secret",
-        applies: |it| match PeerAccess::of(it.config).admits_strangers() {
+        applies: |it| match it.access.admits_strangers() {
+            true if it.config.requires_only_client_certificates() => Some(!it.is_proxy),
             true => it.data(|state| state.auth.enabled || state.users.as_image().enabled()),
             false => Some(false),
         },
@@ -187,6 +211,7 @@ const RULES: &[Rule] = &[
 /// The rules that apply, or may apply. `state` is the member's data, if it could be read.
 pub(super) fn rules(
     config: &Config,
+    access: PeerAccess,
     role: EarlierRole,
     state: Option<&State>,
 ) -> Vec<StricterRule> {
@@ -196,7 +221,7 @@ pub(super) fn rules(
         EarlierRole::Unknown => config.proxying.mode != ProxyMode::Off,
         role => role == EarlierRole::Proxy,
     };
-    let subject = Subject { config, is_proxy, state };
+    let subject = Subject { config, access, is_proxy, state };
     let report = |&Rule { name, applies, rule, locks_out, remedy }: &Rule| {
         let applies = applies(&subject);
         let is_certain = applies.is_some();

@@ -76,7 +76,10 @@ fn section(heading: &str, content: impl Iterator<Item = String>, lines: &mut Vec
 
 impl StricterRule {
     fn lines(&self) -> [String; 3] {
-        let doubt = if self.is_certain { "" } else { " (unknown: the data could not be read)" };
+        let doubt = match self.is_certain {
+            true => "",
+            false => " (unknown: this depends on other servers, or on data that could not be read)",
+        };
         [
             format!("{}{doubt}", self.rule),
             format!("  locks out: {}", self.locks_out),

@@ -41,7 +41,8 @@ pub(crate) fn log_notice(notice: &Notice) {
         ),
         Notice::PeerSecretRequired => info!(
             event = "peer_secret_required",
-            "auth is on, so callers of the peer port must now prove that they are members"
+            "clients need a login or a certificate, so callers of the peer port must now prove that \
+             they are members"
         ),
         Notice::PeerSecretObstacle { problem, remedy } => {
             warn!(event = "peer_port_open", "this member {problem}; {remedy}");

@@ -161,14 +161,14 @@ impl SecretKeeper {
     fn required(&self, cx: &Context, knows_auth: bool) -> Option<SecretHash> {
         // A new member replays records from before its time. It would refuse its leader for those.
         let is_listed = cx.state.cluster.members.contains_key(&cx.owner.member);
-        let may_have_auth = cx.has_auth() || !cx.ready && !knows_auth;
-        let applies = may_have_auth && (is_listed || self.holds_current(cx));
+        let may_restrict = cx.restricts_clients() || !cx.ready && !knows_auth;
+        let applies = may_restrict && (is_listed || self.holds_current(cx));
         let record = cx.secret_record().filter(|record| record.is_enforced && applies);
         record.map(|record| record.hash).or_else(|| self.roster_hash.filter(|_| !cx.ready))
     }
 
     fn obstacle(&self, cx: &Context, peers: &KnownPeers) -> Option<SecretObstacle> {
-        if !cx.ready || !cx.has_auth() {
+        if !cx.ready || !cx.restricts_clients() {
             return None;
         }
         let obstacle =
@@ -184,7 +184,9 @@ impl SecretKeeper {
             );
         }
         let open = |cause| {
-            format!("has auth on, but a peer port gives all keys to any caller, because {cause}")
+            format!(
+                "restricts its clients, but a peer port gives all keys to any caller, because {cause}"
+            )
         };
         let unshown = self.rollout.awaited(cx);
         if unshown.is_empty() && !self.admits_strangers() {

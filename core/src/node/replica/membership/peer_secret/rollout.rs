@@ -71,7 +71,7 @@ impl Rollout {
                 Some(SecretRecord { is_enforced: true, .. }) => {
                     !holds_current && running_peers(cx).next().is_none()
                 }
-                _ => cx.has_auth(),
+                _ => cx.restricts_clients(),
             };
         self.0.take_if(|step| !has_work || (step.term, step.record) != (term, record));
         if !has_work {
