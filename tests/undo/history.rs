@@ -11,6 +11,24 @@ use crate::support::cluster::Cluster;
 use crate::support::undo::{archive, assert_prints, await_stored, files, follow, put, run};
 
 #[test]
+fn raise_is_no_gap_in_the_history() {
+    let mut cluster = Cluster::started(2);
+    let mut follower = follow(&cluster, "");
+    await_stored(&cluster);
+    let before = put(&cluster, "/a", "v");
+    await_stored(&cluster);
+    cluster.kill_all();
+    cluster.start_with_args(0, &["-force-new-cluster"]);
+    cluster.await_member(0);
+    let after = put(&cluster, "/a", "v");
+    await_stored(&cluster);
+    follower.kill();
+    let history = run(&cluster, "history --prefix / --from archive", 0);
+    let revisions = Vec::from_iter(history.lines().filter_map(|line| line.split(' ').next()));
+    assert_eq!(revisions, [before, after].map(|revision| revision.to_string()));
+}
+
+#[test]
 fn backup_lists_compacted_changes_with_times_and_names_what_it_lacks() {
     let mut cluster = Cluster::started(1);
     for key in ["/a/x/1", "/a/x/2", "/a/y/1"] {

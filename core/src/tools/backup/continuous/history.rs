@@ -145,7 +145,9 @@ impl<'a> HistoryReader<'a> {
     fn advance(&mut self, keys: &KeyspaceImage, time: Option<ChangeTime>) {
         // A compaction by etcd drops the deletions of its own revision too.
         let first = keys.compacted() + 1;
-        if first > self.next {
+        // An entry skips revisions only if it is a raise, and those have never existed.
+        let is_entry = time.is_some();
+        if first > self.next && !is_entry {
             self.emit(match self.has_begun {
                 true => HistoryEvent::Gap(self.next..=first - 1),
                 false => HistoryEvent::Begins(first),
