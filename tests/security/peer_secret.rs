@@ -4,11 +4,13 @@
 use std::collections::BTreeMap;
 use std::fs;
 
+use quorate_core::api::diagnosis::STATUS_PATHS;
 use serde_json::{Value, json};
 
 use super::v3_users::{enable_auth, log_in};
 use crate::storage::backup::{backup, restore_ok};
 use crate::support::binary;
+use crate::support::certificates::TestCa;
 use crate::support::client::{Client, TestResponse};
 use crate::support::cluster::{Cluster, clean_command, dir_contents};
 use crate::support::membership::{id_of, join};
@@ -129,7 +131,7 @@ fn auth_closes_every_data_route_of_the_peer_port_until_it_is_disabled() {
 
 #[test]
 fn certificate_of_a_client_does_not_pass_as_that_of_a_member() {
-    let ca = crate::support::certificates::TestCa::new("members and clients");
+    let ca = TestCa::new("members and clients");
     let mut cluster =
         Cluster::new(2).with_cheap_passwords().with_tls_by(&ca, "root").with_peer_https();
     cluster.start_and_await_all();
@@ -148,7 +150,34 @@ fn client_certificates_close_a_peer_port_that_requires_none() {
     for member in [0, 1] {
         await_closed(&cluster, member);
         cluster.put(member, "/k", "v");
+        assert!(!reports_usage(&cluster, &cluster.client, member));
     }
+}
+
+/// Whether the report for the peers has the usage, which names keys.
+fn reports_usage(cluster: &Cluster, client: &Client, member: usize) -> bool {
+    let report = call_as_stranger(cluster, client, member, "/quorate/report").ok().json();
+    report.as_array().expect("a list of responses").len() == STATUS_PATHS.len()
+}
+
+#[test]
+fn revoked_client_does_not_pass_at_the_peer_port() {
+    let ca = TestCa::new("members and clients");
+    let mut cluster = Cluster::new(2).with_tls_by(&ca, "client");
+    // This certificate also covers the hosts of the members.
+    let certificate = ca.issue(&[cluster.host()]);
+    let revoked = Client::with_tls(&ca, Some(&certificate));
+    cluster.start_and_await_all();
+    assert!(reports_usage(&cluster, &revoked, 0));
+
+    cluster.kill_all();
+    let crl = cluster.dir().join("crl.pem");
+    fs::write(&crl, ca.crl(&[&certificate])).expect("the directory exists");
+    let cluster = cluster.with_flags(&[&format!("-client-crl-file={}", crl.display())]).launch();
+    wait_until("the peer port is closed", || {
+        call_as_stranger(&cluster, &revoked, 0, RECORDS).status == 401
+    });
+    assert!(!reports_usage(&cluster, &revoked, 0));
 }
 
 #[test]
@@ -239,11 +268,11 @@ fn forced_start_replaces_the_secret_and_old_members_exit_as_removed() {
 }
 
 #[test]
-fn restored_member_gives_no_records_while_it_waits_for_its_peers() {
+fn restored_member_gives_no_records_before_it_requires_the_secret() {
     let old = closed_cluster(1, &[0]);
     let file = old.dir().join("backup");
     assert!(backup(&old.url(0, ""), &file, &["-user", "root:root"]).status.success());
-    let mut cluster = Cluster::new(2).with_cheap_passwords();
+    let mut cluster = Cluster::new(2).with_cheap_passwords().with_long_timeouts();
     for member in [0, 1] {
         restore_ok(&cluster, member, &file);
     }
@@ -252,6 +281,10 @@ fn restored_member_gives_no_records_while_it_waits_for_its_peers() {
     let response = call_as_stranger(&cluster, &cluster.client, 0, RECORDS);
     assert!(response.body.contains("has not met its cluster"), "{response:?}");
     cluster.start(1);
-    cluster.await_ready();
-    await_closed(&cluster, 0);
+    // The members have published themselves shortly before the secret is required.
+    wait_until("the peer port is closed", || {
+        let status = call_as_stranger(&cluster, &cluster.client, 0, RECORDS).status;
+        assert_ne!(status, 200);
+        status == 401
+    });
 }

@@ -134,9 +134,12 @@ pub(crate) struct SecretStatus {
     pub(crate) held: Option<PeerSecret>,
     /// The hash of the secret that callers must show.
     pub(crate) required: Option<SecretHash>,
+    /// Whether the member is too new to know the secret that its cluster requires. It then serves no
+    /// repair, which is the only route that gives keys to a caller unasked by a leader.
+    pub(crate) withholds_records: bool,
     /// `None` until the member runs.
     pub(crate) report: Option<SecretReport>,
-    /// Why the peer port is open although auth is on, or why no member can be added.
+    /// Why the peer port is open although clients are restricted, or why no member can be added.
     pub(crate) obstacle: Option<SecretObstacle>,
 }
 

@@ -11,7 +11,7 @@ use super::{Config, Security, Settings, grammar};
 use crate::base::error::Refusal;
 use crate::base::listen::{differ_only_in_tls, is_same_address};
 use crate::base::time::Duration;
-use crate::base::tls::TlsRole;
+use crate::base::tls::{AllowedCerts, TlsRole};
 use crate::base::url::{Scheme, Url};
 
 const CLIENT_URLS: &str = "listen-client-urls";
@@ -110,10 +110,14 @@ impl Config {
         self.listen_peer_urls.iter().any(is_open)
     }
 
-    /// Whether clients need a certificate, but callers of the peer port do not.
-    pub(crate) fn requires_only_client_certificates(&self) -> bool {
-        self.security.client.demand
-            && self.has_open_peer_port()
+    /// Whether the client port refuses some callers for their certificate, or for the lack of one,
+    /// that the peer port may admit.
+    pub(crate) fn has_stricter_client_port(&self) -> bool {
+        let (peer, client) = (&self.security.peer, &self.security.client);
+        let refuses_some = client.allowed != AllowedCerts::All
+            || client.revoked.is_some() && client.revoked != peer.revoked;
+        client.demand
+            && (self.has_open_peer_port() || refuses_some && peer.allowed == AllowedCerts::All)
             && [&self.listen_client_urls, &self.parsed().network.http_urls]
                 .iter()
                 .any(|urls| has_tls(urls))

@@ -12,6 +12,7 @@ use alloc::vec::Vec;
 use serde::{Deserialize, Serialize};
 
 use super::responses::{Responses, STATUS_PATHS, SURVEY_PATHS};
+use crate::api::peer::access::PeerAccess;
 use crate::base::http::call_error::CallError;
 use crate::base::http::{CallResponse, Reply, reply};
 use crate::interface::View;
@@ -70,10 +71,10 @@ impl RelayedReport {
     }
 }
 
-/// The paths in this member's report. Any client gets the report, so with auth on it has no usage,
-/// which names keys and users.
-pub fn reported_paths(view: &View) -> &'static [&'static str] {
-    let is_open = view.knows_users() && !view.auth.enabled && !view.users.enabled();
+/// The paths in this member's report. Any client and any caller of the peer port gets the report. So
+/// it has the usage, which names keys and users, only if all of them may read the keys.
+pub fn reported_paths(access: PeerAccess, view: &View) -> &'static [&'static str] {
+    let is_open = view.knows_users() && !access.restricts_clients(view);
     if is_open { &STATUS_PATHS } else { &SURVEY_PATHS }
 }
 

@@ -24,8 +24,8 @@ pub struct PeerAccess {
     has_shared_ca: bool,
     /// Whether a caller can connect without a certificate.
     is_open: bool,
-    /// Whether clients need a certificate all the same.
-    bypasses_client_certificates: bool,
+    /// Whether the client port refuses certificates, or their lack, that this port may admit.
+    has_stricter_client_port: bool,
     checks_hosts: bool,
 }
 
@@ -38,7 +38,7 @@ impl PeerAccess {
             accepts_any_name: peer.demand && peer.allowed == AllowedCerts::All,
             has_shared_ca: client.authorities.is_some() && client.authorities == peer.authorities,
             is_open: config.has_open_peer_port(),
-            bypasses_client_certificates: config.requires_only_client_certificates(),
+            has_stricter_client_port: config.has_stricter_client_port(),
             checks_hosts: PeerLinkConfig::of(config).checks_certificate_hosts,
         }
     }
@@ -55,9 +55,9 @@ impl PeerAccess {
         self.is_open || self.accepts_any_name && self.has_shared_ca
     }
 
-    /// Whether the client port requires a login or a certificate that a stranger here need not have.
-    pub(super) fn restricts_clients(self, view: &View) -> bool {
-        self.bypasses_client_certificates || has_auth(view)
+    /// Whether a caller of the peer port may lack the login or the certificate that clients need.
+    pub(crate) fn restricts_clients(self, view: &View) -> bool {
+        has_auth(view) || self.has_stricter_client_port && self.admits_strangers()
     }
 
     /// Whether the handshake has verified this certificate, and no client can have such a one.

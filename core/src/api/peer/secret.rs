@@ -88,21 +88,13 @@ pub fn check(
             Err(reply::text_error(401, format!("{MISSING}. {REMEDY}\n")))
         }
         None if head.path == RECORDS_PATH
-            && access.restricts_clients(view)
-            && awaits_first_leader(view)
+            && view.status().is_some_and(|status| status.peer_secret.withholds_records)
             && !access.proves_membership(certificate) =>
         {
             Err(reply::text_error(503, "this member has not met its cluster yet\n"))
         }
         _ => Ok(()),
     }
-}
-
-/// Whether this member may have keys, but cannot know the secret yet, as after a restore.
-/// The other routes give no keys without a leader.
-fn awaits_first_leader(view: &View) -> bool {
-    let local = view.member.and_then(|id| view.cluster.members.get(&id));
-    local.is_some_and(|member| !member.has_started())
 }
 
 /// Whether [`check`] passes a caller only because clients are not restricted. Its stream must end as soon as

@@ -261,7 +261,7 @@ impl Context {
     /// Whether the client port requires a login or a certificate that a caller of the peer port may
     /// lack. Only the peer secret then keeps such a caller from the keys.
     pub(super) fn restricts_clients(&self) -> bool {
-        self.has_auth() || self.config.requires_only_client_certificates()
+        self.has_auth() || self.config.has_stricter_client_port()
     }
 
     pub(super) fn secret_record(&self) -> Option<SecretRecord> {

@@ -146,7 +146,7 @@ const RULES: &[Rule] = &[
     Rule {
         name: "peer-secret",
         applies: |it| match it.access.admits_strangers() {
-            true if it.config.requires_only_client_certificates() => Some(!it.is_proxy),
+            true if it.config.has_stricter_client_port() => Some(!it.is_proxy),
             true => it.data(|state| state.auth.enabled || state.users.as_image().enabled()),
             false => Some(false),
         },

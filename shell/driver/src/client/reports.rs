@@ -25,7 +25,8 @@ impl<P: Platform> ClientPort<P> {
     /// Returns this member's report. The peer port shares the thread of the event loop, so the
     /// report is built on those of the clients. `None` if the member stops meanwhile.
     pub(crate) async fn own_report(&self) -> Option<Reply> {
-        let paths = self.shared.published.with_view(reported_paths)?;
+        let access = self.shared.peer_access(&self.platform);
+        let paths = self.shared.published.with_view(|view| reported_paths(access, view))?;
         let (sender, receiver) = oneshot::channel();
         let port = self.clone();
         self.tasks.spawn_cancelable(&self.platform, async move {

@@ -12,6 +12,7 @@ use serde::{Deserialize, Serialize};
 use super::peers::KnownPeers;
 use crate::base::disk::{DiskOps, OpResult};
 use crate::base::id::MemberId;
+use crate::base::member::Member;
 use crate::base::migration::Implementation;
 use crate::base::peer_secret::{
     PeerSecret, SecretHash, SecretObstacle, SecretReport, SecretStatus,
@@ -27,8 +28,8 @@ use crate::node::replica::durable_file::{DurableFile, DurableFileKind, WriteEven
 use crate::storage::peer_secret;
 use rollout::Rollout;
 
-/// The election timeouts before an obstacle is logged. A rollout among running members is faster.
-const REPORT_TIMEOUTS: u32 = 3;
+/// The election timeouts within which a rollout among running members is done.
+const ROLLOUT_TIMEOUTS: u32 = 3;
 
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub(crate) struct SecretKeeper {
@@ -45,6 +46,9 @@ pub(crate) struct SecretKeeper {
     pub(crate) rollout: Rollout,
     /// When to log the current obstacle, unless that is done.
     report_at: Option<Instant>,
+    /// When the rollout that follows this member's first start should be done. One that takes longer
+    /// waits for a member that is down or old, and must not block repairs.
+    first_rollout_ends: Instant,
     #[serde(skip)]
     delayed: Option<DelayedResponse>,
 }
@@ -61,7 +65,7 @@ struct DelayedResponse {
 impl SecretKeeper {
     pub(crate) fn new(booted: BootSecret) -> Self {
         Self {
-            status: booted.status(),
+            status: SecretStatus { withholds_records: true, ..booted.status() },
             port: None,
             roster_hash: booted.roster_hash,
             file: DurableFile::new(DurableFileKind::PeerSecret, Retry::default()),
@@ -69,6 +73,7 @@ impl SecretKeeper {
             written: None,
             rollout: Rollout::default(),
             report_at: None,
+            first_rollout_ends: Instant::default(),
             delayed: None,
         }
     }
@@ -125,9 +130,18 @@ impl SecretKeeper {
         if required.is_some() && self.status.required.is_none() && cx.ready {
             fx.out.push(Output::Notice(Notice::PeerSecretRequired));
         }
-        let status = SecretStatus { held, required, report, obstacle: self.obstacle(cx, peers) };
+        let rollout_ends = cx.now + cx.config.election_timeout * ROLLOUT_TIMEOUTS;
+        let local = cx.state.cluster.members.get(&cx.owner.member);
+        if !local.is_some_and(Member::has_started) {
+            self.first_rollout_ends = rollout_ends;
+        }
+        // A joiner replays keys before the entries that protect them, and before its own addition.
+        let withholds_records =
+            local.is_none() || cx.restricts_clients() && cx.now < self.first_rollout_ends;
+        let obstacle = self.obstacle(cx, peers);
+        let status = SecretStatus { held, required, withholds_records, report, obstacle };
         if status.obstacle != self.status.obstacle {
-            self.report_at = Some(cx.now + cx.config.election_timeout * REPORT_TIMEOUTS);
+            self.report_at = Some(rollout_ends);
         }
         cx.view_dirty |= status != self.status;
         self.status = status;
