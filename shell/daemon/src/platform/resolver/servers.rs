@@ -18,7 +18,7 @@ use quorate_core::base::dns::DnsError;
 use quorate_core::base::dns::resolv_conf::NameServer;
 use quorate_core::internal::ResolverSettings;
 
-use super::udp::ConnectedUdpRuntime;
+use super::udp::{ConnectedUdpRuntime, TRUNCATED};
 
 /// The defaults, unless resolv.conf sets them. The first attempt is short, because a server that is
 /// down delays every lookup. Later attempts wait as long as the system does, for a slow server.
@@ -104,10 +104,8 @@ impl NameServers {
             let udp = UdpClientStream::builder(server, ConnectedUdpRuntime(runtime.clone()));
             let udp = udp.with_timeout(Some(timeout)).exchange();
             match udp.lookup(query.clone(), options).first_answer().await {
-                Ok(response) if !response.truncation => return Ok(response.into_message()),
-                // A response that was truncated within a record cannot be decoded.
-                Ok(_) | Err(NetError::Proto(_)) => {}
-                Err(error) => return Err(error),
+                Err(NetError::Io(error)) if error.kind() == TRUNCATED => {}
+                result => return Ok(result?.into_message()),
             }
         }
         let tcp = TcpClientStream::exchange(server, None, timeout, None, runtime.clone()).await?;

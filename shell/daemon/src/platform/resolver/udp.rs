@@ -1,7 +1,8 @@
 //! Connects the UDP sockets of DNS queries, as glibc and Go do.
 //!
 //! The kernel reports a closed port only to a connected socket. hickory connects none, so a stopped
-//! name server would cost each query its whole timeout.
+//! name server would cost each query its whole timeout. So would a response that is truncated within a
+//! record, because hickory ignores what it cannot decode. The socket reports both as errors.
 
 use std::io;
 use std::net::SocketAddr;
@@ -13,6 +14,12 @@ use hickory_resolver::net::runtime::{
     DnsUdpSocket, RuntimeProvider, TokioHandle, TokioRuntimeProvider, TokioTime,
 };
 use tokio::net::UdpSocket;
+
+/// The error for a truncated response, after which the query must be repeated over TCP.
+pub(super) const TRUNCATED: io::ErrorKind = io::ErrorKind::InvalidData;
+
+/// The flag TC in the third byte of the header (RFC 1035, section 4.1.1).
+const TRUNCATION_FLAG: u8 = 0x02;
 
 type IoFuture<'a, T> = Pin<Box<dyn Future<Output = io::Result<T>> + Send + 'a>>;
 
@@ -72,7 +79,13 @@ impl DnsUdpSocket for ConnectedUdpSocket {
         'buffer: 'call,
         Self: 'call,
     {
-        Box::pin(self.0.recv_from(buffer))
+        Box::pin(async move {
+            let (len, sender) = self.0.recv_from(buffer).await?;
+            match buffer[..len] {
+                [_, _, flags, ..] if flags & TRUNCATION_FLAG != 0 => Err(TRUNCATED.into()),
+                _ => Ok((len, sender)),
+            }
+        })
     }
 
     fn poll_send_to(
