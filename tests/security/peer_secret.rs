@@ -85,9 +85,9 @@ fn add_and_start(cluster: &mut Cluster, via: usize, member: usize, members: &[us
     assert_serves(cluster, member);
 }
 
-fn secret(cluster: &Cluster, member: usize) -> Vec<u8> {
-    let file =
-        fs::read(cluster.member_file(member, "peer-secret")).expect("the member has the secret");
+pub(crate) fn secret(cluster: &Cluster, member: usize) -> Vec<u8> {
+    let path = cluster.member_file(member, "peer-secret");
+    let file = wait_for("the member has saved the secret", || fs::read(&path).ok());
     file[12..file.len() - 4].to_vec()
 }
 

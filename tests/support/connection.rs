@@ -40,14 +40,24 @@ impl KeepAliveConnection {
         token: &str,
         body: &str,
     ) -> io::Result<()> {
+        self.send_with(method, path, ("Authorization", token), body)
+    }
+
+    /// Like [`Self::send`], with another header, which is omitted if its value is empty.
+    pub(crate) fn send_with(
+        &mut self,
+        method: &str,
+        path: &str,
+        (name, value): (&str, &str),
+        body: &str,
+    ) -> io::Result<()> {
         if self.is_closing {
             *self = Self::open(&self.url);
         }
-        let token =
-            if token.is_empty() { String::new() } else { format!("Authorization: {token}\r\n") };
+        let header = if value.is_empty() { String::new() } else { format!("{name}: {value}\r\n") };
         let length = body.len();
         let request = format!(
-            "{method} {path} HTTP/1.1\r\nHost: localhost\r\n{token}Content-Length: {length}\r\n\r\n{body}"
+            "{method} {path} HTTP/1.1\r\nHost: localhost\r\n{header}Content-Length: {length}\r\n\r\n{body}"
         );
         self.stream.get_mut().write_all(request.as_bytes())
     }

@@ -7,6 +7,7 @@ use serde_json::{Value, json};
 
 use super::release::Release;
 use super::requests::USERS;
+use crate::security::peer_secret::secret;
 use crate::support::cluster::Cluster;
 use crate::support::connection::KeepAliveConnection;
 use crate::support::recorded_v3::compare_json;
@@ -52,10 +53,21 @@ impl Server {
         if path == "hash" {
             // etcd soon closes connections to its peer port that are not used.
             self.peer_conn = KeepAliveConnection::open(&self.cluster.peer_url(0));
-            return self.peer_conn.send("GET", "/members/hashkv", "", body);
+            let header = ("X-Quorate-Secret", &*self.peer_secret());
+            return self.peer_conn.send_with("GET", "/members/hashkv", header, body);
         }
         let token = self.token(user).to_owned();
         self.client_conn.send("POST", &format!("/v3/{path}"), &token, body)
+    }
+
+    /// The value of the header that Quorate's peer port requires while auth is on, or else nothing.
+    fn peer_secret(&self) -> String {
+        let is_quorate = self.cluster.member_file(0, "identity").exists();
+        if self.tokens.is_empty() || !is_quorate {
+            return String::new();
+        }
+        // The IDs of the receiver matter only for a loan.
+        format!("1 1 {}", String::from_utf8_lossy(&secret(&self.cluster, 0)))
     }
 
     /// Reads the response to the last request.
