@@ -295,6 +295,11 @@ impl HostStates {
                 && !stays_out
                 && !self.has_intact_voter(host, configs)
         }));
+        // The cluster admits no new pod while a voter has never served, and says to start that one.
+        healthy.extend((0..self.count()).filter(|&host| {
+            let published = self[host].assigned.and_then(|id| configs.publication(id, u64::MAX));
+            self.is_pod(host) && self.has_intact_voter(host, configs) && published == Some(0)
+        }));
         healthy.retain(|host| !self.has_outlived_its_peers(*host, configs));
         healthy.sort_unstable();
         healthy.dedup();

@@ -6,6 +6,7 @@ use crate::environment::etcd::Implementation;
 use crate::oracles::health::stale_problem;
 use crate::oracles::migration::Observed;
 use crate::report::Violation;
+use crate::worlds::hosts::liveness::Liveness as _;
 use crate::worlds::hosts::service;
 use crate::worlds::lockstep::MS;
 
@@ -76,6 +77,10 @@ impl Migration<'_> {
                 Some(member) => Some(Observed::Etcd(member.state())),
                 _ => host.view().filter(|view| view.ready).map(Observed::Quorate),
             };
+            // A stop can take the request timeout, and would be a fault in the next phase.
+            if self.world.has_pending_change(number) {
+                return Err(format!("n{number} has a pending stop or membership change"));
+            }
             let state = state.filter(|state| state.applied() == commit);
             let state = state.ok_or_else(|| format!("n{number} has not applied entry {commit}"))?;
             if let Some(lease) = state.keys().leases().next() {
