@@ -138,7 +138,14 @@ mod operations {
 /// The release files, and compatibility with earlier releases.
 mod releases {
     mod files;
-    mod released_example;
+    /// Copies of the documented programs. Users have copied them too, so they must pass unchanged.
+    /// `embedding.rs` needs protoc, so the package in `shell/daemon/examples/etcd-client` runs it.
+    #[rustfmt::skip]
+    mod programs {
+        mod driver;
+        #[expect(clippy::needless_pass_by_value, reason = "as the documentation has it")]
+        mod event_loop;
+    }
     mod stored_data;
     mod too_old;
     pub(crate) mod upgrade;

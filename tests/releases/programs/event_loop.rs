@@ -1,15 +1,14 @@
-//! The example from the crate documentation of the first release still compiles and works.
+//! The example in the crate documentation of `quorate-core`.
 
 use quorate_core::config::{Config, Settings};
-use quorate_core::disk::{DiskError, DiskErrorKind, Done, Found, Op};
-use quorate_core::time::{Instant, Now, Wall};
+use quorate_core::base::disk::{DiskError, DiskErrorKind, Op, OpOutput, OpResult};
+use quorate_core::base::time::{Instant, Now, WallTime};
 use quorate_core::{Input, Node, Output};
 
-/// Answers a disk operation as an empty disk that never fails would.
-#[expect(clippy::needless_pass_by_value, reason = "as the documentation had it")]
-fn carry_out(op: Op) -> Option<Done> {
-    let (ticket, found) = match op {
-        Op::List { ticket, .. } => (ticket, Ok(Found::Entries(Vec::new()))),
+/// Completes a disk operation on an empty disk that never fails.
+fn execute(op: Op) -> Option<OpResult> {
+    let (ticket, result) = match op {
+        Op::List { ticket, .. } => (ticket, Ok(OpOutput::Entries(Vec::new()))),
         Op::Read { ticket, .. } => {
             let message = "no such file".to_string();
             (ticket, Err(DiskError { kind: DiskErrorKind::NotFound, message }))
@@ -17,17 +16,17 @@ fn carry_out(op: Op) -> Option<Done> {
         Op::Lock { ticket }
         | Op::Preallocate { ticket, .. }
         | Op::Sync { ticket, .. }
-        | Op::SyncDir { ticket, .. } => (ticket, Ok(Found::Nothing)),
+        | Op::SyncDir { ticket, .. } => (ticket, Ok(OpOutput::Nothing)),
         _ => return None,
     };
-    Some(Done { ticket, result: found })
+    Some(OpResult { ticket, result })
 }
 
 #[test]
-fn released_example_elects_a_leader() {
+fn documented_loop_elects_a_leader() {
     let settings = Settings::default().flag("name", "infra0");
     let config = Config::validate(settings, [7; 32]).unwrap();
-    let mut now = Now { mono: Instant::default(), wall: Wall::from_unix_nanos(1_000_000_000) };
+    let mut now = Now { mono: Instant::default(), wall: WallTime::from_unix_nanos(1_000_000_000) };
     let mut node = Node::new(config, [1; 32], now);
     let mut inputs = Vec::new();
     let mut leader = None;
@@ -39,7 +38,7 @@ fn released_example_elects_a_leader() {
         }
         for output in outputs {
             match output {
-                Output::Disk(op) => inputs.extend(carry_out(op).map(Input::Disk)),
+                Output::Disk(op) => inputs.extend(execute(op).map(Input::Disk)),
                 Output::Listen { .. } => inputs.push(Input::Listening { result: Ok(()) }),
                 Output::Publish(view) => leader = view.leader,
                 _ => {}
@@ -50,5 +49,5 @@ fn released_example_elects_a_leader() {
             now.mono = now.mono.max(due);
         }
     }
-    assert_eq!(leader, node.inspect().map(|inside| inside.raft.id()));
+    assert_eq!(leader, node.inspect().map(|member| member.raft.id()));
 }
