@@ -1,6 +1,6 @@
 //! The client API as pure functions, so that tests can check every rule without I/O.
 //!
-//! The [`Gate`] rejects cross-site requests from browsers, then [`route`] maps a request to a
+//! The [`OriginPolicy`](crate::base::http::gate::OriginPolicy) rejects cross-site requests from browsers, then [`route`] maps a request to a
 //! [`Route`]. Most resources are served from the published [`View`]. For
 //! `/v2/keys`, [`v2::keys::parse`] yields either such a local read or a request for the node, and
 //! [`render`](fn@render) turns the node's response into an HTTP reply. Membership changes take the
@@ -35,7 +35,6 @@ pub(crate) mod not_serving;
 pub(crate) mod path;
 pub(crate) mod readiness;
 
-pub use crate::compat::api::*;
 pub use path::ESCAPED;
 pub use router::{Route, route};
 pub use v2::keys::{KeyAction, KeyTarget};

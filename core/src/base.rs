@@ -1,8 +1,6 @@
 //! Basic types that the rest of the core builds on: IDs, URLs and time; HTTP, DNS, TLS and disk
 //! operations as plain data; and the events for logs and metrics.
 
-pub use crate::compat::base::*;
-
 pub mod activity;
 pub(crate) mod applied;
 pub(crate) mod command_line;
@@ -12,7 +10,7 @@ pub mod disk;
 pub mod dns;
 pub mod error;
 pub(crate) mod escape;
-pub(crate) mod failure;
+pub mod failure;
 pub(crate) mod fitness;
 pub mod go_sort;
 pub mod happy_eyeballs;

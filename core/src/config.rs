@@ -52,7 +52,6 @@ mod v3;
 mod validate;
 mod yaml;
 
-pub use crate::compat::config::*;
 pub use bounds::{Bounds, BoundsReached};
 pub(crate) use corruption::CorruptionChecks;
 pub use discovery_v3::DiscoveryTls;

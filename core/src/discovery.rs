@@ -18,7 +18,6 @@ mod token;
 mod v2;
 mod v3;
 
-pub use crate::compat::discovery::*;
 pub use client::DiscoveryClient;
 pub(crate) use query::WATCH_TIMEOUT;
 pub use registration::Registration;

@@ -14,7 +14,6 @@ pub(crate) mod usage;
 pub mod v3;
 pub mod view;
 
-pub use crate::compat::interface::*;
 pub use input::{Input, LinkEvent, ListenError, TaskResult};
 pub use output::{Exit, Output, Peer, Task};
 pub use request::{MembersRequest, Request};

@@ -24,7 +24,7 @@ pub use crate::base::failure::FailureKind;
 pub use crate::base::http::call_error::{CallError, CallErrorKind};
 pub use crate::base::links::StreamDirection;
 pub use crate::base::phase::Phase;
-pub use crate::compat::internal::*;
+pub use crate::compat::adapter::OutputDecoder;
 pub use crate::facade::*;
 pub use decision_event::{DataLossCause, DecisionEvent, ListSource};
 pub(crate) use effects::Effects;

@@ -83,9 +83,7 @@ pub mod planted;
 
 pub mod api;
 pub mod base;
-#[doc(hidden)]
-#[rustfmt::skip]
-pub mod compat;
+mod compat;
 pub mod config;
 pub mod discovery;
 mod facade;
@@ -104,8 +102,6 @@ pub mod state;
 pub mod storage;
 pub mod tools;
 
-#[doc(hidden)]
-pub use crate::compat::root::*;
 pub use crate::config::Config;
 pub use crate::interface::input::Input;
 pub use crate::interface::output::Output;

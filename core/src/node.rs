@@ -30,7 +30,6 @@ pub(crate) mod succession;
 use alloc::boxed::Box;
 use alloc::sync::Arc;
 
-pub use crate::compat::node::*;
 pub use copy::MemberCopy;
 pub use inspect::Inspection;
 

@@ -55,7 +55,6 @@ use core::mem;
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
-pub use crate::compat::raft::*;
 pub use conf::{Conf, MemberChange};
 pub use election::EtcdRelease;
 pub use entry::{Entry, EntryKind};
@@ -66,7 +65,7 @@ pub use limits::{LimitsReached, RaftLimits};
 pub use log::{Log, WriteId};
 pub use message::{Body, ConfState, Message, Snapshot};
 
-use crate::base::id::MemberId;
+use crate::base::id::{LogId, MemberId};
 use crate::base::note::Note;
 use crate::base::rng::Rng;
 use crate::base::time::{Duration, Instant};

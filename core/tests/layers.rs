@@ -52,16 +52,6 @@ fn sibling_modules_form_no_import_cycle() {
 }
 
 #[test]
-fn only_reexports_use_former_paths() {
-    for root in ["src", "../shell/driver/src"] {
-        for (module, code) in read_sources(root) {
-            let reexport = format!("pub use crate::compat::{}::*;", module.join("::"));
-            assert!(!code.replace(&reexport, "").contains("compat::"), "{module:?} uses compat.rs");
-        }
-    }
-}
-
-#[test]
 #[ignore = "slow"]
 fn only_the_adapter_uses_the_released_inputs_and_outputs() {
     let sources = read_sources("src");
@@ -151,8 +141,7 @@ fn layer_check_detects_every_form_of_import() {
     assert!(detects("raft", "use crate::{base::{id, url},\n node};"));
     assert!(detects("api", "use crate::node::Node;"), "the API does not depend on the node");
     assert!(detects("new_folder/id", "use crate::base::id;"), "a folder that is no layer");
-    assert!(detects("base/id", "use crate::keyspace::Name;"), "a former path");
-    assert!(!detects("node", "pub use crate::compat::node::*;"));
+    assert!(detects("base/id", "use crate::keyspace::Name;"), "a path outside the layers");
     assert!(!detects("base/id", "use super::api;"));
     assert!(!detects("api/v2", "use crate::base::id;"));
     assert!(!detects("base/id", "/// See [`Node`](crate::node::Node)."));

@@ -134,17 +134,16 @@ impl RecordingWrapper {
         };
         let mut next = Vec::new();
         let mut recorder = Recorder::begin(head, copy, redactor.clone());
-        for chunk in recorder.take() {
+        for chunk in recorder.take_chunks() {
             chunk.write(&redactor, &mut next);
         }
         if let Some(mut old) = self.recorder.replace(recorder) {
-            for chunk in old.take() {
+            for chunk in old.take_chunks() {
                 chunk.write(&redactor, &mut self.file);
             }
             let read =
                 |file: &[u8]| Recording::read(file.to_vec().into(), RELEASE).expect("a recording");
             let recording = read(&self.file);
-            // The released types are adapters around the daemon's, so this checks both.
             let mut replay = Replayer::begin(&recording).expect("a member");
             for event in recording.events() {
                 replay

@@ -25,7 +25,6 @@ use self::waiters::Waiters;
 use super::limits::with_close;
 use crate::api::fair_queue::ClientKey;
 use crate::base::http::{Reply, reply};
-pub use crate::compat::api::budget::*;
 use crate::interface::View;
 
 /// A connection that holds less than this needs to leave no headroom.

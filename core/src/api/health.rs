@@ -12,7 +12,6 @@ use alloc::string::String;
 use super::refuses_as_learner;
 use crate::base::http::{Reply, reply};
 use crate::base::json::JsonWriter;
-pub use crate::compat::api::health::*;
 use crate::interface::response::failure_message;
 use crate::interface::{Response, View};
 use crate::proto::maintenance::AlarmType;

@@ -5,7 +5,6 @@ use alloc::string::String;
 
 use crate::base::http::malformed::HeadError;
 use crate::base::http::{Reply, reply};
-pub use crate::compat::api::limits::*;
 use crate::config::ClientLimits;
 
 /// The allowance for headers in addition to the longest URL.

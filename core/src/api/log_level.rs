@@ -8,7 +8,6 @@ use bytes::Bytes;
 
 use crate::base::http::{Reply, reply};
 use crate::base::json::go::read::{self, FieldMut, GoObject};
-pub use crate::compat::api::log_level::*;
 use crate::config::logging;
 
 /// The maximum body size, in bytes.

@@ -17,7 +17,6 @@ use crate::base::id::MemberId;
 use crate::base::json::JsonWriter;
 use crate::base::time::rfc3339::Rfc3339;
 use crate::base::time::{Duration, WallTime};
-pub use crate::compat::api::page::*;
 use crate::interface::View;
 use crate::interface::condition::RecentSeries;
 

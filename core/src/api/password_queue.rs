@@ -9,7 +9,6 @@ use alloc::string::String;
 use alloc::vec::Vec;
 use core::net::{IpAddr, Ipv6Addr};
 
-pub use crate::compat::api::password_queue::*;
 use crate::interface::Task;
 
 const MAX_RUNNING: usize = 2;

@@ -22,7 +22,6 @@ use crate::base::log_summary::LogSummary;
 use crate::base::member::Member;
 use crate::base::time::WallTime;
 use crate::base::time::rfc3339::Rfc3339;
-pub use crate::compat::api::peer::*;
 use crate::interface::response::failure_message;
 use crate::interface::{MembershipConfirmation, Response, View};
 use crate::peer::candidacy::Candidacy;

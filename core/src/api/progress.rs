@@ -8,7 +8,6 @@ use crate::base::json::{JsonWriter, ObjectWriter};
 use crate::base::member::Member;
 use crate::base::time::rfc3339::Rfc3339;
 use crate::base::transfer::TransferStatus;
-pub use crate::compat::api::progress::*;
 use crate::interface::response::failure_message;
 use crate::interface::stats::MemberStats;
 use crate::interface::{Response, View, progress};

@@ -15,7 +15,6 @@ use crate::base::http::{Reply, reply};
 use crate::base::id::LogId;
 use crate::base::json::JsonWriter;
 use crate::base::log_summary::LogSummary;
-pub use crate::compat::api::status::*;
 use crate::interface::View;
 use crate::interface::condition::{LeaderLoss, MemberCondition, OpenAccess};
 use crate::state::cluster::version::NOT_DECIDED;

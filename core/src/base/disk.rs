@@ -18,7 +18,6 @@ use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
 use super::owner::{Owner, PendingResults};
-pub use crate::compat::base::disk::*;
 pub use atomic_write::AtomicWrite;
 use backlog::WriteBacklog;
 pub use small_file::SmallFile;
@@ -314,6 +313,8 @@ pub enum DiskErrorKind {
     Permission,
     /// Another process holds the lock of the data directory.
     Locked,
+    /// The data directory has data of Quorate in both layouts, so a listing would be ambiguous.
+    TwoLayouts,
     /// Everything else, such as I/O errors.
     Other,
 }

@@ -10,7 +10,6 @@ use alloc::sync::Arc;
 use alloc::vec::Vec;
 use core::net::IpAddr;
 
-pub use crate::compat::base::dns::*;
 use serde::{Deserialize, Serialize};
 use thiserror::Error;
 

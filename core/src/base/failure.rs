@@ -185,7 +185,7 @@ pub enum FailureKind {
 
 /// Why a node cannot start or continue.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct Failure {
+pub struct Failure {
     pub(crate) message: Text,
     /// `None` if no decision depends on the cause. The hints then include the remedy.
     defect: Option<Defect>,
@@ -277,13 +277,13 @@ impl Failure {
     /// Words the failure with the paths of the disk operations, for a caller that has no layout.
     ///
     /// This is no `From`, because `?` would then drop the defect unnoticed.
-    pub(crate) fn into_refusal(self) -> Refusal {
+    pub fn into_refusal(self) -> Refusal {
         self.render(&|path| path.into())
     }
 }
 
 impl Refusal {
-    /// Adds the kind, for which this released type has no field.
+    /// Turns the text back into a failure of this kind.
     pub(crate) fn with_kind(self, kind: FailureKind) -> Failure {
         Failure::from(self).with_kind(kind)
     }

@@ -11,7 +11,6 @@ use alloc::vec::Vec;
 use core::net::SocketAddr;
 
 use super::time::{Duration, Instant};
-pub use crate::compat::base::happy_eyeballs::*;
 
 /// The delay between two attempts that RFC 8305 recommends.
 const ATTEMPT_DELAY: Duration = Duration::from_millis(250);

@@ -22,7 +22,6 @@ use serde::{Deserialize, Serialize};
 
 use super::time::Duration;
 use super::tls::TlsRole;
-pub use crate::compat::base::http::*;
 
 /// The header with which a proxy marks each request that it forwards.
 pub(crate) const PROXY_HEADER: &str = "grpcgateway-accept";

@@ -12,7 +12,6 @@ use serde::{Deserialize, Serialize};
 use sha1::{Digest as _, Sha1};
 
 use super::url::Url;
-pub use crate::compat::base::id::*;
 
 /// Identifies a member within its cluster. Zero is never a member.
 #[derive(

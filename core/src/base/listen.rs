@@ -8,7 +8,6 @@ use core::net::{IpAddr, SocketAddr};
 use super::note::Note;
 use super::tls::TlsRole;
 use super::url::{Scheme, Url};
-pub use crate::compat::base::listen::*;
 
 /// An address on which a member listens.
 #[derive(Clone, Debug, PartialEq, Eq)]

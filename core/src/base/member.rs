@@ -8,7 +8,6 @@ use serde::{Deserialize, Serialize};
 
 use super::id::MemberId;
 use super::url::Url;
-pub use crate::compat::base::member::*;
 
 /// One member, as the v2 store records it.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]

@@ -13,7 +13,6 @@ use super::member::Member;
 use super::time::Duration;
 use super::transfer::{TransferDirection, TransferStatus};
 use super::url::Url;
-pub use crate::compat::base::note::*;
 
 /// An event for logs and metrics.
 #[derive(Clone, Debug, PartialEq, Eq)]

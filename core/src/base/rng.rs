@@ -2,7 +2,6 @@
 //!
 //! Each subsystem has its own stream, so an extra draw in one does not affect the others.
 
-pub use crate::compat::base::rng::*;
 use rand_chacha::ChaCha8Rng;
 use rand_core::{Rng as _, SeedableRng as _};
 use serde::{Deserialize, Deserializer, Serialize, Serializer};

@@ -12,7 +12,6 @@ use core::ops::Add;
 
 use serde::{Deserialize, Serialize};
 
-pub use crate::compat::base::time::*;
 pub use expiry::ExpiryClock;
 
 pub use core::time::Duration;

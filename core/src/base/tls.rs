@@ -9,7 +9,6 @@ mod cipher;
 
 use alloc::string::String;
 
-pub use crate::compat::base::tls::*;
 pub use allowed::AllowedCerts;
 pub use certificate::Certificate;
 pub use cipher::{CipherSuite, CipherSuites, SuiteSupport, TlsVersion};

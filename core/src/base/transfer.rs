@@ -10,7 +10,6 @@ use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
 use super::id::{LogId, MemberId};
-pub use crate::compat::base::transfer::*;
 
 /// The role of a member in a transfer.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -20,7 +20,6 @@ use serde::{Deserialize, Serialize};
 
 use super::secret::{REDACTED, parse_redacting};
 
-pub use crate::compat::base::url::*;
 pub use parse::UrlError;
 pub use socket::{is_socket_path, server_name, socket_path, split_socket_url};
 

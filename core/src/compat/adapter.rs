@@ -1,7 +1,7 @@
 //! The released interface of a node, as an adapter around the [internal](crate::internal) one.
 //!
 //! The released types cannot gain variants, so newer meaning travels in disguise. All those
-//! encodings are in this file, in `call_error.rs` or in `failure.rs`:
+//! encodings are in this file or in `call_error.rs`:
 //!
 //! | meaning | released form |
 //! |---|---|
@@ -10,14 +10,12 @@
 //! | restart the process | a note |
 //! | the member was removed | the log lines of its exit |
 //! | the data is damaged | a hint of the refusal |
-//! | a directory has both layouts | the message of a disk error |
 //! | an existing cluster blocks the formation | a word in the causes of the wait |
 //! | send etcd a snapshot | an order in the view |
 //! | the newest log wins | the note for a refusal, without a peer |
 //! | a forced start has found a quorum | the note for an ignored flag |
 //! | the memory limit is reached | the note for the quota, with another limit |
 //! | a call failed because of a certificate, or was refused | a word in its message |
-//! | which error a gRPC status is | its text, as in etcd's protocol |
 //! | why the node wakes | the nearest released timer |
 //!
 //! The adapter also lets a member run on a disk that stores nothing, as released programs do.
@@ -33,9 +31,9 @@ use core::fmt;
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
-use crate::api::v3::{RpcError, Status};
 use crate::base::corruption::CheckEvent;
 use crate::base::disk::{DiskError, DiskErrorKind, OpOutput};
+use crate::base::failure::{FailureKind, Remedy};
 use crate::base::id::CallId;
 use crate::base::note::Note;
 use crate::base::repair::RepairEvent;
@@ -44,7 +42,7 @@ use crate::base::timer::Timer;
 use crate::config::Config;
 use crate::interface::{Exit, Input, Output, Task, TaskResult, View};
 use crate::internal::{
-    self, DamagedValue, NodeTask, NodeTaskResult, Notice, RestartCause, StopCause,
+    self, DamagedValue, FailureCause, NodeTask, NodeTaskResult, Notice, RestartCause, StopCause,
 };
 use crate::node::Node;
 use crate::peer::etcd_transfer::OutgoingSnapshot;
@@ -231,7 +229,9 @@ impl Notice {
             | Self::ProxyClusterChanged { .. }
             | Self::ProxyListUnsaved { .. }
             | Self::IdentityUnsaved { .. } => return None,
-            Self::FoundersMissing { missing, .. } | Self::FormingBlocked { missing } => Note::WaitingToForm { missing },
+            Self::FoundersMissing { missing, .. } | Self::FormingBlocked { missing } => {
+                Note::WaitingToForm { missing }
+            }
             Self::NewestLogWins { warning } => Note::PeerRefused { peer: None, cause: warning },
             Self::ForceDeclined { data_dir, .. } => {
                 Note::FlagIgnored { flag: "force-new-cluster", data_dir }
@@ -311,19 +311,6 @@ impl OutputDecoder {
     }
 }
 
-impl Status {
-    /// Whether this status is `error`. Many errors share a code, and the released struct has no
-    /// other field. etcd's clients tell errors apart by their texts too, so these never change.
-    pub(crate) fn is(&self, error: RpcError) -> bool {
-        self.message == error.text()
-    }
-
-    /// Whether a member has refused the call unapplied, because of its phase.
-    pub(crate) fn is_not_serving(&self) -> bool {
-        self.message.starts_with(crate::api::not_serving::PREFIX)
-    }
-}
-
 impl View {
     /// The snapshots that the driver must now [send to etcd](crate::peer::etcd_transfer). Each is in
     /// only one view, and has the state of that view.
@@ -350,7 +337,9 @@ impl From<Exit> for internal::Exit {
             // Only a removed member logs lines when it stops.
             Exit::Stopped { .. } => Self::Stopped(StopCause::Removed),
             Exit::Refused(refusal) => {
-                let cause = super::failure::cause_of(&refusal);
+                let remedy = Remedy::ReplaceMember.text();
+                let needs_replacement = refusal.hints.iter().any(|hint| hint == remedy);
+                let cause = FailureCause { kind: FailureKind::Other, needs_replacement };
                 Self::Refused(refusal, cause)
             }
             Exit::Fault(refusal) => Self::Fault(refusal),

@@ -1,10 +1,7 @@
 //! The released functions that take the failure of a call as a message.
 
 use alloc::string::String;
-use alloc::vec::Vec;
 
-use crate::api::diagnosis::Survey;
-use crate::base::http::CallResponse;
 use crate::base::http::call_error::{CallError, CallErrorKind};
 
 /// A released driver reports only a message, so the kind must be inferred from its words.
@@ -17,14 +14,5 @@ pub(super) fn from_message(message: String) -> CallError {
         CallError::new(CallErrorKind::TimedOut, message)
     } else {
         CallError::new(CallErrorKind::Other, message)
-    }
-}
-
-impl Survey {
-    /// Records a URL's results for [`SURVEY_PATHS`](crate::api::diagnosis::SURVEY_PATHS) or
-    /// [`STATUS_PATHS`](crate::api::diagnosis::STATUS_PATHS). One response is enough to count as
-    /// reachable.
-    pub fn answered(&mut self, url: &str, replies: Vec<Result<CallResponse, String>>) {
-        self.record(url, replies.into_iter().map(|reply| reply.map_err(from_message)).collect());
     }
 }

@@ -15,7 +15,6 @@ use super::{
 use crate::base::error::Refusal;
 use crate::base::root_password::PASSWORD_VARIABLE;
 use crate::base::secret::Secret;
-pub use crate::compat::config::environment::*;
 
 /// The only etcd variable without a flag. etcd needs it to start on some CPU architectures.
 const ARCH_VARIABLE: &str = "ETCD_UNSUPPORTED_ARCH";

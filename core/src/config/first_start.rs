@@ -18,7 +18,6 @@ use crate::base::secret::redact;
 use crate::base::server_url::ServerUrl;
 use crate::base::time::Duration;
 use crate::base::url::{Scheme, Url};
-pub use crate::compat::config::first_start::*;
 use crate::discovery::DiscoveryToken;
 
 /// The parsed bootstrap flags: how a new member forms or joins a cluster.

@@ -2,7 +2,6 @@
 //! completions, the manual page and `-print-config`.
 
 use super::grammar::{self, Grammar};
-pub use crate::compat::config::flag::*;
 
 /// A flag of the command line.
 #[derive(Clone, Copy, Debug)]

@@ -4,7 +4,6 @@ use alloc::string::String;
 use alloc::vec::Vec;
 
 use super::{Settings, grammar};
-pub use crate::compat::config::logging::*;
 
 /// The logging settings.
 #[derive(Clone, Debug, PartialEq, Eq)]

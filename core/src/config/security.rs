@@ -13,7 +13,6 @@ use super::{Settings, grammar};
 use crate::base::error::Refusal;
 use crate::base::tls::{AllowedCerts, CipherSuites, TlsRole, TlsVersion};
 use crate::base::url::{Scheme, Url};
-pub use crate::compat::config::security::*;
 
 /// The TLS settings of both ports and of outgoing connections.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]

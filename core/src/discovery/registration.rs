@@ -52,8 +52,8 @@ impl Registration {
     ///
     /// # Errors
     /// The format is newer, or the file is corrupt.
-    pub(crate) fn try_decode(file: &[u8]) -> Result<Self, Failure> {
-        serde_json::from_slice(FILE.try_decode(file)?).map_err(|_| FILE.damage())
+    pub fn decode(file: &[u8]) -> Result<Self, Failure> {
+        serde_json::from_slice(FILE.decode(file)?).map_err(|_| FILE.damage())
     }
 
     /// Starts an atomic write of the record, which has no passwords.
@@ -86,7 +86,7 @@ mod tests {
         assert_eq!(registration.value, "a=http://a:1,a=http://b:1");
         let content = serde_json::to_vec(&registration).unwrap();
         assert_eq!(Registration::decode(&FILE.encode(&content)), Ok(registration));
-        assert_eq!(Registration::try_decode(&FILE.encode(b"{}")), Err(FILE.damage()));
+        assert_eq!(Registration::decode(&FILE.encode(b"{}")), Err(FILE.damage()));
     }
 
     #[test]
@@ -125,7 +125,7 @@ mod tests {
         let file = disk.read(REGISTRATION);
         assert!(!String::from_utf8_lossy(&file).contains("hunter2"));
 
-        for record in [Registration::try_decode(&file).unwrap(), released] {
+        for record in [Registration::decode(&file).unwrap(), released] {
             let resumes = |url| {
                 let rng = Rng::new([0; 32], RngStream::Boot);
                 let client =

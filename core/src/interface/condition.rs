@@ -7,7 +7,6 @@ use alloc::string::String;
 use alloc::vec::Vec;
 
 use crate::base::time::{WallTime, rfc3339};
-pub use crate::compat::interface::condition::*;
 use serde::{Deserialize, Serialize};
 
 /// The condition of one member. Times are in RFC 3339, IDs in hexadecimal.

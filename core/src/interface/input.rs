@@ -11,7 +11,6 @@ use crate::base::dns;
 use crate::base::http::CallResponse;
 use crate::base::id::{CallId, ClientId, MemberId};
 use crate::base::url::Url;
-pub use crate::compat::interface::input::*;
 use crate::raft::Message;
 use crate::state::cluster::identity::Introduction;
 use crate::state::v3::keyspace::{self, KvHash};

@@ -3,7 +3,6 @@
 use alloc::vec::Vec;
 
 use crate::base::id::MemberId;
-pub use crate::compat::interface::progress::*;
 use crate::raft::{FollowerStatus, LagReason};
 
 /// The leader's view of replication.

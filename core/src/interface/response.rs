@@ -6,7 +6,6 @@ use alloc::string::String;
 use super::progress::Progress;
 use super::v3;
 use crate::base::member::Member;
-pub use crate::compat::interface::response::*;
 use crate::state::cluster::change::ConfChangeError;
 use crate::state::v2::store;
 

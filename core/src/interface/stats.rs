@@ -13,7 +13,6 @@ use alloc::collections::BTreeMap;
 use alloc::string::ToString as _;
 use alloc::vec::Vec;
 
-pub use crate::compat::interface::stats::*;
 pub use follower::{FollowerStats, Latency};
 pub use recent::RecentStats;
 pub use traffic::Traffic;

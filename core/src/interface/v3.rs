@@ -10,7 +10,6 @@ use alloc::vec::Vec;
 use serde::{Deserialize, Serialize};
 
 use crate::base::id::MemberId;
-pub use crate::compat::interface::v3::*;
 use crate::proto::auth::AuthenticateResponse;
 use crate::proto::kv::{DeleteRangeResponse, PutResponse, TxnResponse};
 use crate::proto::lease::LeaseGrantResponse;

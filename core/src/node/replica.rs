@@ -26,7 +26,7 @@ mod context;
 mod durable_file;
 
 // The groups.
-pub(crate) mod disk;
+pub mod disk;
 mod membership;
 pub(crate) mod participation;
 mod serving;
@@ -45,8 +45,6 @@ use alloc::vec::Vec;
 
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
-
-pub use crate::compat::node::replica::*;
 
 use crate::base::applied::AppliedEntries;
 use crate::base::fitness::{Impairment, Restriction};

@@ -4,7 +4,6 @@ use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::vec::Vec;
 
 use crate::base::id::MemberId;
-pub use crate::compat::raft::quorum::*;
 
 /// The size of a majority of `n` voters. Any two majorities share a voter, so a term has at most one
 /// leader, and every election involves a voter that holds each committed entry.

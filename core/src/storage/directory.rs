@@ -18,7 +18,6 @@ use super::wal::{self, Wal, WalBatch, location};
 use crate::base::disk::{AtomicWrite, DiskError, DiskOps, Op, OpResult, Ticket};
 use crate::base::error::Refusal;
 use crate::base::id::{LogId, LogOwner};
-pub use crate::compat::storage::directory::*;
 use crate::raft::{Entry, HardState, Snapshot};
 use crate::state::cluster::identity::Identity;
 

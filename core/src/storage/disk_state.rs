@@ -7,7 +7,6 @@ use alloc::vec::Vec;
 
 use super::etcd_files::{self, FIRST_SEGMENT, Listings, has};
 use crate::base::disk::{DirEntry, DiskError};
-pub use crate::compat::storage::disk_state::*;
 
 /// The directory of everything that Quorate writes, within the data directory.
 pub const ROOT: &str = "quorate";

@@ -19,7 +19,6 @@ use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
 use super::error::{DecodeError, corrupt};
 use crate::base::redact::Redact;
-pub use crate::compat::storage::dump::*;
 use crate::state::entry::redactor::Redactor;
 use crate::state::v2::store::{Store, StoreImage};
 use crate::state::v3::alarms::Alarms;

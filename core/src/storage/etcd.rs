@@ -12,7 +12,6 @@ use prost::Message as _;
 use super::dump::V3State;
 use super::error::{DecodeError, corrupt};
 use crate::base::id::MemberId;
-pub use crate::compat::storage::etcd::*;
 use crate::proto::bbolt::read::{BoltError, Bucket, Database};
 use crate::proto::kv::KeyValue;
 use crate::proto::maintenance::{AlarmAction, AlarmMember, AlarmRequest};

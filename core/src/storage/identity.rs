@@ -40,11 +40,11 @@ impl Identity {
     ///
     /// # Errors
     /// The file has a newer format, or is damaged.
-    pub(crate) fn try_next(before: Option<&[u8]>, entropy: &[u8; 32]) -> Result<Self, Failure> {
+    pub fn next(before: Option<&[u8]>, entropy: &[u8; 32]) -> Result<Self, Failure> {
         let Some(file) = before else { return Ok(Self::first(entropy)) };
         let damaged = || FILE.damage().with_kind(FailureKind::DamagedIdentity);
         let content = SAFEGUARDED_FILE
-            .try_decode(file)
+            .decode(file)
             .map_err(|failure| if failure.is_damage() { damaged() } else { failure })?;
         let (incarnation, rest) =
             content.split_first_chunk::<INCARNATION_LEN>().ok_or_else(damaged)?;
@@ -69,7 +69,7 @@ impl Identity {
 
     /// Whether [`Self::write_migrating`] has written a file that [`Self::next`] accepts.
     pub(crate) fn is_marked_migrating(file: &[u8]) -> bool {
-        let flags = SAFEGUARDED_FILE.try_decode(file).ok().and_then(|it| it.get(INCARNATION_LEN));
+        let flags = SAFEGUARDED_FILE.decode(file).ok().and_then(|it| it.get(INCARNATION_LEN));
         MIGRATING_FILE.has_version(file, MIGRATING_FILE.version)
             || flags.is_some_and(|flags| flags & MIGRATING != 0)
     }
@@ -109,7 +109,7 @@ mod tests {
     fn earlier_releases_refuse_identity_of_migrating_member() {
         let identity = Identity::next(None, &[1; 32]).unwrap();
         let file = MIGRATING_FILE.encode(&identity.content(0));
-        assert!(FILE.decode(&file).unwrap_err().message.contains("has format 3"));
+        assert!(FILE.decode(&file).unwrap_err().into_refusal().message.contains("has format 3"));
         assert!(Identity::is_marked_migrating(&file));
         assert!(!Identity::is_marked_migrating(&FILE.encode(&identity.content(0))));
         let next = Identity::next(Some(&file), &[2; 32]).unwrap();

@@ -29,12 +29,12 @@ pub(crate) fn write(
 
 /// Decodes the file. Fails if it is damaged or was written by a later release.
 pub(crate) fn decode(file: &[u8]) -> Result<Vec<Member>, Failure> {
-    json::decode_members(split(FILE.try_decode(file)?).1).map_err(|_| FILE.damage())
+    json::decode_members(split(FILE.decode(file)?).1).map_err(|_| FILE.damage())
 }
 
 /// The cluster version in the file, if it is intact and has one.
 pub(crate) fn version(file: &[u8]) -> Option<Version> {
-    Version::parse(str::from_utf8(split(FILE.try_decode(file).ok()?).0).ok()?)
+    Version::parse(str::from_utf8(split(FILE.decode(file).ok()?).0).ok()?)
 }
 
 /// Splits the content into the version and the list.

@@ -90,11 +90,11 @@ impl DirLayout {
         let mut root = list("")?;
         if self == Self::Legacy {
             let has_both = list(MEMBER).is_ok_and(|member| is_own(&member, list));
-            return if has_both { Err(DiskError::two_layouts()) } else { Ok(root) };
+            return if has_both { Err(two_layouts()) } else { Ok(root) };
         }
         // An earlier release takes another lock, so it may have started since the detection.
         if has_legacy_data(&root, list)? {
-            return Err(DiskError::two_layouts());
+            return Err(two_layouts());
         }
         let member = list(MEMBER)?;
         if member.iter().all(|entry| entry.name == LOCK) {
@@ -123,6 +123,11 @@ impl DirLayout {
 }
 
 type ListFn<'a> = dyn Fn(&str) -> Result<Vec<DirEntry>, DiskError> + 'a;
+
+fn two_layouts() -> DiskError {
+    let message = "it has data of Quorate both in member and beside it".into();
+    DiskError { kind: DiskErrorKind::TwoLayouts, message }
+}
 
 /// The name [`ROOT`] alone proves nothing: `-record` or `-wal-dir` may lead there.
 fn has_legacy_data(root: &[DirEntry], list: &ListFn<'_>) -> Result<bool, DiskError> {

@@ -53,7 +53,7 @@ pub(crate) struct DuplicateCluster {
 
 impl ClusterOrigin {
     pub(crate) fn decode(file: &[u8]) -> Result<Self, Failure> {
-        serde_json::from_slice(FILE.try_decode(file)?).map_err(|_| FILE.damage())
+        serde_json::from_slice(FILE.decode(file)?).map_err(|_| FILE.damage())
     }
 
     pub(crate) fn write(&self, ops: &mut DiskOps) -> AtomicWrite {

@@ -10,7 +10,7 @@ pub(crate) const PATH: &str = "quorate/peer-secret";
 pub(crate) const FILE: SmallFile = SmallFile { path: PATH, magic: b"QUORSCRT", version: 1 };
 
 pub(crate) fn decode(file: &[u8]) -> Option<PeerSecret> {
-    PeerSecret::parse(str::from_utf8(FILE.try_decode(file).ok()?).ok()?)
+    PeerSecret::parse(str::from_utf8(FILE.decode(file).ok()?).ok()?)
 }
 
 pub(crate) fn write(secret: PeerSecret, ops: &mut DiskOps) -> AtomicWrite {

@@ -13,8 +13,6 @@ use crate::base::id::MemberId;
 use crate::state::cluster::boots::{AckPosition, Boot, KnownPeer, PeerHistory};
 use crate::state::cluster::identity::Incarnation;
 
-pub use crate::compat::storage::peers::*;
-
 const FILE: SmallFile = SmallFile { path: PEERS, magic: b"QUORPEER", version: 2 };
 
 /// A version 1 record has the member ID and the incarnation.
@@ -23,7 +21,8 @@ const V1_RECORD_LEN: usize = 8 + 16;
 /// Version 2 adds the number and ID of the last boot, and the acknowledged term and index.
 const RECORD_LEN: usize = V1_RECORD_LEN + 4 * 8;
 
-pub(crate) type PeerRecords = BTreeMap<MemberId, KnownPeer>;
+/// The history that a member has recorded for each peer.
+pub type PeerRecords = BTreeMap<MemberId, KnownPeer>;
 
 pub(crate) fn write(peers: &PeerRecords, ops: &mut DiskOps) -> AtomicWrite {
     FILE.write(&encode(peers), ops)
@@ -58,8 +57,8 @@ fn encode(peers: &PeerRecords) -> Vec<u8> {
 ///
 /// # Errors
 /// It is damaged, or a later release wrote it.
-pub(crate) fn try_decode(file: &[u8]) -> Result<PeerRecords, Failure> {
-    let content = FILE.try_decode(file)?;
+pub fn decode(file: &[u8]) -> Result<PeerRecords, Failure> {
+    let content = FILE.decode(file)?;
     let size = if FILE.has_version(file, 1) { V1_RECORD_LEN } else { RECORD_LEN };
     content.chunks(size).map(decode_record).collect::<Option<_>>().ok_or_else(|| FILE.damage())
 }

@@ -28,7 +28,7 @@ pub(crate) struct RevisionAges {
 impl RevisionAges {
     /// `None` if the file is damaged, or has a later format.
     pub(crate) fn decode(file: &[u8]) -> Option<Self> {
-        serde_json::from_slice(FILE.try_decode(file).ok()?).ok()
+        serde_json::from_slice(FILE.decode(file).ok()?).ok()
     }
 
     pub(crate) fn write(&self, ops: &mut DiskOps) -> AtomicWrite {

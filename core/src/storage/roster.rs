@@ -43,7 +43,7 @@ pub(crate) struct Roster {
 
 impl Roster {
     pub(crate) fn decode(file: &[u8]) -> Option<Self> {
-        serde_json::from_slice(FILE.try_decode(file).ok()?).ok()
+        serde_json::from_slice(FILE.decode(file).ok()?).ok()
     }
 
     pub(crate) fn members(&self) -> Vec<Member> {

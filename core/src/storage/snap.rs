@@ -32,9 +32,8 @@ use super::wal::name;
 use crate::base::id::{LogId, LogOwner, MemberId};
 use crate::raft::{ConfState, Snapshot};
 
-pub use crate::compat::storage::snap::*;
 pub use choose::SnapshotChoice;
-pub(crate) use choose::choose_among;
+pub(crate) use choose::choose;
 pub(crate) use copy::{SnapshotCopier, SnapshotDataInfo, data_of};
 pub use dir::{SnapshotCandidate, SnapshotDir, candidates, oldest_needed};
 pub use encoder::{SnapshotChunk, SnapshotEncoder};

@@ -42,7 +42,6 @@ use crate::base::id::LogId;
 use crate::raft::Entry;
 pub(crate) use crate::raft::HardState;
 
-pub use crate::compat::storage::wal::*;
 pub use batch::ENTRY_OVERHEAD;
 pub(crate) use header::{MAGIC, has_later_format, segment_owner};
 pub(crate) use index::{LogExtent, LogIndex};

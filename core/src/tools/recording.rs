@@ -29,20 +29,12 @@ use alloc::string::String;
 
 use serde::{Deserialize, Serialize};
 
-pub use crate::compat::tools::recording::*;
 pub use crate::node::MemberCopy;
 pub use crate::state::entry::redactor::Redactor;
+pub use event::RecordedEvent;
 pub use frame::{Recording, RecordingError};
-pub use recorder::Recorder;
-pub use replay::Divergence;
-
-/// The types that hold [internal](crate::internal) inputs and outputs. They are no part of the API.
-#[doc(hidden)]
-pub mod internal {
-    pub use super::event::Event;
-    pub use super::recorder::Chunk;
-    pub use super::replay::Playback;
-}
+pub use recorder::{Recorder, RecordingChunk};
+pub use replay::{Divergence, Replayer};
 
 use crate::base::id::LogOwner;
 use crate::base::time::Now;

@@ -2,6 +2,7 @@
 
 use bytes::Bytes;
 use quorate_core::base::disk::DirEntry;
+use quorate_core::base::failure::Failure;
 use quorate_core::tools::import::EtcdDirReader;
 
 use crate::assert_explained;
@@ -27,8 +28,8 @@ pub fn run(input: &[u8]) {
 fn check(segment: Vec<u8>, database: &'static [u8]) {
     let listing = |name: &str| [DirEntry { name: name.into(), is_dir: false, len: 0 }];
     let imported = EtcdDirReader::new(&listing(SEGMENT), &listing("db")).and_then(|mut reader| {
-        reader.feed(&segment.into())?;
-        reader.feed(&Bytes::from_static(database))?;
+        reader.feed(&segment.into()).map_err(Failure::into_refusal)?;
+        reader.feed(&Bytes::from_static(database)).map_err(Failure::into_refusal)?;
         reader.finish()
     });
     match imported {

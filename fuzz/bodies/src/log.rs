@@ -23,14 +23,14 @@ pub fn run(input: &[u8]) {
 fn check_segment(name: String, bytes: &Bytes) {
     let listing = [DirEntry { name, is_dir: false, len: bytes.len() as u64 }];
     let read = with_alloc_limit(bytes.len(), || {
-        let mut replay = WalReader::new(&listing)?;
+        let mut replay = WalReader::open(&listing, false)?;
         while replay.next_file().is_some() {
             replay.feed(bytes)?;
         }
         replay.finish()
     });
     match read {
-        Err(refusal) => assert_explained(&refusal),
+        Err(failure) => assert_explained(&failure.into_refusal()),
         Ok(None) => {}
         Ok(Some(log)) => {
             let indexes: Vec<u64> = log.entries.iter().map(|entry| entry.index).collect();

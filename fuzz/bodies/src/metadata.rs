@@ -2,6 +2,7 @@
 
 use bytes::Bytes;
 use quorate_core::base::disk::DirEntry;
+use quorate_core::base::failure::Failure;
 use quorate_core::discovery::Registration;
 use quorate_core::node::proxy;
 use quorate_core::state::cluster::identity::Identity;
@@ -17,9 +18,9 @@ pub fn run(input: &[u8]) {
     let file = Bytes::from([input, &crc32fast::hash(input).to_le_bytes()].concat());
     with_alloc_limit(file.len(), || {
         let refusals = decode_small_file(&file).into_iter().chain([
-            Identity::next(Some(&file), &[0; 32]).err(),
-            peers::decode(&file).err(),
-            Registration::decode(&file).err(),
+            Identity::next(Some(&file), &[0; 32]).err().map(Failure::into_refusal),
+            peers::decode(&file).err().map(Failure::into_refusal),
+            Registration::decode(&file).err().map(Failure::into_refusal),
             proxy::check_record(&file),
         ]);
         refusals.flatten().for_each(|refusal| assert_explained(&refusal));

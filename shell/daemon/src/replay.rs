@@ -10,8 +10,9 @@ use quorate_core::base::error::Refusal;
 use quorate_core::base::member::display_name;
 use quorate_core::base::time::rfc3339::{self, Rfc3339};
 use quorate_core::node::Inspection;
-use quorate_core::tools::recording::internal::{Event, Playback};
-use quorate_core::tools::recording::{Divergence, Recording, RecordingError, RecordingHeader};
+use quorate_core::tools::recording::{
+    Divergence, RecordedEvent, Recording, RecordingError, RecordingHeader, Replayer,
+};
 use quorate_shell::log::OutputLogger;
 use tracing::level_filters::LevelFilter;
 
@@ -126,7 +127,7 @@ struct Player<'a> {
 
 /// A member that is being replayed.
 struct ReplaySession {
-    replayer: Playback,
+    replayer: Replayer,
     header: RecordingHeader,
     logger: OutputLogger,
 }
@@ -167,7 +168,7 @@ impl Player<'_> {
             }
         }
         let Some(session) = &mut self.session else { return Ok(()) };
-        for event in recording.internal_events() {
+        for event in recording.events() {
             let event = event.map_err(|error| refused(&error))?;
             session.play(event, self.log, self.until, timeline)?;
         }
@@ -179,7 +180,7 @@ impl Player<'_> {
     }
 
     /// Ends the current session, if any: prints a summary and returns the replayed member.
-    fn finish(&mut self) -> Option<Playback> {
+    fn finish(&mut self) -> Option<Replayer> {
         let replayer = self.session.take()?.replayer;
         let count = replayer.iterations();
         console::line(format_args!("replayed {} inputs in {count} iterations", replayer.inputs()));
@@ -200,7 +201,7 @@ impl Player<'_> {
 
 impl ReplaySession {
     fn begin(recording: &Recording) -> Result<Self, RecordingError> {
-        let replayer = Playback::begin(recording)?;
+        let replayer = Replayer::begin(recording)?;
         let header = recording.head.clone();
         let values = if header.hides_values { ", without values" } else { "" };
         console::line(format_args!(
@@ -214,21 +215,23 @@ impl ReplaySession {
 
     fn play(
         &mut self,
-        event: Event,
+        event: RecordedEvent,
         log: &CapturedLog,
         until: Option<&StopCondition>,
         timeline: &mut Option<TimelineBuilder>,
     ) -> Result<(), ReplayStop> {
         let next = self.replayer.inputs() + 1;
         let is_condition_met = match (&event, until) {
-            (Event::Input(_), Some(StopCondition::Input(number))) => next >= *number,
-            (Event::Time(now), Some(StopCondition::Time(time))) => now.wall.unix_nanos() >= *time,
+            (RecordedEvent::Input(_), Some(StopCondition::Input(number))) => next >= *number,
+            (RecordedEvent::Time(now), Some(StopCondition::Time(time))) => {
+                now.wall.unix_nanos() >= *time
+            }
             _ => false,
         };
         if is_condition_met {
             return Err(ReplayStop::ConditionMet);
         }
-        if let (Some(timeline), Event::Input(input)) = (&mut *timeline, &event) {
+        if let (Some(timeline), RecordedEvent::Input(input)) = (&mut *timeline, &event) {
             timeline.input(self.header.owner.member, self.replayer.now(), input);
         }
         let result = self.replayer.play(event);

@@ -15,7 +15,6 @@ use quorate_core::base::disk::{
     DirEntry, DiskError, DiskErrorKind, FileId, Op, OpOutput, OpResult, Ticket,
 };
 
-pub use crate::compat::disk::*;
 use poison::DeferredErrors;
 
 /// The primitive operations of a file system. Paths are relative to the data directory.

@@ -14,9 +14,7 @@
 mod bind;
 mod channels;
 pub mod client;
-#[doc(hidden)]
-#[rustfmt::skip]
-pub mod compat;
+mod compat;
 mod concurrency;
 mod control;
 mod discovery_service;
@@ -38,7 +36,6 @@ mod shutdown;
 #[cfg(any(test, feature = "fuzzing"))]
 mod testing;
 
-pub use crate::compat::root::*;
 pub use channels::audit::AuditQueue;
 pub use concurrency::{join, timer};
 #[doc(hidden)]

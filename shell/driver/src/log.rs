@@ -21,7 +21,6 @@ use quorate_core::base::url::Url;
 use quorate_core::internal::shell_quote;
 use tracing::{debug, error, info, trace, warn};
 
-pub use crate::compat::log::*;
 pub(crate) use changes::view_changes;
 pub(crate) use names::MemberNames;
 pub use names::OutputLogger;

@@ -5,7 +5,6 @@ use std::net::IpAddr;
 use std::pin::Pin;
 use std::time::Duration;
 
-pub use crate::compat::platform::*;
 use quorate_core::base::disk::{Op, OpResult};
 use quorate_core::base::dns::{self, DnsQuery};
 use quorate_core::base::time::{Instant, Now, WallTime};

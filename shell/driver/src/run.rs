@@ -13,6 +13,6 @@ mod tasks;
 #[cfg(test)]
 mod tests;
 
-pub use crate::compat::run::*;
+pub use crate::compat::driver::{Driver, StateMachine};
 pub use crate::control::Stopper;
 pub use crate::shared::DriverOptions;

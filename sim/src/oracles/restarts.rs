@@ -4,9 +4,10 @@
 
 use std::collections::BTreeSet;
 
-use quorate_core::api::v3::{RpcMethod, admission};
+use quorate_core::api::v3::RpcMethod;
 use quorate_core::base::note::Note;
 use quorate_core::interface::View;
+use quorate_core::internal::CallNeeds;
 
 use super::Violation;
 
@@ -25,7 +26,10 @@ impl Restarts {
     }
 
     pub(super) fn on_publish(&mut self, node: usize, view: &View) {
-        if view.cluster.members.is_empty() && admission::is_ready(RpcMethod::MemberList, view) {
+        let is_served = |method| CallNeeds::v3(method, true, false).are_met(view);
+        if view.cluster.members.is_empty()
+            && (is_served(RpcMethod::MemberList) || is_served(RpcMethod::Status))
+        {
             self.served_empty.insert(node);
         }
     }

@@ -10,7 +10,7 @@ use quorate_core::base::id::{LogId, MemberId};
 use quorate_core::base::note::Note;
 use quorate_core::base::rng::{Rng, RngStream};
 use quorate_core::base::time::{Duration, Instant};
-use quorate_core::node::replica::durability::Durability;
+use quorate_core::node::replica::disk::durability::Durability;
 use quorate_core::raft::{
     Body, Conf, Entry, EntryKind, HardState, InitialState, Log, MemberChange, Message, Raft,
     RaftSettings,

@@ -24,8 +24,8 @@ use crate::base::time::WallTime;
 use crate::interface::condition::Election;
 use crate::proto::cluster::MembersResponse;
 
-/// Like [`Survey::answered`], for errors that have a kind. Returns whether the URL counts as having
-/// responded.
+/// Records a URL's results for the paths of a survey. Returns whether the URL counts as having
+/// responded; one response is enough for that.
 pub fn record_survey_results(
     survey: &mut Survey,
     url: &str,

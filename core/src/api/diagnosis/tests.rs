@@ -11,6 +11,7 @@ use serde_json::{Value, json};
 
 use super::*;
 use crate::base::http::CallResponse;
+use crate::base::http::call_error::{CallError, CallErrorKind};
 use crate::base::time::{WallTime, rfc3339};
 
 const NOW: &str = "2026-01-31T12:00:00Z";
@@ -53,8 +54,12 @@ fn responses(member: usize, leader: usize, condition: &Value) -> Vec<CallRespons
 }
 
 /// Runs a survey that starts at member 1. `up` returns each member's responses or error.
-fn survey(up: impl Fn(usize) -> Result<Vec<CallResponse>, String>) -> ClusterReport {
+fn survey(up: impl Fn(usize) -> Result<Vec<CallResponse>, CallError>) -> ClusterReport {
     crawl(Survey::new(&[url(1) + "/"]), up).report(now())
+}
+
+fn connection_refused() -> CallError {
+    CallError::new(CallErrorKind::Refused, "connection refused")
 }
 
 fn now() -> WallTime {
@@ -62,7 +67,7 @@ fn now() -> WallTime {
 }
 
 /// Queries the URLs that `survey` has left.
-fn crawl(mut survey: Survey, up: impl Fn(usize) -> Result<Vec<CallResponse>, String>) -> Survey {
+fn crawl(mut survey: Survey, up: impl Fn(usize) -> Result<Vec<CallResponse>, CallError>) -> Survey {
     let mut queried = Vec::new();
     loop {
         let next = survey.next_urls();
@@ -75,7 +80,7 @@ fn crawl(mut survey: Survey, up: impl Fn(usize) -> Result<Vec<CallResponse>, Str
                 Ok(responses) => responses.into_iter().map(Ok).collect(),
                 Err(cause) => vec![Err(cause); SURVEY_PATHS.len()],
             };
-            survey.answered(&url, responses);
+            survey.record(&url, responses);
             queried.push(url);
         }
     }
@@ -138,7 +143,7 @@ fn mismatch_is_reported_once_with_the_members_names() {
 #[test]
 fn unreachable_member_is_a_warning_with_remaining_tolerance() {
     let report = survey(|member| match member {
-        3 => Err("connection refused".to_string()),
+        3 => Err(connection_refused()),
         member => Ok(responses(member, 1, &healthy_condition())),
     });
     assert_eq!(severities(&report), [Severity::Warning]);
@@ -156,7 +161,7 @@ fn quorum_loss_is_reported_first_with_missing_members() {
         json!({"version": "0.1.0", "waitsFor": ["infra2 (2): no response at its peer URLs"]});
     let report = survey(|member| match member {
         1 => Ok(responses(member, 0, &waits)),
-        _ => Err("connection refused".to_string()),
+        _ => Err(connection_refused()),
     });
     assert_eq!(severities(&report), [Severity::Error, Severity::Warning, Severity::Warning]);
     let first = &report.findings[0];
@@ -201,7 +206,7 @@ fn founders_that_all_run_are_referred_to_the_cause_of_their_wait() {
 fn status_while_waiting(wait: &Value) -> ClusterStatus {
     let up = |member: usize| {
         if member != 1 {
-            return Err("no response".to_string());
+            return Err("no response".into());
         }
         let waits = json!({"waitsFor": ["infra2: a cause"]});
         let mut replies = responses(1, 0, &waits);
@@ -230,7 +235,7 @@ fn cluster_state_is_unknown_if_only_a_joiner_responds() {
 
 #[test]
 fn endpoints_are_named_if_no_member_responds() {
-    let report = survey(|_| Err("connection refused".to_string()));
+    let report = survey(|_| Err(connection_refused()));
     assert_eq!(severities(&report), [Severity::Error]);
     assert!(report.findings[0].what.contains("http://10.0.0.1:2379: connection refused"));
     let other = survey(|_| Ok(vec![response(404, "<html>")]));
@@ -241,8 +246,14 @@ fn endpoints_are_named_if_no_member_responds() {
 fn tls_mistake_gets_no_advice_to_start_or_restore() {
     for (outcome, advice) in [
         (Ok(vec![CallResponse { headers: Vec::new(), ..response(400, "") }]), "https://"),
-        (Err("the certificate is from an unknown CA".to_string()), "--cacert"),
-        (Err("the certificate has expired".to_string()), "Renew"),
+        (
+            Err(CallError::new(
+                CallErrorKind::Certificate,
+                "the certificate is from an unknown CA",
+            )),
+            "--cacert",
+        ),
+        (Err(CallError::new(CallErrorKind::Certificate, "the certificate has expired")), "Renew"),
     ] {
         let report = survey(|_| outcome.clone());
         assert_eq!(severities(&report), [Severity::Error]);
@@ -323,7 +334,7 @@ fn election_reason_comes_from_the_winner() {
 #[test]
 fn member_reachable_only_by_the_leader_is_advice() {
     let report = survey(|member| match member {
-        2 => Err("timeout".to_string()),
+        2 => Err("timeout".into()),
         member => Ok(responses(member, 1, &healthy_condition())),
     });
     assert_eq!(severities(&report), [Severity::Advice]);
@@ -335,7 +346,10 @@ fn untrusted_certificates_are_no_loss_of_quorum() {
     for leader in [2, 0] {
         let report = survey(|member| match member {
             1 => Ok(responses(1, leader, &healthy_condition())),
-            _ => Err("invalid peer certificate: UnknownIssuer".to_string()),
+            _ => Err(CallError::new(
+                CallErrorKind::Certificate,
+                "invalid peer certificate: UnknownIssuer",
+            )),
         });
         let remedies = |text| report.findings.iter().filter(|it| it.remedy.contains(text)).count();
         assert_eq!(
@@ -355,7 +369,7 @@ fn quorum_loss_is_reported_despite_a_stale_leader() {
             responses[5] = response(200, r#"{"members":[]}"#);
             Ok(responses)
         }
-        _ => Err("connection refused".to_string()),
+        _ => Err(connection_refused()),
     });
     assert!(report.findings[0].what.starts_with("there is no quorum"), "{report:?}");
 }
@@ -370,7 +384,7 @@ fn forming_cluster_is_not_advised_to_force_a_new_one() {
             responses[1] = response(200, &vars.to_string());
             Ok(responses)
         }
-        _ => Err("connection refused".to_string()),
+        _ => Err(connection_refused()),
     });
     let first = &report.findings[0];
     assert!(first.what.starts_with("the cluster has not formed yet: 1 of 3"), "{first:?}");
@@ -422,8 +436,6 @@ fn new_learner_shows_its_transfer_and_is_not_called_unstarted() {
 
 #[test]
 fn kind_of_an_error_decides_and_its_message_does_not() {
-    use crate::base::http::call_error::{CallError, CallErrorKind};
-
     let suggests_forced_start = |kind, message| {
         let mut survey = Survey::new(&[url(1)]);
         survey.record(&url(1), responses(1, 0, &healthy_condition()).into_iter().map(Ok).collect());

@@ -8,7 +8,6 @@ use bytes::Bytes;
 use prost::Message as _;
 
 use crate::base::http::{Method, Reply, RequestHead, reply};
-pub use crate::compat::api::peer::leases::*;
 use crate::interface::v3::{NodeRequest, NodeResponse};
 use crate::interface::{Response, View};
 use crate::peer::leases::{

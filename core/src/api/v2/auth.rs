@@ -9,7 +9,6 @@ use alloc::vec::Vec;
 
 use crate::base::http::{Method, Reply, RequestHead, reply};
 use crate::base::json::JsonWriter;
-pub use crate::compat::api::v2::auth::*;
 use crate::interface::View;
 use crate::state::v2::auth::{Access, Auth, ROOT_NAME, V2Role, V2User};
 

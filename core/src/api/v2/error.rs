@@ -5,7 +5,6 @@ use alloc::string::{String, ToString as _};
 use crate::base::http::{Reply, reply};
 use crate::base::id::ClusterId;
 use crate::base::json::JsonWriter;
-pub use crate::compat::api::v2::error::*;
 use crate::state::v2::store::{KEYS_DIR, StoreError, StoreErrorCode};
 
 /// The error codes that clients see. etcd lists a few more, which no release ever sends.

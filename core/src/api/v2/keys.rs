@@ -12,7 +12,6 @@ use super::read::LocalRead;
 use crate::api::limits;
 use crate::base::http::{Method, Reply, RequestHead};
 use crate::base::id::ClusterId;
-pub use crate::compat::api::v2::keys::*;
 use crate::state::v2::auth::Access;
 use crate::state::v2::store::{Command, Expiry, KEYS_DIR, Verb, Watch};
 

@@ -7,7 +7,6 @@ use super::error::{V2Code, V2Error};
 use crate::api::corruption::out_of_service;
 use crate::api::not_serving::not_serving_cause;
 use crate::base::http::Reply;
-pub use crate::compat::api::v2::read::*;
 use crate::interface::response::failure_message;
 use crate::interface::{RequestFailure, Response, View};
 

@@ -11,7 +11,6 @@ use crate::base::id::{ClusterId, hex};
 use crate::base::json::JsonWriter;
 use crate::base::time::WallTime;
 use crate::base::time::rfc3339::Rfc3339;
-pub use crate::compat::api::v2::render::*;
 use crate::interface::response::failure_message;
 use crate::interface::{IndexStamp, Response};
 use crate::state::v2::store::{Action, KEYS_DIR, NodeView, StoreEvent};

@@ -7,7 +7,6 @@ use crate::base::http::{Reply, reply};
 use crate::base::json::{JsonWriter, ObjectWriter};
 use crate::base::time::rfc3339::Rfc3339;
 use crate::base::time::{Now, go_duration};
-pub use crate::compat::api::v2::stats::*;
 use crate::interface::View;
 use crate::interface::stats::{FollowerStats, Latency, MemberStats, Traffic};
 

@@ -1,15 +1,15 @@
 //! Decides whether a member can serve a v3 request in its current state.
 
+use super::code::GrpcCode;
 use super::error::RpcError;
 use super::method::RpcMethod;
-use super::status::{GrpcCode, Status};
+use super::status::Status;
 use crate::api::corruption::out_of_service;
 use crate::api::{lacks_leader, refuses_as_learner};
-pub use crate::compat::api::v3::admission::*;
 use crate::interface::View;
 
 /// These methods describe the member itself, so learners and mixed clusters serve them too.
-pub(crate) const fn is_always_served(method: RpcMethod) -> bool {
+const fn is_always_served(method: RpcMethod) -> bool {
     matches!(method, RpcMethod::Status | RpcMethod::HealthCheck | RpcMethod::MemberList)
 }
 

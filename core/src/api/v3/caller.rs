@@ -11,7 +11,6 @@ use super::status::Status;
 use crate::api::budget::{Account, BudgetExhausted, Reservation};
 use crate::base::secret::Secret;
 use crate::base::time::{Duration, Now};
-pub use crate::compat::api::v3::caller::*;
 use crate::interface::View;
 use crate::interface::request::ClientToken;
 use crate::proto::log::RequestHeader;

@@ -7,11 +7,11 @@ mod overlap;
 
 use alloc::string::String;
 
+use super::code::GrpcCode;
 use super::error::RpcError;
 use super::request::RpcRequest;
-use super::status::{GrpcCode, Status};
+use super::status::Status;
 use crate::api::v2::members::change::parse_peer_urls;
-pub use crate::compat::api::v3::check::*;
 use crate::proto::kv::{
     Operation, PutRequest, RangeRequest, RequestOp, SortOrder, SortTarget, TxnRequest,
 };

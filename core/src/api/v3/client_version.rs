@@ -2,7 +2,8 @@
 
 use core::fmt;
 
-use super::status::{GrpcCode, Status};
+use super::code::GrpcCode;
+use super::status::Status;
 
 /// The version `3.N` that a client has announced. Any other text counts as unknown, so that clients
 /// cannot create metric labels without limit.

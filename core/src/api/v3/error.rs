@@ -1,7 +1,6 @@
 //! The errors of etcd's v3 API. Clients recognize them by their messages.
 
-use super::status::GrpcCode;
-pub use crate::compat::api::v3::error::*;
+use super::code::GrpcCode;
 
 macro_rules! errors {
     ($($code:ident { $($name:ident $text:literal,)* })*) => {

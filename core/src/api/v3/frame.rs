@@ -6,8 +6,8 @@ use alloc::vec::Vec;
 use bytes::{Buf as _, BufMut as _, Bytes, BytesMut};
 use prost::Message;
 
-use super::status::{GrpcCode, Status};
-pub use crate::compat::api::v3::frame::*;
+use super::code::GrpcCode;
+use super::status::Status;
 
 /// The media type of gRPC requests and responses.
 pub const CONTENT_TYPE: &str = "application/grpc";

@@ -16,7 +16,6 @@ use super::status::Status;
 use super::unapplied::mark_unapplied;
 use crate::base::http::{self, Reply, RequestHead, reply, websocket};
 use crate::base::json::JsonWriter;
-pub use crate::compat::api::v3::gateway::*;
 
 /// The gateway's path prefixes; the second is that of etcd 3.3.
 const PATH_PREFIXES: [&[u8]; 2] = [b"/v3/", b"/v3beta/"];

@@ -2,8 +2,8 @@
 
 use alloc::format;
 
-use super::status::{GrpcCode, Status};
-pub use crate::compat::api::v3::method::*;
+use super::code::GrpcCode;
+use super::status::Status;
 
 /// Passes the table of all methods to another macro.
 ///

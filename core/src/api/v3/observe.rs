@@ -7,7 +7,6 @@ use bytes::Bytes;
 use super::call::{contenders, header, leader_range};
 use super::caller::StreamGuard;
 use super::{RpcMethod, RpcResponse, Status};
-pub use crate::compat::api::v3::observe::*;
 use crate::interface::View;
 use crate::proto::ResponseHeader;
 use crate::proto::kv::RangeRequest;

@@ -1,9 +1,10 @@
 //! Maps the errors of the node and of the state machine to the gRPC statuses that etcd sends.
 
 use super::client_version::ClientApiVersion;
+use super::code::GrpcCode;
 use super::error::RpcError;
 use super::method::RpcMethod;
-use super::status::{GrpcCode, Status};
+use super::status::{Status, StatusKind};
 use crate::interface::response::failure_message;
 use crate::interface::v3::NodeError;
 use crate::interface::{MembersFailure, RequestFailure};
@@ -56,7 +57,7 @@ impl Status {
 
 impl From<RpcError> for Status {
     fn from(error: RpcError) -> Self {
-        Self::new(error.code(), error.text())
+        Self { kind: StatusKind::Known(error), ..Self::new(error.code(), error.text()) }
     }
 }
 
@@ -231,7 +232,7 @@ mod tests {
             RequestFailure::Stopping,
         ] {
             let message = failure_message(&failure);
-            assert_eq!(Status::from(failure), Status::new(GrpcCode::Unavailable, message));
+            assert_eq!(Status::from(failure), Status::decode(GrpcCode::Unavailable, message));
         }
     }
 }

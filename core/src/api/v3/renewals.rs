@@ -8,7 +8,6 @@ use alloc::collections::BTreeSet;
 use core::mem;
 
 use crate::base::time::{Duration, WallTime};
-pub use crate::compat::api::v3::renewals::*;
 use crate::interface::v3::{NodeRequest, WriteRequest};
 use crate::proto::log::{Proposal, SessionsRequest};
 

@@ -6,10 +6,10 @@ use alloc::vec::Vec;
 use bytes::Bytes;
 use prost::Message as _;
 
+use super::code::GrpcCode;
 use super::json;
 use super::method::{RpcMethod, Streaming, for_each_method};
-use super::status::{GrpcCode, Status};
-pub use crate::compat::api::v3::request::*;
+use super::status::Status;
 use crate::proto::auth::*;
 use crate::proto::cluster::*;
 use crate::proto::health::*;

@@ -5,8 +5,9 @@ use alloc::format;
 use bytes::{Bytes, BytesMut};
 use prost::Message as _;
 
+use super::code::GrpcCode;
 use super::method::{RpcMethod, for_each_method};
-use super::status::{GrpcCode, Status};
+use super::status::Status;
 use super::{frame, json, request};
 use crate::proto::ResponseHeader;
 use crate::proto::auth::*;

@@ -2,7 +2,6 @@
 
 use super::check::RequestLimits;
 use crate::base::time::Duration;
-pub use crate::compat::api::v3::settings::*;
 use crate::config::{Config, V3Config};
 use crate::state::v3::auth::jwt::JwtOptions;
 use crate::state::v3::keyspace::lease;

@@ -8,7 +8,6 @@ use sha2::{Digest as _, Sha256};
 use super::RpcError;
 use super::response::RpcResponse;
 use crate::api::versions::STORAGE_VERSION;
-pub use crate::compat::api::v3::snapshot::*;
 use crate::interface::View;
 use crate::proto::maintenance::SnapshotResponse;
 use crate::storage::etcd_db::{DatabaseChunks, DatabaseFile};

@@ -1,4 +1,4 @@
-//! gRPC status codes and trailers, and their HTTP equivalents at the gateway.
+//! The status of a failed gRPC call, and its trailers.
 
 use alloc::borrow::Cow;
 use alloc::format;
@@ -6,76 +6,14 @@ use alloc::string::{String, ToString as _};
 use alloc::vec;
 use alloc::vec::Vec;
 
-pub use crate::compat::api::v3::status::*;
 use percent_encoding::{AsciiSet, CONTROLS, percent_decode, utf8_percent_encode};
+
+use super::code::GrpcCode;
+use super::error::RpcError;
+use crate::api::not_serving;
 
 /// The characters that gRPC percent-encodes in a message, besides non-ASCII ones.
 const ESCAPED: &AsciiSet = &CONTROLS.add(b'%');
-
-/// The gRPC status codes that this API uses.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]
-#[repr(u8)]
-pub enum GrpcCode {
-    /// The client has canceled the call, or a watch was canceled.
-    Canceled = 1,
-    /// Any other error.
-    Unknown = 2,
-    /// The request can never succeed.
-    InvalidArgument = 3,
-    /// The client's timeout has passed.
-    DeadlineExceeded = 4,
-    /// Something that the request names does not exist.
-    NotFound = 5,
-    /// The user lacks a permission.
-    PermissionDenied = 7,
-    /// A limit is reached.
-    ResourceExhausted = 8,
-    /// The current state does not allow the request.
-    FailedPrecondition = 9,
-    /// A revision or a number is out of range.
-    OutOfRange = 11,
-    /// There is no such method.
-    Unimplemented = 12,
-    /// The request violates the protocol.
-    Internal = 13,
-    /// The client should retry, possibly at another member.
-    Unavailable = 14,
-    /// Data is corrupt.
-    DataLoss = 15,
-    /// The token is not valid.
-    Unauthenticated = 16,
-}
-
-impl GrpcCode {
-    const fn info(self) -> (&'static str, u16) {
-        match self {
-            Self::Canceled => ("Canceled", 408),
-            Self::Unknown => ("Unknown", 500),
-            Self::InvalidArgument => ("InvalidArgument", 400),
-            Self::DeadlineExceeded => ("DeadlineExceeded", 504),
-            Self::NotFound => ("NotFound", 404),
-            Self::PermissionDenied => ("PermissionDenied", 403),
-            Self::ResourceExhausted => ("ResourceExhausted", 429),
-            Self::FailedPrecondition => ("FailedPrecondition", 412),
-            Self::OutOfRange => ("OutOfRange", 400),
-            Self::Unimplemented => ("Unimplemented", 501),
-            Self::Internal => ("Internal", 500),
-            Self::Unavailable => ("Unavailable", 503),
-            Self::DataLoss => ("DataLoss", 500),
-            Self::Unauthenticated => ("Unauthenticated", 401),
-        }
-    }
-
-    /// Returns the code's name in grpc-go.
-    pub const fn name(self) -> &'static str {
-        self.info().0
-    }
-
-    /// Returns the HTTP status that the gateway sends.
-    pub const fn http(self) -> u16 {
-        self.info().1
-    }
-}
 
 /// The gRPC status of a failed call.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
@@ -85,6 +23,31 @@ pub struct Status {
     pub code: GrpcCode,
     /// The message for the client.
     pub message: Cow<'static, str>,
+    /// Which error it is. Many errors share a code, and the code may depend on the method.
+    pub kind: StatusKind,
+}
+
+/// The statuses that a decision distinguishes.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum StatusKind {
+    /// An error that etcd's clients recognize.
+    Known(RpcError),
+    /// A member has refused the call unapplied, because of its phase.
+    NotServing,
+    /// Any other error.
+    Other,
+}
+
+impl StatusKind {
+    /// Decodes the kind from a received message. etcd's protocol has no other field for it, so
+    /// these texts never change.
+    pub fn decode(message: &str) -> Self {
+        if message.starts_with(not_serving::PREFIX) {
+            return Self::NotServing;
+        }
+        let known = RpcError::ALL.iter().find(|error| error.text() == message);
+        known.map_or(Self::Other, |error| Self::Known(*error))
+    }
 }
 
 impl Status {
@@ -98,12 +61,28 @@ impl Status {
     pub const NO_LEADER_KEY: Self = Self::from_static("\"leader\" field must be provided");
 
     const fn from_static(message: &'static str) -> Self {
-        Self { code: GrpcCode::Unknown, message: Cow::Borrowed(message) }
+        Self { code: GrpcCode::Unknown, message: Cow::Borrowed(message), kind: StatusKind::Other }
     }
 
     /// Creates a status with a custom message.
     pub fn new(code: GrpcCode, message: impl Into<Cow<'static, str>>) -> Self {
-        Self { code, message: message.into() }
+        Self { code, message: message.into(), kind: StatusKind::Other }
+    }
+
+    /// Decodes a status as a client receives it.
+    pub fn decode(code: GrpcCode, message: impl Into<Cow<'static, str>>) -> Self {
+        let message = message.into();
+        Self { code, kind: StatusKind::decode(&message), message }
+    }
+
+    /// Whether this status is `error`, with whichever code.
+    pub(crate) fn is(&self, error: RpcError) -> bool {
+        self.kind == StatusKind::Known(error)
+    }
+
+    /// Whether a member has refused the call unapplied, because of its phase.
+    pub(crate) fn is_not_serving(&self) -> bool {
+        self.kind == StatusKind::NotServing
     }
 
     /// The error for a message of `len` bytes that exceeds `limit`.
@@ -137,7 +116,16 @@ pub fn decode_message(value: &[u8]) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::api::v3::{RpcError, RpcMethod};
+    use crate::api::v3::RpcMethod;
+
+    #[test]
+    fn decoded_status_has_the_kind_of_the_sent_one() {
+        for sent in RpcError::ALL.iter().copied().map(Status::from) {
+            assert_eq!(Status::decode(sent.code, sent.message.clone()), sent);
+        }
+        assert_eq!(StatusKind::decode("etcdserver: not serving: cause"), StatusKind::NotServing);
+        assert_eq!(StatusKind::decode("etcdserver: no leader yet"), StatusKind::Other);
+    }
 
     #[test]
     fn trailers_follow_the_grpc_format() {

@@ -35,7 +35,7 @@ impl SmallFile {
     ///
     /// # Errors
     /// The file has a newer format, or is corrupt.
-    pub(crate) fn try_decode<'a>(&self, file: &'a [u8]) -> Result<&'a [u8], Failure> {
+    pub fn decode<'a>(&self, file: &'a [u8]) -> Result<&'a [u8], Failure> {
         let damaged = || self.damage();
         // Check the checksum first. It is at the end of every format, and a corrupt version number
         // must not be mistaken for that of a later release.
@@ -96,15 +96,15 @@ mod tests {
     #[test]
     fn decode_distinguishes_newer_format_from_corruption() {
         let newer = SmallFile { version: 3, ..FILE }.encode(b"a");
-        assert!(FILE.decode(&newer).unwrap_err().message.contains("has format 3"));
+        assert!(FILE.decode(&newer).unwrap_err().into_refusal().message.contains("has format 3"));
         let file = FILE.encode(b"ab");
         for len in 0..file.len() {
-            assert_eq!(FILE.decode(&file[..len]).unwrap_err(), FILE.damaged(), "{len}");
+            assert_eq!(FILE.decode(&file[..len]).unwrap_err(), FILE.damage(), "{len}");
         }
         for at in 0..file.len() {
             let mut corrupt: Vec<u8> = file.to_vec();
             corrupt[at] ^= 1;
-            assert_eq!(FILE.decode(&corrupt).unwrap_err(), FILE.damaged(), "{at}");
+            assert_eq!(FILE.decode(&corrupt).unwrap_err(), FILE.damage(), "{at}");
         }
     }
 }

@@ -11,7 +11,6 @@ use core::net::{IpAddr, Ipv4Addr};
 use core::str::SplitAsciiWhitespace;
 
 use crate::base::time::Duration;
-pub use crate::compat::base::dns::resolv_conf::*;
 
 // glibc's limits. It ignores further name servers, and clamps larger values.
 const MAX_SERVERS: usize = 3;

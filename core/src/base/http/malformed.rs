@@ -1,6 +1,5 @@
 //! The errors of the HTTP/1 head parser.
 
-pub use crate::compat::base::http::malformed::*;
 use alloc::string::String;
 
 /// Why a request head is rejected. Go's messages are reused, because users search for them.

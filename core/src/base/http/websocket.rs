@@ -11,7 +11,6 @@ use bytes::{Buf as _, BufMut as _, Bytes, BytesMut};
 use sha1::{Digest as _, Sha1};
 
 use super::{Method, Reply, RequestHead, reply};
-pub use crate::compat::base::http::websocket::*;
 
 const KEY_HEADER: &str = "sec-websocket-key";
 

@@ -435,9 +435,9 @@ impl BootSequence {
         let is_restart = matches!(path, BootPath::Restart);
         let loss = match &stored {
             None => Some(refusals::no_identity(&self.config)),
-            Some(file) => Identity::try_next(Some(file), &self.config.entropy)
-                .err()
-                .filter(Failure::is_damage),
+            Some(file) => {
+                Identity::next(Some(file), &self.config.entropy).err().filter(Failure::is_damage)
+            }
         };
         if is_restart && let Some(cause) = loss {
             self.stage =
@@ -447,7 +447,7 @@ impl BootSequence {
         // An earlier attempt may have written the identity. The directory is still the same, so it
         // keeps its incarnation.
         plant!(DrawAgain if !is_restart, stored = None);
-        let identity = Identity::try_next(stored.as_deref(), &self.config.entropy)?;
+        let identity = Identity::next(stored.as_deref(), &self.config.entropy)?;
         if is_restart {
             // A refused start changes nothing, so the identity is written once the member runs.
             self.identity = Some(identity);

@@ -274,7 +274,7 @@ pub(super) fn interrupted_takeover(dir: &str, cause: Refusal) -> Refusal {
 pub(crate) fn disk(dir: &str, error: &DiskError) -> Refusal {
     let refusal = Refusal::new(format!("cannot use the data directory {dir}: {}", error.message));
     match error.kind {
-        _ if error.is_two_layouts() => refusal
+        DiskErrorKind::TwoLayouts => refusal
             .hint(format!("to start from {MEMBER}, as after a restore, move {ROOT}* out of {dir}"))
             .hint(format!(
                 "to continue with the other data, move {MEMBER} away; nothing was changed"

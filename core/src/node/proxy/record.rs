@@ -47,7 +47,7 @@ impl ProxyRecord {
 /// The file has a newer format, or is damaged.
 pub(super) fn decode(file: &[u8]) -> Result<ProxyRecord, Failure> {
     let Content { peer_urls, affiliation } =
-        serde_json::from_slice(FILE.try_decode(file)?).map_err(|_| FILE.damage())?;
+        serde_json::from_slice(FILE.decode(file)?).map_err(|_| FILE.damage())?;
     let peers = peer_urls.iter().map(|text| Url::parse(text));
     let peers = peers.collect::<Result<_, _>>().map_err(|_| FILE.damage())?;
     Ok(ProxyRecord { peers, affiliation })

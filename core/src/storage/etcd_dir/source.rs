@@ -220,7 +220,7 @@ impl EtcdDirReader {
     ///
     /// # Errors
     /// The WAL or the database is corrupt. A corrupt snapshot is skipped in favor of an older one.
-    pub(crate) fn try_feed(&mut self, bytes: &Bytes) -> Result<(), Failure> {
+    pub fn feed(&mut self, bytes: &Bytes) -> Result<(), Failure> {
         if let Some(segment) = self.segments.pop_front() {
             let is_last = self.segments.is_empty();
             return Ok(self.log.read_segment(&segment.name, bytes, is_last)?);

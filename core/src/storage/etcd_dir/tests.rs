@@ -16,6 +16,7 @@ use super::{EtcdDirReader, EtcdSubdir, ImportedMember};
 use crate::base::disk::mock::MockDisk;
 use crate::base::disk::{DirEntry, DiskOps};
 use crate::base::error::Refusal;
+use crate::base::failure::Failure;
 use crate::base::id::{ClusterId, LogOwner};
 use crate::proto::auth::UserAddRequest;
 use crate::proto::log::{Proposal, RaftRequest};
@@ -113,7 +114,7 @@ fn read(files: &Files, prepare: impl Fn(&mut EtcdDirReader)) -> Result<EtcdDirRe
     while let Some(file) = source.next_file() {
         assert_eq!(file.folder == EtcdSubdir::Wal, file.name.ends_with(".wal"));
         let content = files.iter().find(|(name, _)| *name == file.name).map(|(_, bytes)| bytes);
-        source.feed(&content.unwrap().clone())?;
+        source.feed(&content.unwrap().clone()).map_err(Failure::into_refusal)?;
     }
     Ok(source)
 }
@@ -410,7 +411,7 @@ fn write_and_recover(imported: &ImportedMember) -> (RecoveredWal, Vec<(LogOwner,
     }
     assert!(is_done);
     disk.lose_power(&mut crate::base::disk::mock::TestRng(1));
-    let mut replay = WalReader::new(&disk.list(wal::DIR)).unwrap();
+    let mut replay = WalReader::open(&disk.list(wal::DIR), false).unwrap();
     while let Some(path) = replay.next_file() {
         replay.feed(&disk.read(&path)).unwrap();
     }

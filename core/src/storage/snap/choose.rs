@@ -8,7 +8,7 @@ use crate::base::failure::{Failure, FailureKind, Text};
 use crate::base::id::LogId;
 use crate::raft::Snapshot;
 
-/// The result of [`choose`](super::choose()).
+/// The snapshot from which a member starts.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct SnapshotChoice {
     /// The snapshot; `None` if the log holds everything from the first entry on.
@@ -25,7 +25,7 @@ pub struct SnapshotChoice {
 ///
 /// # Errors
 /// No snapshot qualifies, and the log does not begin at the first entry.
-pub(crate) fn choose_among(
+pub(crate) fn choose(
     base: LogId,
     marks: &[LogId],
     mut readable: Vec<Snapshot>,

@@ -192,7 +192,7 @@ fn newest_usable_snapshot_is_chosen() {
             .collect()
     };
     let chosen = |base: LogId, indexes: &[u64]| {
-        choose(base, &marks, readable(indexes)).map(|choice| {
+        choose(base, &marks, readable(indexes), &[]).map(|choice| {
             let index = choice.snapshot.map(|snapshot| snapshot.last.index);
             (index, choice.skipped.iter().map(|id| id.index).collect::<Vec<u64>>())
         })
@@ -201,10 +201,10 @@ fn newest_usable_snapshot_is_chosen() {
     assert_eq!(chosen(id(1, 20), &[10, 20]), Ok((Some(20), vec![30])));
     assert_eq!(chosen(id(0, 0), &[10]), Ok((Some(10), vec![30, 20])));
     assert_eq!(chosen(id(0, 0), &[40]), Ok((None, vec![30, 20, 10])), "40 has no mark");
-    let refusal = chosen(id(1, 15), &[10]).unwrap_err();
+    let refusal = chosen(id(1, 15), &[10]).unwrap_err().into_refusal();
     assert!(refusal.hints.iter().any(|hint| hint.contains("000000000000001e.snap")), "{refusal:?}");
     assert!(chosen(id(2, 31), &[10, 20, 30]).is_err(), "the log begins after all snapshots");
-    let nothing = choose(id(0, 0), &[], Vec::new()).unwrap();
+    let nothing = choose(id(0, 0), &[], Vec::new(), &[]).unwrap();
     assert_eq!((nothing.snapshot, nothing.skipped), (None, vec![]));
 }
 

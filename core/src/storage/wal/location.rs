@@ -29,7 +29,7 @@ pub(crate) fn record(dir: &str, ops: &mut DiskOps) -> AtomicWrite {
 
 /// Returns the `-wal-dir` with which the member last ran.
 pub(crate) fn decode(file: &[u8]) -> Result<String, Failure> {
-    let content = FILE.try_decode(file)?;
+    let content = FILE.decode(file)?;
     Ok(String::from_utf8_lossy(content).into_owned())
 }
 

@@ -24,7 +24,7 @@ use crate::raft::Entry;
 /// Reads a log. It requests the segments one by one, so that only one is in memory at a time.
 ///
 /// ```text
-/// let mut reader = WalReader::new(&listing)?;
+/// let mut reader = WalReader::open(&listing, false)?;
 /// while let Some(path) = reader.next_file() { reader.feed(&read(path))?; }
 /// let recovered = reader.finish()?;
 /// ```
@@ -91,7 +91,7 @@ impl WalReader {
     ///
     /// # Errors
     /// A segment number is missing or duplicated.
-    pub(crate) fn open(listing: &[DirEntry], skips_damage: bool) -> Result<Self, Failure> {
+    pub fn open(listing: &[DirEntry], skips_damage: bool) -> Result<Self, Failure> {
         let mut damage = Vec::new();
         let files = || listing.iter().filter(|entry| !entry.is_dir);
         let path = |name: &str| Arc::from(format!("{DIR}/{name}"));
@@ -170,7 +170,7 @@ impl WalReader {
     ///
     /// # Panics
     /// If no file was requested.
-    pub(crate) fn try_feed(&mut self, bytes: &Bytes) -> Result<(), Failure> {
+    pub fn feed(&mut self, bytes: &Bytes) -> Result<(), Failure> {
         let listed = self.unread.pop_front().expect("a file is fed only when it was requested");
         let path = &listed.path;
         let header = match self.read_header(&listed, bytes) {
@@ -271,7 +271,7 @@ impl WalReader {
     ///
     /// # Panics
     /// If a requested file was not fed.
-    pub(crate) fn try_finish(mut self) -> Result<Option<RecoveredWal>, Failure> {
+    pub fn finish(mut self) -> Result<Option<RecoveredWal>, Failure> {
         assert!(self.unread.is_empty(), "all files of the log are fed before the end");
         let Some(mut log) = self.log else { return Ok(None) };
         self.skipped.append(&mut log.segments);

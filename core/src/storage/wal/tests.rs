@@ -15,6 +15,7 @@ use bytes::Bytes;
 use super::{RecoveredWal, WalReader};
 use crate::base::disk::DirEntry;
 use crate::base::error::Refusal;
+use crate::base::failure::Failure;
 use crate::base::id::{ClusterId, LogOwner, MemberId};
 use crate::raft::{Entry, EntryKind};
 
@@ -34,10 +35,12 @@ fn replay(files: &[(String, Bytes)]) -> Result<Option<RecoveredWal>, Refusal> {
             len: bytes.len() as u64,
         })
         .collect();
-    let mut replay = WalReader::new(&listing)?;
+    let mut replay = WalReader::open(&listing, false).map_err(Failure::into_refusal)?;
     while let Some(path) = replay.next_file() {
         let name = path.strip_prefix("quorate/wal/").unwrap();
-        replay.feed(&files.iter().find(|(file, _)| file == name).unwrap().1)?;
+        replay
+            .feed(&files.iter().find(|(file, _)| file == name).unwrap().1)
+            .map_err(Failure::into_refusal)?;
     }
-    replay.finish()
+    replay.finish().map_err(Failure::into_refusal)
 }

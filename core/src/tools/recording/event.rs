@@ -26,7 +26,7 @@ use crate::storage::{snap, wal};
 
 /// An event in a recording.
 #[derive(Clone, Debug, Deserialize)]
-pub enum Event {
+pub enum RecordedEvent {
     /// The time of the inputs that follow.
     Time(Now),
     /// An input.
@@ -35,7 +35,7 @@ pub enum Event {
     Turn(u32),
 }
 
-/// A borrowed [`Event`], for serialization.
+/// A borrowed [`RecordedEvent`], for serialization.
 #[derive(Serialize)]
 pub(super) enum EventRef<'a> {
     Time(Now),

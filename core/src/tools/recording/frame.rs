@@ -8,7 +8,7 @@ use bytes::{Buf as _, BufMut as _, Bytes};
 use thiserror::Error;
 
 use super::RecordingHeader;
-use super::event::Event;
+use super::event::RecordedEvent;
 
 const MAGIC: &[u8] = b"quorate recording 12\n";
 
@@ -124,9 +124,8 @@ impl Recording {
         Ok(Self { head, state, member, events, cut: file.len() })
     }
 
-    /// Like [`events`](Self::events), with the [internal](crate::internal) inputs.
-    #[doc(hidden)]
-    pub fn internal_events(&self) -> impl Iterator<Item = Result<Event, RecordingError>> {
+    /// Iterates over the events in order, and stops after an error.
+    pub fn events(&self) -> impl Iterator<Item = Result<RecordedEvent, RecordingError>> {
         let mut frames = self.events.iter();
         let mut rest: &[u8] = &[];
         core::iter::from_fn(move || {

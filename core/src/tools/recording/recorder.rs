@@ -1,7 +1,7 @@
 //! Records the inputs of a running member.
 //!
 //! The member's loop only buffers its inputs. The slow work is left to another thread, which turns
-//! [chunks](Chunk) into the content of a file.
+//! [chunks](RecordingChunk) into the content of a file.
 
 use alloc::boxed::Box;
 use alloc::vec::Vec;
@@ -25,12 +25,12 @@ pub struct Recorder {
     events: Vec<u8>,
     now: Now,
     digest: Digest,
-    chunks: Vec<Chunk>,
+    chunks: Vec<RecordingChunk>,
 }
 
 /// A part of a recording that is not yet framed or fully redacted.
 #[derive(Debug)]
-pub enum Chunk {
+pub enum RecordingChunk {
     /// The beginning of a file.
     Start(Box<(RecordingHeader, MemberCopy)>),
     /// Encoded events.
@@ -42,7 +42,7 @@ pub enum Chunk {
 impl Recorder {
     /// Begins with a copy of the member, which must be taken at the end of a loop iteration.
     pub fn begin(head: RecordingHeader, copy: MemberCopy, redactor: Redactor) -> Self {
-        let chunks = Vec::from([Chunk::Start(Box::new((head, copy)))]);
+        let chunks = Vec::from([RecordingChunk::Start(Box::new((head, copy)))]);
         Self {
             redactor,
             events: Vec::new(),
@@ -53,7 +53,6 @@ impl Recorder {
     }
 
     /// Records an input, before the member handles it.
-    #[doc(hidden)]
     pub fn record_input(&mut self, now: Now, input: &Input) {
         if self.now != now {
             self.now = now;
@@ -61,7 +60,7 @@ impl Recorder {
         }
         if is_large(input) {
             self.flush_events();
-            self.chunks.push(Chunk::Large(Box::new(input.clone())));
+            self.chunks.push(RecordingChunk::Large(Box::new(input.clone())));
         } else {
             let redacted = redacted(input, &self.redactor);
             EventRef::Input(redacted.as_ref().unwrap_or(input)).write(&mut self.events);
@@ -69,7 +68,6 @@ impl Recorder {
     }
 
     /// Adds the outputs of the last input to the digest.
-    #[doc(hidden)]
     pub fn record_outputs(&mut self, outputs: &[Output]) {
         digest::add(&mut self.digest, outputs);
     }
@@ -85,8 +83,7 @@ impl Recorder {
     }
 
     /// Removes and returns everything recorded since the last call.
-    #[doc(hidden)]
-    pub fn take_chunks(&mut self) -> Vec<Chunk> {
+    pub fn take_chunks(&mut self) -> Vec<RecordingChunk> {
         self.flush_events();
         core::mem::take(&mut self.chunks)
     }
@@ -94,7 +91,7 @@ impl Recorder {
     fn flush_events(&mut self) {
         if !self.events.is_empty() {
             let buffer = Vec::with_capacity(self.events.len());
-            self.chunks.push(Chunk::Events(core::mem::replace(&mut self.events, buffer)));
+            self.chunks.push(RecordingChunk::Events(core::mem::replace(&mut self.events, buffer)));
         }
     }
 }
@@ -116,7 +113,7 @@ fn is_large(input: &Input) -> bool {
     }
 }
 
-impl Chunk {
+impl RecordingChunk {
     /// The approximate memory usage in bytes, without the data shared with the member.
     pub fn len(&self) -> usize {
         match self {

@@ -7,7 +7,7 @@ use core::fmt::Debug;
 use thiserror::Error;
 
 use super::diff::first_difference;
-use super::event::Event;
+use super::event::RecordedEvent;
 use super::{Recording, RecordingError, digest};
 use crate::base::digest::Digest;
 use crate::base::time::Now;
@@ -17,7 +17,7 @@ use crate::storage::dump::{StateSnapshot, V3State};
 
 /// A member that is driven by recorded inputs.
 #[derive(Debug)]
-pub struct Playback {
+pub struct Replayer {
     node: Node,
     now: Now,
     digest: Digest,
@@ -62,7 +62,7 @@ fn decode_member(recording: &Recording) -> Result<MemberCopy, RecordingError> {
     StateSnapshot::decode(&recording.state).and_then(read).map_err(RecordingError::Damaged)
 }
 
-impl Playback {
+impl Replayer {
     /// Restores the member as it was at the start of a recording.
     ///
     /// # Errors
@@ -116,16 +116,16 @@ impl Playback {
     ///
     /// # Errors
     /// The outputs of the loop iteration differ from the recorded ones.
-    pub fn play(&mut self, event: Event) -> Result<(), Divergence> {
+    pub fn play(&mut self, event: RecordedEvent) -> Result<(), Divergence> {
         self.outputs.clear();
         match event {
-            Event::Time(now) => self.now = now,
-            Event::Input(input) => {
+            RecordedEvent::Time(now) => self.now = now,
+            RecordedEvent::Input(input) => {
                 self.inputs += 1;
                 self.node.step(self.now, *input, &mut self.outputs);
                 digest::add(&mut self.digest, &self.outputs);
             }
-            Event::Turn(recorded) => {
+            RecordedEvent::Turn(recorded) => {
                 self.iterations += 1;
                 let found = self.digest.value() as u32;
                 if found != recorded {

@@ -102,12 +102,10 @@ impl FileKind {
         let (dir, file) = path.rsplit_once('/')?;
         let numbers = |extension| name::parse(file, extension);
         match (dir, path) {
-            (_, IDENTITY) => {
-                Some(Self::Metadata(|it| Identity::try_next(Some(it), &[1; 32]).err()))
-            }
-            (_, PEERS) => Some(Self::Metadata(|it| peers::try_decode(it).err())),
+            (_, IDENTITY) => Some(Self::Metadata(|it| Identity::next(Some(it), &[1; 32]).err())),
+            (_, PEERS) => Some(Self::Metadata(|it| peers::decode(it).err())),
             (_, origin::PATH) => Some(Self::Metadata(|it| ClusterOrigin::decode(it).err())),
-            (_, roster::PATH) => Some(Self::Metadata(|it| roster::FILE.try_decode(it).err())),
+            (_, roster::PATH) => Some(Self::Metadata(|it| roster::FILE.decode(it).err())),
             (_, OUT_OF_SERVICE) => Some(Self::OutOfService),
             (ROOT, _) => file.ends_with(end_marker::EXTENSION).then_some(Self::Marker),
             (wal::DIR, _) => numbers("wal").map(|(sequence, first)| Self::Log(sequence, first)),
@@ -192,7 +190,7 @@ impl MemberFiles {
     /// Whether the member has recorded a loss that its files no longer show.
     pub(super) fn has_lost_data(&self) -> bool {
         let file = self.image.files.get(IDENTITY).map(|file| &file[..]);
-        Identity::try_next(file, &[1; 32]).is_ok_and(|identity| identity.behind)
+        Identity::next(file, &[1; 32]).is_ok_and(|identity| identity.behind)
     }
 
     pub(super) fn read_log(&self, from: u64) -> SalvagedLog {

@@ -5,6 +5,7 @@ use std::path::{Path, PathBuf};
 
 use quorate_core::base::disk::DirEntry;
 use quorate_core::base::error::Refusal;
+use quorate_core::base::failure::Failure;
 use quorate_core::storage::dump::StateSnapshot;
 use quorate_core::tools::import::{EtcdDirReader, EtcdSubdir, ImportedMember, LAYOUTS};
 use quorate_shell::FileOps as _;
@@ -62,7 +63,7 @@ impl EtcdDir {
             let bytes = File::open(&path).and_then(|file| map(&file));
             let bytes =
                 bytes.map_err(|error| read_error(&format!("{}: {error}", path.display())))?;
-            source.feed(&bytes)?;
+            source.feed(&bytes).map_err(Failure::into_refusal)?;
             bar.inc(bytes.len() as u64);
         }
         bar.finish_and_clear();

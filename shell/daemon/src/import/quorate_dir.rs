@@ -4,6 +4,7 @@ use std::path::Path;
 
 use quorate_core::base::disk::DiskError;
 use quorate_core::base::error::Refusal;
+use quorate_core::base::failure::Failure;
 use quorate_core::base::id::LogOwner;
 use quorate_core::raft::Snapshot;
 use quorate_core::storage::snap;
@@ -29,14 +30,14 @@ pub(super) fn read(dir: &str, wal_dir: Option<&str>) -> Result<DirContents, Refu
     files.lock().map_err(|error| read_error(&error))?;
     let segments = files.list(wal::DIR).map_err(|error| read_error(&error))?;
     let bar = progress_bar("comparing", segments.iter().map(|segment| segment.len).sum());
-    let mut replay = WalReader::new(&segments)?;
+    let mut replay = WalReader::open(&segments, false).map_err(Failure::into_refusal)?;
     while let Some(path) = replay.next_file() {
         let segment = files.read(&path).map_err(|error| read_error(&error))?;
-        replay.feed(&segment)?;
+        replay.feed(&segment).map_err(Failure::into_refusal)?;
         bar.inc(segment.len() as u64);
     }
     bar.finish_and_clear();
-    let recovered = replay.finish()?.ok_or_else(|| {
+    let recovered = replay.finish().map_err(Failure::into_refusal)?.ok_or_else(|| {
         Refusal::new(format!("there is no log in {dir}"))
             .hint("import etcd's data first, without -check")
     })?;

@@ -11,8 +11,7 @@ use std::sync::mpsc::{self, Receiver, Sender};
 use std::thread::{self, JoinHandle};
 
 use quorate_core::internal::DamagedValue;
-use quorate_core::tools::recording::Redactor;
-use quorate_core::tools::recording::internal::Chunk;
+use quorate_core::tools::recording::{RecordingChunk, Redactor};
 use tracing::warn;
 
 use crate::panics;
@@ -26,7 +25,7 @@ const MAX_PENDING_BYTES: usize = 64 << 20;
 /// Writes the files on a dedicated thread, which is joined on drop.
 #[derive(Debug)]
 pub(super) struct RecordingWriter {
-    sender: Option<Sender<Vec<Chunk>>>,
+    sender: Option<Sender<Vec<RecordingChunk>>>,
     state: Arc<WriterState>,
     thread: Option<JoinHandle<()>>,
 }
@@ -60,9 +59,9 @@ impl RecordingWriter {
     }
 
     /// Queues chunks for writing. Drops them and returns false if the queue is full.
-    pub(super) fn write(&self, chunks: Vec<Chunk>) -> bool {
+    pub(super) fn write(&self, chunks: Vec<RecordingChunk>) -> bool {
         let Some(sender) = &self.sender else { return false };
-        let len = chunks.iter().map(Chunk::len).sum();
+        let len = chunks.iter().map(RecordingChunk::len).sum();
         if self.state.pending_bytes.load(Ordering::Relaxed) + len > MAX_PENDING_BYTES {
             return false;
         }
@@ -94,7 +93,7 @@ impl Drop for RecordingWriter {
 }
 
 fn write_all(
-    receiver: &Receiver<Vec<Chunk>>,
+    receiver: &Receiver<Vec<RecordingChunk>>,
     redactor: &Redactor,
     ring: &mut FileRing,
     state: &WriterState,
@@ -103,7 +102,7 @@ fn write_all(
     for chunks in receiver {
         for chunk in chunks {
             let len = chunk.len();
-            let is_start = matches!(chunk, Chunk::Start(_));
+            let is_start = matches!(chunk, RecordingChunk::Start(_));
             content.clear();
             // The initial state has all values. The panic of a damaged one starts its repair.
             panics::catch(|| chunk.write(redactor, &mut content)).map_err(|panic| {

@@ -2,7 +2,6 @@
 
 use std::sync::{Arc, Mutex};
 
-use quorate_core::base::note::Note;
 use quorate_core::base::time::{Instant, Now};
 use quorate_core::base::timer::Timer;
 use quorate_core::config::{Exposure, Monitoring, PeerLinkConfig, Resources};
@@ -10,10 +9,9 @@ use quorate_core::interface::{Exit, Input, Output};
 use quorate_core::internal::{self, DamagedValue, Notice, OutputDecoder};
 use quorate_core::{Config, Node};
 
-use crate::internal::{Machine, NodeDriver};
-use crate::log::notices::log_notice;
-use crate::log::{MemberNames, OutputLogger, note_with_names};
 use crate::concurrency::sync::lock;
+use crate::internal::{Machine, NodeDriver};
+use crate::log::OutputLogger;
 use crate::{
     AuditQueue, DamageReporter, DriverOptions, LivenessProbe, Platform, ReadinessListener, Stopper,
 };
@@ -172,13 +170,5 @@ impl OutputLogger {
                 None => internal::Output::Note(note.clone()),
             });
         }
-    }
-}
-
-/// Writes one note to the log.
-pub fn note(note: &Note) {
-    match Notice::in_released_note(note) {
-        Some(notice) => log_notice(&notice),
-        None => note_with_names(note, MemberNames::default()),
     }
 }

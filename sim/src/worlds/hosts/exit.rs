@@ -203,7 +203,8 @@ impl ExitReasons {
     pub(crate) fn on_disk_result(&mut self, done: &OpResult) {
         if let Err(e) = &done.result {
             self.lacks_space_or_fds |= e.kind.is_resource_exhausted();
-            self.must_halt |= e.kind == DiskErrorKind::Other && e.message != NOT_A_DIRECTORY;
+            self.must_halt |= e.kind == DiskErrorKind::TwoLayouts
+                || e.kind == DiskErrorKind::Other && e.message != NOT_A_DIRECTORY;
         }
     }
 

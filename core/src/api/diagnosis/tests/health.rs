@@ -62,12 +62,12 @@ fn clock_skew_names_the_member_that_differs_from_the_others() {
 
 #[test]
 fn failed_or_hanging_health_check_is_a_warning() {
-    for health in [Ok(response(503, r#"{"health":"false"}"#)), Err("timeout".to_string())] {
+    for health in [Ok(response(503, r#"{"health":"false"}"#)), Err("timeout".into())] {
         let mut survey = Survey::new(&[url(3)]);
         survey.next_urls();
         let mut replies = Vec::from_iter(with_health(3, json!({})).into_iter().map(Ok));
         replies[3] = health;
-        survey.answered(&url(3), replies);
+        survey.record(&url(3), replies);
         let report = crawl(survey, |member| Ok(with_health(member, json!({})))).report(now());
         assert_only_finding(&report, Severity::Warning, "infra3 fails its health check");
     }
@@ -120,7 +120,7 @@ fn status_of_two(problems: &[&str], follower: &Value) -> ClusterStatus {
         let mut all = match member {
             1 => with_health(1, json!({"problems": problems})),
             2 => responses(2, 1, &healthy_condition()),
-            _ => return Err("connection refused".to_string()),
+            _ => return Err(connection_refused()),
         };
         if member == 1 {
             all[5] = response(200, &json!({"members": [follower]}).to_string());

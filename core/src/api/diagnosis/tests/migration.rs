@@ -20,7 +20,7 @@ fn mixed_status(matched: &str, is_third_up: bool) -> ClusterStatus {
             responses[5] = response(404, "404 page not found");
         }
         responses[1] = response(200, &vars.to_string());
-        if member == 3 && !is_third_up { Err("refused".to_string()) } else { Ok(responses) }
+        if member == 3 && !is_third_up { Err("refused".into()) } else { Ok(responses) }
     };
     crawl(Survey::new(&[url(1)]), up).status(now())
 }

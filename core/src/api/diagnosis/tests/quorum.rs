@@ -31,7 +31,7 @@ fn remedy_looks_for_newer_data_before_a_forced_start() {
         let report = survey(|member| match member {
             1 => Ok(leaderless(1, (6, index), &["directory_lost", "data_lost"])),
             2 => Ok(leaderless(2, (6, 100), &[])),
-            _ => Err("connection refused".to_string()),
+            _ => Err(connection_refused()),
         });
         let remedy = &report.findings[0].remedy;
         assert!(remedy.contains("start infra2 with -force-new-cluster"), "{remedy}");
@@ -57,7 +57,7 @@ fn remedy_beside_stalled_disk(index: u64, is_older_release: bool) -> String {
         let (mut all, commit) = match member {
             1 => (leaderless(1, (6, 100), &["disk_stalled"]), 120),
             2 => (leaderless(2, (6, index), &["data_lost"]), index),
-            _ => return Err("connection refused".to_string()),
+            _ => return Err(connection_refused()),
         };
         let mut vars: Value = serde_json::from_slice(&all[1].body).unwrap();
         vars["raft.status"]["commit"] = json!(commit);
@@ -92,7 +92,7 @@ fn forced_start_is_not_suggested_while_a_member_has_a_leader() {
                 all[3] = response(200, health);
                 Ok(all)
             }
-            _ => Err("connection refused".to_string()),
+            _ => Err(connection_refused()),
         });
         assert_eq!(severities(&report).contains(&Severity::Error), !works, "{report:?}");
         assert!(report.findings.iter().all(|it| !it.remedy.contains("-force")), "{report:?}");
@@ -109,7 +109,7 @@ fn no_links(member: usize) -> Value {
 fn forced_start_is_suggested_if_members_refuse_each_other() {
     let report = survey(|member| {
         if member == 3 {
-            return Err("connection refused".to_string());
+            return Err(connection_refused());
         }
         let health = json!({"rejectedBy": [(3 - member).to_string()], "links": no_links(member)});
         Ok(with_health_report(leaderless(member, (6, 100), &[]), health))
@@ -130,7 +130,7 @@ fn firewalls_are_not_blamed_beside_a_certificate_error() {
         Ok(with_health_report(all, json!({"links": no_links(member)})))
     });
     let untrusted = survey(|member| match member {
-        2 => Err("invalid peer certificate".to_string()),
+        2 => Err(CallError::new(CallErrorKind::Certificate, "invalid peer certificate")),
         _ => Ok(responses(member, 1, &healthy_condition())),
     });
     for report in [expired, untrusted] {
@@ -144,7 +144,7 @@ fn remedy_starts_unlisted_members_if_only_a_learner_has_listed_them() {
     for (learner, is_named) in [("1", true), ("3", false)] {
         let report = survey(|member| {
             if member > 1 {
-                return Err("connection refused".to_string());
+                return Err(connection_refused());
             }
             let mut all = leaderless(1, (6, 100), &[]);
             let mut vars: Value = serde_json::from_slice(&all[1].body).unwrap();

@@ -91,7 +91,7 @@ fn lag_of_a_member_that_the_leader_has_never_heard_is_unknown() {
             let mut responses = responses(member, 1, &healthy_condition());
             let follower = json!({"id": "3", "match": matched, "behind": 592 - matched});
             responses[PROGRESS].body = json!({"members": [follower]}).to_string().into();
-            if member != 3 || is_up { Ok(responses) } else { Err("connection refused".into()) }
+            if member != 3 || is_up { Ok(responses) } else { Err(connection_refused()) }
         });
         report.members[2].behind
     };

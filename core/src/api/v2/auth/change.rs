@@ -13,7 +13,6 @@ use bytes::Bytes;
 use super::{AuthTarget, failure, role_not_found, user_not_found};
 use crate::base::http::{Method, Reply, reply};
 use crate::base::json::JsonWriter;
-pub use crate::compat::api::v2::auth::change::*;
 use crate::interface::{Response, Task, View};
 use crate::state::v2::auth::password::{DEFAULT_COST, NewPassword, check_length};
 use crate::state::v2::auth::{self, Auth, GUEST, ROOT_NAME, RoleForm, UserForm, V2Role, V2User};

@@ -13,7 +13,6 @@ use crate::base::id::{ClusterId, MemberId};
 use crate::base::json::JsonWriter;
 use crate::base::json::go::read::{self, FieldMut, GoObject};
 use crate::base::url::{Url, UrlError};
-pub use crate::compat::api::v2::members::change::*;
 use crate::interface::response::failure_message;
 use crate::interface::{MembersFailure, MembersRequest, Response, View};
 use crate::state::cluster::json::TEXT_MAX;

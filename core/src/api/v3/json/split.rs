@@ -4,7 +4,8 @@ use alloc::vec::Vec;
 
 use bytes::{Buf as _, Bytes};
 
-use crate::api::v3::status::{GrpcCode, Status};
+use crate::api::v3::code::GrpcCode;
+use crate::api::v3::status::Status;
 
 /// An incremental splitter of concatenated JSON messages.
 #[derive(Debug)]

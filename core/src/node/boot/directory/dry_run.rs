@@ -64,7 +64,7 @@ impl DirImage {
         let mut config = Config::validate(Settings::new(), [1; 32])?;
         config.storage.segments = max_wals.into();
         let identity = self.files.get(IDENTITY).map_or(&[][..], |file| file);
-        let identity = Identity::try_next(Some(identity), &config.entropy)?;
+        let identity = Identity::next(Some(identity), &config.entropy)?;
         let mut stored = StoredMember::new(identity);
         stored.read_roster(self.files.get(roster::PATH).map(|file| &file[..]))?;
         stored.known_owner = stored.roster.take().map(|roster| roster.owner);

@@ -48,7 +48,7 @@ impl IdentityRepair {
         if done.ticket != self.identity {
             return Ok(None);
         }
-        if let Ok(identity) = Identity::try_next(Some(&file), &config.entropy) {
+        if let Ok(identity) = Identity::next(Some(&file), &config.entropy) {
             return Ok(Some((identity, Identity::is_marked_migrating(&file))));
         }
         let roster = self.roster.1.as_deref().and_then(Roster::decode);

@@ -265,7 +265,7 @@ impl MemberLoader {
                 if ticket == done.ticket =>
             {
                 let path = replay.next_file();
-                replay.try_feed(&bytes)?;
+                replay.feed(&bytes)?;
                 self.last_file = path.filter(|_| replay.next_file().is_none()).zip(Some(bytes));
                 self.read_log(replay, fx)
             }
@@ -344,7 +344,7 @@ impl MemberLoader {
             self.step = Some(LoadStep::Log(read_file(path, fx.ops), replay));
             return Ok(None);
         }
-        let recovered = replay.try_finish()?.ok_or_else(|| {
+        let recovered = replay.finish()?.ok_or_else(|| {
             Failure::damaged(
                 Text::file(wal::DIR).then(": the log disappeared while it was being read"),
             )
@@ -447,8 +447,7 @@ impl MemberLoader {
         }
         let adopted = self.rebuilt.adopted_for(&recovered).map(|state| state.last);
         let usable = Vec::from_iter(recovered.marks.iter().copied().chain(adopted));
-        let choice =
-            snap::choose_among(recovered.base, &usable, Vec::from_iter(readable), &incomplete);
+        let choice = snap::choose(recovered.base, &usable, Vec::from_iter(readable), &incomplete);
         lost_files::check_end(&self.config, root, &recovered)?;
         let choice = choice.map_err(|failure| match recovered.damage().last() {
             Some((_, cause)) if damaged.is_empty() => cause.clone(),

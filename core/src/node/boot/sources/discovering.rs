@@ -80,7 +80,7 @@ impl DiscoveryBoot {
         self.step = match self.step {
             DiscoveryStep::Reading(ticket, discovery, rng) if ticket == done.ticket => {
                 let file = optional_file(config, done.result)?;
-                let recorded = file.map(|file| Registration::try_decode(&file)).transpose()?;
+                let recorded = file.map(|file| Registration::decode(&file)).transpose()?;
                 let Discovery { token, via, .. } = discovery;
                 let client = DiscoveryClient::new(token, via, config.data_dir.clone(), rng, now);
                 DiscoveryStep::Querying(client.member(&self.local, recorded).map_err(failure_of)?)

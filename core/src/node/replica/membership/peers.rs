@@ -344,7 +344,7 @@ impl KnownPeers {
     fn handle_read(&mut self, cx: &mut Context, done: &OpResult) {
         self.is_loaded = true;
         match &done.result {
-            Ok(OpOutput::Bytes(file)) => match peers::try_decode(file) {
+            Ok(OpOutput::Bytes(file)) => match peers::decode(file) {
                 Ok(known) => {
                     known.keys().for_each(|peer| cx.recall_quorate_peer(*peer));
                     self.known = Arc::new(known);

@@ -24,7 +24,7 @@ pub fn file(password: &str, salt: [u8; 16]) -> Bytes {
 
 /// Reads the hash from the file. Fails if it is damaged or was written by a later release.
 pub(crate) fn decode(file: &[u8]) -> Result<String, Failure> {
-    let hash = str::from_utf8(FILE.try_decode(file)?).ok().filter(|hash| password::is_hash(hash));
+    let hash = str::from_utf8(FILE.decode(file)?).ok().filter(|hash| password::is_hash(hash));
     hash.map(str::to_owned).ok_or_else(|| FILE.damage())
 }
 

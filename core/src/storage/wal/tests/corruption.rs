@@ -265,10 +265,10 @@ proptest! {
             file.extend_from_slice(&sealed.bytes);
         }
         let name = "0000000000000000-0000000000000001.wal".into();
-        if let Ok(Some(mut found)) = replay(&[(name, file.into())]) {
+        if let Ok(Some(found)) = replay(&[(name, file.into())]) {
             let marks = found.marks.clone();
             prop_assert!(marks.len() <= MAX_MARKS);
-            let _ = marks.first().map(|mark| found.log_after(*mark));
+            let _ = marks.first().map(|mark| found.check_continues(*mark));
             found.into_wal(1, MIN_SEGMENT_BYTES, &mut DiskOps::default());
         }
     }

@@ -106,11 +106,12 @@ fn segments_are_released_only_after_a_durable_mark() {
     world.release();
     world.run_until_idle();
     assert!(world.files().len() <= 2);
-    let mut found = world.recover().unwrap().unwrap();
+    let found = world.recover().unwrap().unwrap();
     let mark = *found.marks.last().unwrap();
     assert!(found.base.index > 0 && found.base.index <= mark.index);
-    assert_eq!(found.log_after(mark).unwrap(), Vec::new());
-    assert!(world.recover().unwrap().unwrap().log_after(Default::default()).is_err());
+    found.check_continues(mark).unwrap();
+    assert!(found.entries.iter().all(|entry| entry.index <= mark.index));
+    assert!(found.check_continues(Default::default()).is_err());
 }
 
 /// Releases the log entry by entry, to cover both sides of each segment boundary.

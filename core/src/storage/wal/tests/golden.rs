@@ -63,13 +63,14 @@ fn written() -> Bytes {
 
 #[test]
 fn version_1_is_read() {
-    let mut found = replay(&[(NAME.into(), golden())]).unwrap().unwrap();
+    let found = replay(&[(NAME.into(), golden())]).unwrap().unwrap();
     assert_eq!(found.owner, OWNER);
     assert_eq!(found.hard_state, HardState { term: 3, vote: None, commit: 8 });
     assert_eq!(found.marks, [LogId { term: 3, index: 20 }]);
     assert_eq!(found.base, LogId { term: 3, index: 20 });
     assert_eq!(found.tail, None);
-    assert_eq!(found.log_after(found.base).unwrap(), [entry(4, 21, b"end")]);
+    found.check_continues(found.base).unwrap();
+    assert_eq!(found.entries, [entry(4, 21, b"end")]);
 }
 
 #[test]

@@ -58,12 +58,12 @@ fn run(disk: &mut Disk, disk_ops: &mut DiskOps, mut handle: impl FnMut(&OpResult
 /// Recovers the log and returns its number of entries, or the reason why it is refused.
 fn recover(disk: &mut Disk) -> Result<usize, String> {
     let listing = disk.files().list("quorate/wal");
-    let mut replay = WalReader::new(&listing).map_err(|e| e.message)?;
+    let mut replay = WalReader::open(&listing, false).map_err(|e| e.into_refusal().message)?;
     while let Some(path) = replay.next_file() {
         let bytes = disk.files().read(&path).expect("listed");
-        replay.feed(&bytes).map_err(|e| e.message)?;
+        replay.feed(&bytes).map_err(|e| e.into_refusal().message)?;
     }
-    let recovered = replay.finish().map_err(|e| e.message)?;
+    let recovered = replay.finish().map_err(|e| e.into_refusal().message)?;
     Ok(recovered.expect("a log").entries.len())
 }
 

@@ -271,11 +271,11 @@ fn only_ranges(txn: &TxnRequest) -> Option<Vec<&RangeRequest>> {
 fn refusal(op: &V3Op) -> Option<Status> {
     match op {
         V3Op::Call(RpcRequest::LeaseGrant(request)) if request.ttl > MAX_TTL => {
-            Some(Status::new(GrpcCode::OutOfRange, "etcdserver: too large lease TTL"))
+            Some(Status::decode(GrpcCode::OutOfRange, "etcdserver: too large lease TTL"))
         }
-        V3Op::Call(request) => {
-            validate(request).err().map(|message| Status::new(GrpcCode::InvalidArgument, message))
-        }
+        V3Op::Call(request) => validate(request)
+            .err()
+            .map(|message| Status::decode(GrpcCode::InvalidArgument, message)),
         _ => None,
     }
 }

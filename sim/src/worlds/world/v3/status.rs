@@ -24,7 +24,7 @@ fn disk_errors() -> [Status; 2] {
 /// Parses the error of a call. It is malformed unless both its text and its code are known.
 pub(super) fn parse(method: RpcMethod, code: u64, message: &str) -> RpcFailure {
     if code == GrpcCode::Unavailable as u64 && message.starts_with(NOT_SERVING) {
-        return RpcFailure::Status(Status::new(GrpcCode::Unavailable, message.to_owned()));
+        return RpcFailure::Status(Status::decode(GrpcCode::Unavailable, message.to_owned()));
     }
     let at_follower = |status| Status { code: GrpcCode::Unavailable, ..status };
     let others =

@@ -189,7 +189,7 @@ impl SourceReader {
             reader.begin_migration(&file, heap_limit, config.migrates_from_etcd());
             database = Some(file);
         } else {
-            let fed = reader.try_feed(&file);
+            let fed = reader.feed(&file);
             if !may_migrate && !reader.is_fresh_from_restore() {
                 return Ok(SourceProgress::Declined(DiskState::Etcd(source.entries)));
             }
@@ -203,7 +203,7 @@ impl SourceReader {
         while let Some(next) = reader.next_file() {
             let is_database = next.name == DATABASE_FILE;
             match &database {
-                Some(database) if is_database => reader.try_feed(database).map_err(explain)?,
+                Some(database) if is_database => reader.feed(database).map_err(explain)?,
                 _ => {
                     let ticket = read_file(source.path(next.folder, &next.name).into(), ops);
                     let (reader, pending) = (Ok(reader), (ticket, is_database));
