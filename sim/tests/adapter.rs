@@ -25,10 +25,6 @@ struct ReleasedInterface {
 
 impl NodeWrapper for ReleasedInterface {
     fn handle(&mut self, node: &mut Node, now: Now, input: Input, out: &mut Vec<Output>) {
-        // A released driver retries a task by itself, so it has no output for that.
-        if matches!(input, Input::TaskFailed { .. }) {
-            return node.step(now, input, out);
-        }
         self.was_asked_to_stop |= matches!(input, Input::Stop);
         let mut released = Vec::new();
         node.handle(now, input.into(), &mut released);

@@ -192,8 +192,6 @@ impl internal::Output {
             Self::Http { call, request } => Output::Http { call, request },
             Self::Dns { call, query } => Output::Dns { call, query },
             Self::Compute { call, task } => Output::Compute { call, task: task.into() },
-            // A released driver reports no failed task: it retries by itself.
-            Self::RetryTask { .. } | Self::DropTask { .. } => return,
             Self::SendSnapshot(snapshot) => {
                 if let Some(Output::Publish(view)) = out.last_mut() {
                     Arc::make_mut(view).status_mut().released_orders.push(snapshot.order);

@@ -6,7 +6,7 @@ use alloc::vec::Vec;
 use serde::{Deserialize, Serialize};
 
 use super::task::NodeTaskResult;
-use super::task_failure::TaskFailure;
+use super::task_failure::{PanicCause, TaskRemedy};
 use crate::base::disk::OpResult;
 use crate::base::dns;
 use crate::base::http::CallResponse;
@@ -93,13 +93,15 @@ pub enum Input {
         /// The result.
         result: NodeTaskResult,
     },
-    /// A background task has panicked. The driver keeps the task until the node
-    /// [decides](super::Output::RetryTask) about it.
+    /// A background task has panicked, and the driver follows `remedy`. After a retry, it reports
+    /// the result or the next failure under the same ID.
     TaskFailed {
-        /// The task.
-        call: CallId,
-        /// The failure.
-        failure: TaskFailure,
+        /// The task, or `None` if the driver has run it for a client or a peer.
+        call: Option<CallId>,
+        /// Why the task has panicked.
+        cause: PanicCause,
+        /// The [decision](super::TaskFailure::remedy) about the task.
+        remedy: TaskRemedy,
     },
     /// A read outside the node has met a damaged value.
     DamagedValue(DamagedValue),

@@ -13,7 +13,6 @@ use crate::base::dns::DnsQuery;
 use crate::base::http::Call;
 use crate::base::id::{CallId, ClientId};
 use crate::base::note::Note;
-use crate::base::time::Duration;
 use crate::base::url::Url;
 use crate::interface::{Peer, Response, Routes, View};
 use crate::peer::etcd_transfer::OutgoingSnapshot;
@@ -56,18 +55,6 @@ pub enum Output {
         call: CallId,
         /// The task.
         task: NodeTask,
-    },
-    /// Run a [failed](super::Input::TaskFailed) task again.
-    RetryTask {
-        /// The task. Its result carries the same ID.
-        call: CallId,
-        /// How long to wait first.
-        delay: Duration,
-    },
-    /// Drop a failed task. The node expects no result.
-    DropTask {
-        /// The task.
-        call: CallId,
     },
     /// Send a snapshot to a follower that runs etcd. It has the state of the view just before it.
     SendSnapshot(Box<OutgoingSnapshot>),

@@ -80,7 +80,7 @@ impl NodeTask {
         self
     }
 
-    /// Describes a panic of this task, for [`Input::TaskFailed`](super::Input::TaskFailed).
+    /// Describes a panic of this task, if the node has requested it.
     pub fn failure(&self, cause: PanicCause) -> TaskFailure {
         let necessity = match self {
             // The comparison with etcd is repeated later.

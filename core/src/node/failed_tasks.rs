@@ -1,4 +1,7 @@
-//! Applies the [rule for failed tasks](TaskFailure::remedy) to the tasks of a node.
+//! What a node does about a task that has failed. The driver retries or drops the task itself.
+//!
+//! The node keeps no copy of a task. That could be the last reference to a large state, and
+//! dropping it would block the event loop.
 
 use alloc::collections::BTreeMap;
 use alloc::format;
@@ -7,43 +10,26 @@ use serde::{Deserialize, Serialize};
 
 use crate::base::error::Refusal;
 use crate::base::id::CallId;
-use crate::base::time::Instant;
-use crate::internal::{Effects, Exit, Output, TaskFailure, TaskRemedy};
+use crate::internal::{Exit, TaskRemedy};
 use crate::state::v3::keyspace::damage::DamagedValue;
 
-/// The tasks that wait for a repair, and when each has failed first.
+/// The essential tasks that have waited too long for a repair, and for which value.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub(super) struct FailedTasks {
-    since: BTreeMap<CallId, Instant>,
-    /// The essential ones that have waited too long, and for which value.
     overdue: BTreeMap<CallId, DamagedValue>,
 }
 
 impl FailedTasks {
-    /// Tells the driver what to do with a failed task. Returns an exit if the node must halt.
-    /// `on_dropped` tells the owner of a task that it will get no result.
+    /// Records the driver's remedy for a failed task. Returns an exit if the node must halt.
     pub(super) fn handle_failure(
         &mut self,
-        now: Instant,
-        call: CallId,
-        failure: &TaskFailure,
-        on_dropped: impl FnOnce(),
-        fx: &mut Effects<'_>,
+        call: Option<CallId>,
+        remedy: &TaskRemedy,
     ) -> Option<Exit> {
-        let since = self.since.remove(&call).unwrap_or(now);
-        match failure.remedy(now.since(since)) {
-            TaskRemedy::Retry(delay) => {
-                self.since.insert(call, since);
-                fx.out.push(Output::RetryTask { call, delay });
-            }
-            TaskRemedy::GiveUp => {
-                fx.out.push(Output::DropTask { call });
-                on_dropped();
-            }
-            TaskRemedy::AwaitRestart(value, delay) => {
-                self.since.insert(call, since);
-                self.overdue.insert(call, value);
-                fx.out.push(Output::RetryTask { call, delay });
+        match remedy {
+            TaskRemedy::Retry(_) | TaskRemedy::GiveUp => {}
+            TaskRemedy::AwaitRestart(value, _) => {
+                self.overdue.extend(call.map(|call| (call, *value)));
             }
             TaskRemedy::Exit(message) => {
                 let refusal = Refusal::new(format!("a background task has panicked: {message}"));
@@ -54,7 +40,6 @@ impl FailedTasks {
     }
 
     pub(super) fn handle_success(&mut self, call: CallId) {
-        self.since.remove(&call);
         self.overdue.remove(&call);
     }
 
@@ -66,67 +51,32 @@ impl FailedTasks {
 
 #[cfg(test)]
 mod tests {
-    use alloc::vec::Vec;
-
     use super::*;
-    use crate::base::disk::DiskOps;
     use crate::base::time::Duration;
-    use crate::internal::{Necessity, PanicCause};
-    use crate::state::v3::keyspace::damage::DamagedValue;
-
-    const DAMAGE: PanicCause = PanicCause::Damage(DamagedValue { segment: None });
-
-    /// Fails the task `call` at this second. Returns the names of the outputs, or the exit status.
-    fn fail(
-        tasks: &mut FailedTasks,
-        second: u64,
-        call: u64,
-        cause: PanicCause,
-        necessity: Necessity,
-    ) -> Result<Vec<&'static str>, u8> {
-        let (mut ops, mut last_call, mut out) = (DiskOps::default(), 0, Vec::new());
-        let mut fx = Effects::new(&mut ops, &mut last_call, &mut out);
-        let now = Instant::default() + Duration::from_secs(second);
-        let failure = TaskFailure { cause, necessity };
-        if let Some(exit) = tasks.handle_failure(now, CallId(call), &failure, || {}, &mut fx) {
-            return Err(exit.code());
-        }
-        let name = |output: &Output| match output {
-            Output::RetryTask { call: id, .. } if id.0 == call => "retry",
-            Output::DropTask { call: id } if id.0 == call => "drop",
-
-            other => panic!("{other:?}"),
-        };
-        Ok(out.iter().map(name).collect())
-    }
 
     #[test]
-    fn essential_task_keeps_waiting_and_then_names_the_value_that_blocks_it() {
+    fn overdue_task_names_the_value_that_blocks_it_until_it_succeeds() {
+        let (value, delay) = (DamagedValue::IN_SNAPSHOT, Duration::from_secs(1));
         let tasks = &mut FailedTasks::default();
-        // Each task has its own timeout.
-        for (second, call, is_blocked) in
-            [(100, 1, false), (129, 1, false), (130, 2, false), (130, 1, true), (131, 1, true)]
-        {
-            assert_eq!(fail(tasks, second, call, DAMAGE, Necessity::Essential).unwrap(), ["retry"]);
-            assert_eq!(tasks.blocking_value().is_some(), is_blocked, "at {second} s");
+        for (call, remedy, blocking) in [
+            (1, TaskRemedy::Retry(delay), None),
+            (2, TaskRemedy::GiveUp, None),
+            (1, TaskRemedy::AwaitRestart(value, delay), Some(value)),
+            (3, TaskRemedy::Retry(delay), Some(value)),
+        ] {
+            assert_eq!(tasks.handle_failure(Some(CallId(call)), &remedy), None);
+            assert_eq!(tasks.blocking_value(), blocking, "after {remedy:?}");
         }
         tasks.handle_success(CallId(1));
         assert_eq!(tasks.blocking_value(), None);
     }
 
     #[test]
-    fn optional_task_is_dropped_if_no_repair_comes() {
-        let tasks = &mut FailedTasks::default();
-        assert_eq!(fail(tasks, 0, 1, DAMAGE, Necessity::Optional).unwrap(), ["retry"]);
-        assert_eq!(fail(tasks, 30, 1, DAMAGE, Necessity::Optional).unwrap(), ["drop"]);
-        assert!(tasks.since.is_empty());
-    }
-
-    #[test]
     fn bug_in_any_task_ends_the_process_with_status_70() {
-        for necessity in [Necessity::Essential, Necessity::Optional] {
-            let bug = PanicCause::Bug("overflow".into());
-            assert_eq!(fail(&mut FailedTasks::default(), 0, 1, bug, necessity), Err(70));
+        for call in [Some(CallId(1)), None] {
+            let bug = TaskRemedy::Exit("overflow".into());
+            let exit = FailedTasks::default().handle_failure(call, &bug);
+            assert_eq!(exit.map(|exit| exit.code()), Some(70));
         }
     }
 }

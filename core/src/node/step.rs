@@ -26,13 +26,8 @@ impl Node {
         let first_output = out.len();
         let mut fx = Effects::new(&mut self.ops, &mut self.last_call, out);
         let task_exit = match &input {
-            Input::TaskFailed { call, failure } => {
-                let on_dropped = || {
-                    if let NodePhase::Running(replica) = &mut self.phase {
-                        replica.handle_dropped_task(now.mono, *call);
-                    }
-                };
-                self.failed_tasks.handle_failure(now.mono, *call, failure, on_dropped, &mut fx)
+            Input::TaskFailed { call, remedy, .. } => {
+                self.failed_tasks.handle_failure(*call, remedy)
             }
             Input::Computed { call, .. } => {
                 self.failed_tasks.handle_success(*call);

@@ -285,8 +285,6 @@ impl Explainer {
             }
             Output::Http { .. }
             | Output::Compute { .. }
-            | Output::RetryTask { .. }
-            | Output::DropTask { .. }
             | Output::Listen { .. }
             | Output::Notice(_) => {
                 out.push(output);

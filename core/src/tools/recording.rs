@@ -5,7 +5,7 @@
 //! After each loop iteration, it compares a digest of all outputs with the recorded one.
 //!
 //! ```text
-//! file    = "quorate recording 12\n" frame*
+//! file    = "quorate recording 13\n" frame*
 //! frame   = length (4 bytes) CRC-32 (4 bytes) kind (1 byte) content
 //! content = head | replicated state | copy of the member | events
 //! ```

@@ -28,7 +28,6 @@ use std::borrow::Cow;
 use std::future::Future;
 use std::io;
 use std::net::SocketAddr;
-use std::panic::resume_unwind;
 use std::path::PathBuf;
 use std::pin::Pin;
 use std::sync::{Arc, LazyLock};
@@ -43,10 +42,8 @@ use quorate_core::base::url::{Scheme, Url, is_socket_path};
 use quorate_core::config::NetworkConfig;
 use quorate_core::config::logging::Level;
 use quorate_core::interface::condition::{CertificateSummary, HostInfo};
-use quorate_core::interface::{ListenError, Task, TaskResult};
-use quorate_core::internal::{
-    Necessity, NodeTask, NodeTaskResult, PanicCause, RestartCause, TaskFailure, TaskRemedy,
-};
+use quorate_core::interface::{ListenError, Task};
+use quorate_core::internal::{NodeTask, NodeTaskResult, PanicCause, RestartCause};
 use quorate_core::storage::layout::DirLayout;
 use quorate_shell::FileOps as _;
 use quorate_shell::timer::with_timeout;
@@ -348,33 +345,7 @@ impl Platform for TokioPlatform {
         Self::random()
     }
 
-    /// Runs a task for a client, by the same rule as those of the node.
-    async fn compute(&self, task: Task) -> TaskResult {
-        let mut failed_at = None;
-        loop {
-            let attempt = task.clone();
-            let run = || panics::catch(move || mmap::without_lost_pages(|| attempt.clone().run()));
-            let panic = match blocking::run(&self.workers, run).await {
-                Ok(result) => {
-                    // It may hold the last reference to a large state.
-                    mmap::drop_in_background(task);
-                    return result;
-                }
-                Err(panic) => panic,
-            };
-            let waited = failed_at.get_or_insert_with(StdInstant::now).elapsed();
-            let cause = PanicCause::of(&*panic);
-            match (TaskFailure { cause, necessity: Necessity::Optional }).remedy(waited) {
-                TaskRemedy::Retry(delay) => self.sleep(delay).await,
-                // This ends the caller's task, and so fails its request.
-                TaskRemedy::GiveUp | TaskRemedy::AwaitRestart(..) => resume_unwind(panic),
-
-                TaskRemedy::Exit(_) => panics::exit_for_bug(),
-            }
-        }
-    }
-
-    async fn run_task(&self, task: NodeTask) -> Result<NodeTaskResult, (NodeTask, PanicCause)> {
+    async fn compute(&self, task: NodeTask) -> Result<NodeTaskResult, (NodeTask, PanicCause)> {
         if matches!(task, NodeTask::Pure(Task::EncodePiece { .. })) {
             self.sleep(SNAPSHOT_CHUNK_DELAY).await;
         }

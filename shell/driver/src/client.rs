@@ -372,18 +372,19 @@ impl<P: Platform> ClientPort<P> {
         response
     }
 
-    /// Runs a computation over the whole store once a slot is free. Returns `None` on shutdown.
+    /// Runs a computation over the whole store once a slot is free. Returns `None` on shutdown,
+    /// or if the task has failed.
     async fn compute_with_permit(&self, task: Task) -> Option<TaskResult> {
         let permit = Arc::clone(&self.computations).acquire_owned().await.ok()?;
-        let platform = self.platform.clone();
+        let runner = self.shared.task_runner(&self.platform);
         let published = Arc::clone(&self.shared.published);
         let (sender, result) = oneshot::channel();
         // A computation cannot be cancelled, so it holds its permit even if the client gives up.
         self.tasks.spawn(&self.platform, async move {
-            drop(sender.send(published.compute(&platform, task).await));
+            drop(sender.send(published.compute(&runner, task).await));
             drop(permit);
         });
-        result.await.ok()
+        result.await.ok()?
     }
 
     fn open_watches(&self) -> u64 {

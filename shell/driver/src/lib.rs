@@ -33,6 +33,7 @@ mod proxy;
 pub mod run;
 mod shared;
 mod shutdown;
+mod tasks;
 #[cfg(any(test, feature = "fuzzing"))]
 mod testing;
 

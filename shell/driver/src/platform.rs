@@ -11,8 +11,8 @@ use quorate_core::base::time::{Instant, Now, WallTime};
 use quorate_core::base::tls::{Certificate, HandshakeError, TlsRole};
 use quorate_core::base::url::{Scheme, Url};
 use quorate_core::config::logging::Level;
+use quorate_core::interface::ListenError;
 use quorate_core::interface::condition::{CertificateSummary, HostInfo};
-use quorate_core::interface::{ListenError, Task, TaskResult};
 use quorate_core::internal::{Input, NodeTask, NodeTaskResult, PanicCause, RestartCause};
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::sync::mpsc;
@@ -101,18 +101,12 @@ pub trait Platform: Clone + Send + Sync + 'static {
     /// Returns cryptographically secure random bytes.
     fn entropy(&self) -> [u8; 32];
 
-    /// Runs a long computation without blocking other tasks.
-    fn compute(&self, task: Task) -> impl Future<Output = TaskResult> + Send;
-
-    /// Runs a task of the node. If the task panics, returns it with the cause. The default passes it
-    /// to [`compute`](Self::compute), and so leaves panics to that.
-    #[doc(hidden)]
-    fn run_task(
+    /// Runs a long computation once, without blocking other tasks. If it panics, returns the task
+    /// with the cause, so that the driver can retry it.
+    fn compute(
         &self,
         task: NodeTask,
-    ) -> impl Future<Output = Result<NodeTaskResult, (NodeTask, PanicCause)>> + Send {
-        async move { Ok(self.compute(task.into()).await.into()) }
-    }
+    ) -> impl Future<Output = Result<NodeTaskResult, (NodeTask, PanicCause)>> + Send;
 
     /// Ends the process as a kill would, and starts it again. Returns only if the platform cannot
     /// do that, which is the default.

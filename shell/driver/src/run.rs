@@ -9,7 +9,6 @@ mod inbox;
 mod peer_service;
 mod ports;
 mod replies;
-mod tasks;
 #[cfg(test)]
 mod tests;
 

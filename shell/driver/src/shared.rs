@@ -22,6 +22,7 @@ use crate::channels::node_client::NodeClient;
 use crate::channels::published::PublishedView;
 use crate::metrics::NodeMetrics;
 use crate::platform::Platform;
+use crate::tasks::TaskRunner;
 
 /// The request timeout is this plus two election timeouts, as in etcd.
 const REQUEST_TIMEOUT_BASE: Duration = Duration::from_secs(5);
@@ -53,6 +54,10 @@ impl Shared {
     /// What the peer port proves about a caller, with the CAs that are loaded now.
     pub(crate) fn peer_access(&self, platform: &impl Platform) -> PeerAccess {
         self.access.with_shared_ca(platform.has_shared_ca())
+    }
+
+    pub(crate) fn task_runner<P: Platform>(&self, platform: &P) -> TaskRunner<P> {
+        TaskRunner::new(platform.clone(), self.mailbox.control.clone())
     }
 }
 

@@ -9,7 +9,6 @@ pub mod fuzzing;
 
 use std::collections::BTreeMap;
 use std::io;
-use std::sync::atomic::{AtomicU32, Ordering};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
@@ -19,12 +18,13 @@ use quorate_core::base::dns::{self, DnsQuery};
 use quorate_core::base::time::{Instant, Now, WallTime};
 use quorate_core::base::tls::{HandshakeError, TlsRole};
 use quorate_core::base::url::{Scheme, Url};
-use quorate_core::interface::{ListenError, Task, TaskResult};
+use quorate_core::interface::{ListenError, Task};
 use quorate_core::internal::{Input, NodeTask, NodeTaskResult, Output, PanicCause, Timer};
 use tokio::io::DuplexStream;
 use tokio::sync::mpsc;
 use tokio::time::Sleep;
 
+use crate::concurrency::sync::lock;
 use crate::platform::{
     ConnectInfo, Disk, DiskReporter, Endpoint, Listener, PendingConnection, Platform,
 };
@@ -50,8 +50,8 @@ struct AcceptQueue(mpsc::Sender<DuplexStream>);
 pub(crate) struct MemoryPlatform {
     pub(crate) network: Network,
     origin: tokio::time::Instant,
-    /// How many of the next tasks of a node fail.
-    pub(crate) failing_tasks: Arc<AtomicU32>,
+    /// The panics of the next tasks, the last one first.
+    pub(crate) task_failures: Arc<Mutex<Vec<PanicCause>>>,
 }
 
 pub(crate) struct MemoryListener(mpsc::Receiver<DuplexStream>);
@@ -82,7 +82,7 @@ impl Machine for DisklessNode {
 
 impl MemoryPlatform {
     pub(crate) fn new(network: Network) -> Self {
-        Self { network, origin: tokio::time::Instant::now(), failing_tasks: Arc::default() }
+        Self { network, origin: tokio::time::Instant::now(), task_failures: Arc::default() }
     }
 
     /// Connects to `port` as a client.
@@ -160,19 +160,15 @@ impl Platform for MemoryPlatform {
         [7; 32]
     }
 
-    async fn compute(&self, task: Task) -> TaskResult {
-        if matches!(task, Task::VerifyPassword { .. }) {
+    async fn compute(&self, task: NodeTask) -> Result<NodeTaskResult, (NodeTask, PanicCause)> {
+        let failure = lock(&self.task_failures).pop();
+        if let Some(cause) = failure {
+            return Err((task, cause));
+        }
+        if matches!(task, NodeTask::Pure(Task::VerifyPassword { .. })) {
             tokio::time::sleep(HASH_TIME).await;
         }
-        task.run()
-    }
-
-    async fn run_task(&self, task: NodeTask) -> Result<NodeTaskResult, (NodeTask, PanicCause)> {
-        let count_down = |left: u32| left.checked_sub(1);
-        if self.failing_tasks.try_update(Ordering::Relaxed, Ordering::Relaxed, count_down).is_ok() {
-            return Err((task, PanicCause::Bug("a planted failure".to_owned())));
-        }
-        Ok(self.compute(task.into()).await.into())
+        Ok(Task::from(task).run().into())
     }
 
     fn disk(&self, reporter: DiskReporter) -> NullDisk {

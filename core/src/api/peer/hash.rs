@@ -100,6 +100,11 @@ impl HashQuery {
     pub fn busy_reply() -> Reply {
         reply::text_error(503, "this member is busy with other hashes\n")
     }
+
+    /// The reply if the task has met a damaged value, and no repair has come in time.
+    pub fn failed_reply() -> Reply {
+        reply::text_error(503, "this member cannot read all of its values\n")
+    }
 }
 
 fn error_reply(error: &KeyspaceError) -> Reply {

@@ -55,10 +55,10 @@ impl CompactionHashes {
         Some(Task::HashKeys { keys, revision })
     }
 
-    /// Keeps the result of a task from [`begin`](Self::begin).
-    pub fn finish(&mut self, result: &TaskResult) {
+    /// Keeps the result of a task from [`begin`](Self::begin). `None` means that it has failed.
+    pub fn finish(&mut self, result: Option<&TaskResult>) {
         self.pending = self.pending.saturating_sub(1);
-        if let TaskResult::HashedKeys(Ok(hash)) = result
+        if let Some(TaskResult::HashedKeys(Ok(hash))) = result
             && let Some((_, kept)) = self.hashes.iter_mut().find(|(at, _)| *at == hash.revision)
         {
             *kept = CompactionHash::Done(*hash);
@@ -119,7 +119,7 @@ mod tests {
         for _ in 0..=MAX_HASHES {
             let (before, task) = compact(&mut keys, &mut hashes);
             assert_eq!(ask(&keys, &hashes, before.revision), Ok(before), "while it is computed");
-            hashes.finish(&task.unwrap().run());
+            hashes.finish(Some(&task.unwrap().run()));
             assert_eq!(ask(&keys, &hashes, 0).unwrap().compacted, before.revision);
             all.push(before);
         }
@@ -137,7 +137,7 @@ mod tests {
         let (before, task) = compact(&mut keys, &mut hashes);
         assert!(task.is_none());
         assert_eq!(ask(&keys, &hashes, before.revision).unwrap().compacted, before.revision);
-        hashes.finish(&tasks[0].clone().run());
+        hashes.finish(Some(&tasks[0].clone().run()));
         assert!(compact(&mut keys, &mut hashes).1.is_some());
     }
 
@@ -152,7 +152,7 @@ mod tests {
             before
         });
         let task = hashes.begin(-1, keys.as_image()).unwrap();
-        hashes.finish(&task.run());
+        hashes.finish(Some(&task.run()));
         assert_eq!(ask(&keys, &hashes, before.revision), Ok(before));
     }
 

@@ -16,7 +16,7 @@ use crate::base::id::{CallId, ClientId, MemberId};
 use crate::base::owner::Owner;
 use crate::base::time::{Instant, Now};
 use crate::interface::{LinkEvent, Request, Response, TaskResult};
-use crate::internal::{Effects, Input, NodeTaskResult, Output, PanicCause};
+use crate::internal::{Effects, Input, NodeTaskResult, Output, PanicCause, TaskRemedy};
 use crate::peer::etcd_transfer::TransferRequest;
 use crate::raft::{Body, Message};
 use crate::state::cluster::identity::Introduction;
@@ -88,10 +88,12 @@ impl Replica {
                 self.handle_response(owner, call, result.map_err(|error| error.message), fx);
             }
             Input::Computed { call, result } => self.handle_task_result(owner, call, result, fx),
-            // The node has decided about the task itself.
-            Input::TaskFailed { failure, .. } => {
-                if let PanicCause::Damage(value) = failure.cause {
+            Input::TaskFailed { call, cause, remedy } => {
+                if let PanicCause::Damage(value) = cause {
                     cx.damage.report_value(value);
+                }
+                if let (Some(call), TaskRemedy::GiveUp) = (call, remedy) {
+                    self.handle_dropped_task(now.mono, call);
                 }
             }
             Input::DamagedValue(value) => cx.damage.report_value(value),
@@ -440,7 +442,7 @@ impl Replica {
     }
 
     /// Tells the owner of an optional task that no result will come.
-    pub(crate) fn handle_dropped_task(&mut self, now: Instant, call: CallId) {
+    fn handle_dropped_task(&mut self, now: Instant, call: CallId) {
         match self.calls.take(call) {
             Some(Owner::Comparison) => self.corruption.comparison.handle_dropped_task(now, call),
             Some(Owner::Hashing) => self.corruption.abandon_hash(),

@@ -47,10 +47,7 @@ fn add_output(digest: &mut Digest, output: &Output) {
         Output::Note(_) | Output::Notice(_) | Output::Restart(_) => digest.add(7),
         Output::Halt(exit) => digest.add(8 + u64::from(exit.code())),
         // The released outputs have no form for these, and must give the same digest.
-        Output::RetryTask { .. }
-        | Output::DropTask { .. }
-        | Output::SendSnapshot(_)
-        | Output::Decision(_) => {}
+        Output::SendSnapshot(_) | Output::Decision(_) => {}
         // A running member emits neither.
         Output::Listen { .. } | Output::Route(_) => {}
     }

@@ -10,7 +10,7 @@ use thiserror::Error;
 use super::RecordingHeader;
 use super::event::RecordedEvent;
 
-const MAGIC: &[u8] = b"quorate recording 12\n";
+const MAGIC: &[u8] = b"quorate recording 13\n";
 
 /// The start of the first line, which is the same in all layouts.
 const MAGIC_PREFIX: &[u8] = b"quorate recording ";

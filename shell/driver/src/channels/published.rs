@@ -19,6 +19,7 @@ use crate::concurrency::sync::lock;
 use crate::concurrency::timer::{with_timeout, yield_now};
 use crate::concurrency::watch_channel::{WatchSender, watch_channel};
 use crate::platform::Platform;
+use crate::tasks::TaskRunner;
 pub(crate) use listeners::{KeyListener, KeyListeners};
 
 /// Each hash takes a thread, and reads all values.
@@ -119,11 +120,15 @@ impl PublishedView {
     }
 
     /// Runs a client's task, unless it asks for the kept checksum of a compaction.
-    pub(crate) async fn compute<P: Platform>(&self, platform: &P, task: Task) -> TaskResult {
+    pub(crate) async fn compute<P: Platform>(
+        &self,
+        runner: &TaskRunner<P>,
+        task: Task,
+    ) -> Option<TaskResult> {
         let kept = lock(&self.hashes).lookup(task);
         match kept {
-            Ok(hash) => TaskResult::HashedKeys(Ok(hash)),
-            Err(task) => platform.compute(task).await,
+            Ok(hash) => Some(TaskResult::HashedKeys(Ok(hash))),
+            Err(task) => runner.run_for_client(task).await,
         }
     }
 

@@ -240,12 +240,13 @@ impl<P: Platform> ClientPort<P> {
         if job.is_none() {
             return;
         }
-        let platform = self.platform.clone();
+        let runner = self.shared.task_runner(&self.platform);
         let passwords = Arc::clone(&self.passwords);
         self.passwords.tasks.spawn(&self.platform, async move {
             while let Some((job_id, task)) = job {
                 let claim = password_and_hash(&task);
-                let computed = platform.compute(task).await;
+                // Only a bug can fail this task, and the node then halts.
+                let Some(computed) = runner.run_for_client(task).await else { return };
                 let mut state = lock(&passwords.state);
                 state.complete(job_id, claim, &computed);
                 job = state.queue.begin();

@@ -208,7 +208,9 @@ impl<P: Platform> PeerPort<P> {
         let query = HashQuery::read(head, &body, &view)?;
         self.check_secret(head, caller, &view)?;
         let _permit = published.peer_hashes.try_acquire().map_err(|_| HashQuery::busy_reply())?;
-        Ok(query.reply(&view, &published.compute(&self.context.platform, query.task(&view)).await))
+        let runner = self.context.shared.task_runner(&self.context.platform);
+        let hashed = published.compute(&runner, query.task(&view)).await;
+        Ok(query.reply(&view, &hashed.ok_or_else(HashQuery::failed_reply)?))
     }
 
     async fn handle_promotion(

@@ -13,13 +13,14 @@ use quorate_core::base::peer_secret::PeerSecret;
 use quorate_core::base::time::{Duration, Instant, Now};
 use quorate_core::base::url::Url;
 use quorate_core::interface::{LinkEvent, View};
-use quorate_core::internal::{AuditClass, Exit, Input, Notice, Output, Threshold, Thresholds};
+use quorate_core::internal::{
+    AuditClass, Exit, Input, NodeTask, Notice, Output, Threshold, Thresholds,
+};
 
 use super::inbox::InputBatch;
 use super::peer_service::PeerService;
 use super::ports::Ports;
 use super::replies::ReplyRouter;
-use super::tasks::TaskRunner;
 use crate::channels::mailbox::ClientRequest;
 use crate::client::{self, Audience};
 use crate::concurrency::sync::lock;
@@ -44,7 +45,6 @@ pub(super) struct Effects<P: Platform> {
     replies: ReplyRouter,
     links: Links<P>,
     http: Arc<HttpClient<P>>,
-    runner: TaskRunner<P>,
     disk: P::Disk,
     ops: Vec<Op>,
     feedback: Vec<Input>,
@@ -67,7 +67,6 @@ impl<P: Platform> Effects<P> {
         let http = Arc::new(HttpClient::in_group(platform.clone(), tasks.clone()));
         let links =
             Links::new(platform.for_peers(), tasks.clone(), shared.clone(), Arc::clone(&http));
-        let runner = TaskRunner::new(platform.clone(), Arc::clone(&shared.metrics));
         let ops = Vec::new();
         let feedback = Vec::new();
         Self {
@@ -77,7 +76,6 @@ impl<P: Platform> Effects<P> {
             replies,
             links,
             http,
-            runner,
             disk,
             ops,
             feedback,
@@ -190,15 +188,7 @@ impl<P: Platform> Effects<P> {
             }
             Output::Http { call, request } => self.spawn_call(call, request),
             Output::Dns { call, query } => self.resolve(call, query),
-            Output::Compute { call, task } => self.spawn_input(self.runner.clone().run(call, task)),
-            Output::RetryTask { call, delay } => {
-                self.spawn_input(self.runner.clone().retry(call, delay));
-            }
-            Output::DropTask { call } => {
-                // The task may hold the last reference to a large state.
-                let task = self.runner.take_failed(call);
-                self.tasks.spawn(&self.platform, self.platform.run_blocking(|| drop(task)));
-            }
+            Output::Compute { call, task } => self.spawn_task(call, task),
             Output::SendSnapshot(snapshot) => self.links.send_to_etcd(*snapshot),
             Output::Listen { peer, client } => self.listen(peer, client),
             Output::Peers(peers) => self.links.set_peers(peers),
@@ -305,11 +295,25 @@ impl<P: Platform> Effects<P> {
         };
         metrics.registry.keys.record_compaction(now.wall);
         let Some(task) = lock(&published.hashes).begin(previous, &view.keys) else { return };
-        let platform = self.platform.clone();
+        let runner = self.shared.task_runner(&self.platform);
         let published = Arc::clone(published);
         self.tasks.spawn(&self.platform, async move {
-            let hashed = platform.compute(task).await;
-            lock(&published.hashes).finish(&hashed);
+            let hashed = runner.run_for_client(task).await;
+            lock(&published.hashes).finish(hashed.as_ref());
+        });
+    }
+
+    fn spawn_task(&self, call: CallId, task: NodeTask) {
+        let runner = self.shared.task_runner(&self.platform);
+        let control = self.shared.mailbox.control.clone();
+        let (platform, metrics) = (self.platform.clone(), Arc::clone(&self.shared.metrics));
+        self.tasks.spawn_cancelable(&self.platform, async move {
+            let (started, applies_entries) = (platform.mono(), task.applies_entries());
+            let Some(result) = runner.run(Some(call), task).await else { return };
+            if applies_entries {
+                metrics.requests.record_background_apply(started, platform.mono());
+            }
+            let _ = control.send(Input::Computed { call, result });
         });
     }
 

@@ -8,6 +8,5 @@ mod metrics;
 mod peers;
 mod pipeline;
 mod script;
-mod tasks;
 mod users;
 mod v3;

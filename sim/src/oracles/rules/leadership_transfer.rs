@@ -62,7 +62,7 @@ impl LeadershipTransfer {
     pub(super) fn on_input(&mut self, process: &Observer, input: &Input) {
         match input {
             Input::Stop => self.stopped_at = self.stopped_at.or(Some(process.now)),
-            Input::TaskFailed { call, .. } => drop(self.failed_tasks.insert(*call)),
+            Input::TaskFailed { call: Some(call), .. } => drop(self.failed_tasks.insert(*call)),
             Input::Computed { call, .. } => drop(self.failed_tasks.remove(call)),
             Input::Http { result: Ok(response), .. } => {
                 let priority = response.header("x-quorate-priority").and_then(|it| it.parse().ok());

@@ -210,8 +210,8 @@ impl ExitReasons {
 
     /// Records an input that the node receives.
     pub(crate) const fn on_input(&mut self, input: &Input) {
-        if let Input::TaskFailed { failure, .. } = input {
-            self.has_bug |= matches!(failure.cause, PanicCause::Bug(_));
+        if let Input::TaskFailed { cause, .. } = input {
+            self.has_bug |= matches!(cause, PanicCause::Bug(_));
         }
     }
 

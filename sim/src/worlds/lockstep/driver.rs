@@ -230,9 +230,7 @@ impl World {
             Output::Disk(op) => self.submit_disk_op(process, op),
             Output::Http { call, request } => self.send_call(process, call, request),
             Output::Dns { call, query } => self.resolve(process, call, &query),
-            Output::Compute { call, task } => self.run_task(process, call, task),
-            Output::RetryTask { call, delay } => self.schedule_retry(process, call, delay),
-            Output::DropTask { call } => drop(self.take_failed_task(process, call)),
+            Output::Compute { call, task } => self.run_task(process, call, task, None),
             Output::SendSnapshot(snapshot) => self.send_etcd_snapshot(process, *snapshot),
             Output::Listen { .. } => {
                 if let Some(running) = self.hosts[process.host].process(process) {

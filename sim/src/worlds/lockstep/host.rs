@@ -119,8 +119,8 @@ pub(super) struct LiveProcess {
     pub(super) batch_open: bool,
     /// The time of the earliest scheduled deadline check.
     pub(super) deadline_at: Option<u64>,
-    /// The tasks that have panicked, until the node decides about them.
-    pub(super) failed_tasks: BTreeMap<CallId, NodeTask>,
+    /// The tasks that wait for a retry, each with the time of its first failure.
+    pub(super) failed_tasks: BTreeMap<CallId, (NodeTask, u64)>,
     pub(super) disk_queue: VecDeque<QueuedOp>,
     pub(super) disk_free_at: u64,
     /// The file of the last queued sync and when that sync begins, while only writes of that file follow it.

@@ -15,22 +15,20 @@ const OVERLOAD_ODDS: u64 = 8;
 const OVERLOAD_MS: u64 = 2000;
 
 impl World {
-    pub(super) fn run_task(&mut self, process: Process, call: CallId, task: NodeTask) {
+    /// Runs a task once. `first_failure` is the time at which it has failed first, if it is retried.
+    pub(super) fn run_task(
+        &mut self,
+        process: Process,
+        call: CallId,
+        task: NodeTask,
+        first_failure: Option<u64>,
+    ) {
         // All later writes wait for an apply, so few of those are slow.
         let is_quick = task.applies_entries() && self.rngs.hosts.below(20) > 0;
         let may_be_slow = task.applies_entries() && self.healthy.is_none();
         let extra =
             if may_be_slow { self.options.draw_apply_delay(&mut self.rngs.hosts) } else { 0 };
-        let input = match self.attempt_task(process, task.clone()) {
-            Ok(result) => Input::Computed { call, result },
-            Err(cause) => {
-                let failure = task.failure(cause);
-                if let Some(running) = self.hosts[process.host].process(process) {
-                    running.failed_tasks.insert(call, task);
-                }
-                Input::TaskFailed { call, failure }
-            }
-        };
+        let outcome = self.attempt_task(process, task.clone());
         let max_delay = self.options.max_compute_time(self.healthy.is_some() || is_quick);
         let mut delay = self.rngs.hosts.below(max_delay) + extra;
         // An overloaded machine also drops packets, so its member may need a snapshot meanwhile.
@@ -39,7 +37,24 @@ impl World {
             let isolation = Fault::Isolate { host: process.host, length_us: OVERLOAD_MS * 600 };
             self.schedule_fault(0, FaultEvent::Fire(Box::new(isolation)));
         }
-        self.queue.push(self.time + delay, Event::Input(process, Box::new(input)));
+        let end = self.time + delay;
+        let input = match outcome {
+            Ok(result) => Input::Computed { call, result },
+            Err(cause) => {
+                let first_failure = first_failure.unwrap_or(end);
+                let failure = task.failure(cause);
+                let remedy = failure.remedy(Duration::from_nanos(end - first_failure));
+                if let Some(pause) = remedy.retry_delay()
+                    && let Some(running) = self.hosts[process.host].process(process)
+                {
+                    running.failed_tasks.insert(call, (task, first_failure));
+                    self.stats.task_retries += 1;
+                    self.queue.push(end + pause.as_nanos() as u64, Event::RetryTask(process, call));
+                }
+                Input::TaskFailed { call: Some(call), cause: failure.cause, remedy }
+            }
+        };
+        self.queue.push(end, Event::Input(process, Box::new(input)));
     }
 
     fn attempt_task(
@@ -63,20 +78,10 @@ impl World {
         as_member(|| read(self)).inspect_err(|value| self.report_damage(host, *value)).ok()
     }
 
-    pub(super) fn schedule_retry(&mut self, process: Process, call: CallId, delay: Duration) {
-        self.stats.task_retries += 1;
-        self.queue.push(self.time + delay.as_nanos() as u64, Event::RetryTask(process, call));
-    }
-
     pub(super) fn retry_task(&mut self, process: Process, call: CallId) {
-        if let Some(task) = self.take_failed_task(process, call) {
-            self.run_task(process, call, task);
-        }
-    }
-
-    /// Removes a failed task. `None` if its process has ended.
-    pub(super) fn take_failed_task(&mut self, process: Process, call: CallId) -> Option<NodeTask> {
-        let task = self.hosts[process.host].process(process)?.failed_tasks.remove(&call);
-        Some(task.expect("the node decides once about each failure"))
+        let Some(running) = self.hosts[process.host].process(process) else { return };
+        let (task, first_failure) =
+            running.failed_tasks.remove(&call).expect("one retry for each failure");
+        self.run_task(process, call, task, Some(first_failure));
     }
 }

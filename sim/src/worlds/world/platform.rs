@@ -11,7 +11,7 @@ use quorate_core::base::dns::{self, DnsQuery};
 use quorate_core::base::time::Now;
 use quorate_core::base::tls::TlsRole;
 use quorate_core::base::url::{Scheme, Url};
-use quorate_core::interface::{ListenError, Task, TaskResult};
+use quorate_core::interface::ListenError;
 use quorate_core::internal::{NodeTask, NodeTaskResult, PanicCause, RestartCause};
 use quorate_shell::{Dialer, DiskReporter, Endpoint, Platform};
 
@@ -164,13 +164,7 @@ impl Platform for SimPlatform {
         self.world.lock().rngs.hosts.seed()
     }
 
-    async fn compute(&self, task: Task) -> TaskResult {
-        let latency = self.world.lock().compute_time(false);
-        Sleep::new(self.world.clone(), latency).await;
-        task.run()
-    }
-
-    async fn run_task(&self, task: NodeTask) -> Result<NodeTaskResult, (NodeTask, PanicCause)> {
+    async fn compute(&self, task: NodeTask) -> Result<NodeTaskResult, (NodeTask, PanicCause)> {
         if let Some(clock) = self.work_clock.clone().filter(|_| task.applies_entries()) {
             let apply = || task.run(|_, _| unreachable!("an apply reads no file"));
             return Ok(clock.run(self.world.clone(), apply).await);

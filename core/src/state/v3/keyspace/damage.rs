@@ -69,6 +69,9 @@ pub(super) fn find_copy(mapped: Bytes, crc: u32) -> Option<Bytes> {
 }
 
 impl DamagedValue {
+    /// A value in a snapshot file.
+    pub const IN_SNAPSHOT: Self = Self { segment: None };
+
     /// The damaged value that has caused a panic with this payload, if any.
     pub fn in_panic(payload: &(dyn Any + Send)) -> Option<Self> {
         payload.downcast_ref().copied().or_else(|| Self::in_released_panic(payload))
