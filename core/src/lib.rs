@@ -83,10 +83,8 @@ pub mod planted;
 
 pub mod api;
 pub mod base;
-mod compat;
 pub mod config;
 pub mod discovery;
-mod facade;
 pub mod interface;
 #[doc(hidden)]
 pub mod internal;
@@ -103,6 +101,5 @@ pub mod storage;
 pub mod tools;
 
 pub use crate::config::Config;
-pub use crate::interface::input::Input;
-pub use crate::interface::output::Output;
+pub use crate::interface::{Input, Output};
 pub use crate::node::Node;

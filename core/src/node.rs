@@ -7,7 +7,7 @@
 //!                    └─────────────────────────────────────────────────────────────┘
 //! ```
 //!
-//! A driver passes all inputs that are ready to [`Node::handle`], then an [`Input::Wake`], and
+//! A driver passes all inputs that are ready to [`Node::handle`], then an [`Input::Wake`](crate::Input::Wake), and
 //! executes the outputs in order. Without new inputs, the driver wakes the node at its
 //! [`deadline`](Node::deadline).
 
@@ -21,7 +21,6 @@ pub(crate) mod join_versions;
 pub(crate) mod panic_restart;
 mod peer_activity;
 pub mod proxy;
-mod rejoin;
 mod repair_calls;
 pub mod replica;
 mod step;
@@ -34,10 +33,8 @@ pub use copy::MemberCopy;
 pub use inspect::Inspection;
 
 use self::boot::BootSequence;
-use crate::base::disk::{DiskOps, Ticket};
-use crate::base::failure::FailureKind;
+use crate::base::disk::DiskOps;
 use crate::base::id::LogOwner;
-use crate::base::owner::Owner;
 use crate::base::time::Now;
 use crate::config::Config;
 use crate::node::proxy::Proxy;
@@ -55,7 +52,6 @@ pub struct Node {
     ops: DiskOps,
     last_call: u64,
     failed_tasks: FailedTasks,
-    failure_kind: Option<FailureKind>,
     /// Whether there is work for the next wake.
     dirty: bool,
 }
@@ -70,7 +66,7 @@ enum NodePhase {
 }
 
 impl Node {
-    /// Creates a node; the first [`Input::Wake`] starts it. `seed` is used for timer jitter, never
+    /// Creates a node; the first [`Input::Wake`](crate::Input::Wake) starts it. `seed` is used for timer jitter, never
     /// for secrets. Each restart needs a new seed.
     pub fn new(config: Config, seed: [u8; 32], now: Now) -> Self {
         let config = Arc::new(config);
@@ -83,7 +79,6 @@ impl Node {
             ops: DiskOps::default(),
             last_call: 0,
             failed_tasks: FailedTasks::default(),
-            failure_kind: None,
             dirty: true,
         }
     }
@@ -116,12 +111,6 @@ impl Node {
     /// Whether a booting node is in a wait that ends by itself.
     pub(crate) fn is_wait_bounded(&self) -> bool {
         matches!(&self.phase, NodePhase::Booting(boot, _) if boot.is_wait_bounded())
-    }
-
-    /// Whether `ticket` is a directory check of a new member that has not seen its files yet.
-    pub(crate) fn seeks_first_files(&self, ticket: Ticket) -> bool {
-        matches!(&self.phase, NodePhase::Running(replica) if !replica.has_seen_files())
-            && self.ops.owner_of(ticket) == Some(Owner::DirectoryCheck)
     }
 
     /// Whether the node has booted and runs as a member or a proxy.

@@ -50,7 +50,7 @@ impl Machine {
             });
             for output in outputs {
                 match output {
-                    Output::Halt(Exit::Refused(refusal)) => {
+                    Output::Halt(Exit::Refused(refusal, _)) => {
                         self.disk = member.disk;
                         return Err(refusal);
                     }

@@ -37,7 +37,7 @@ fn start(disk: &mut Disk, inject: impl Fn(&str, u32) -> ReadOverride) -> Option<
             done
         });
         for output in outputs {
-            let Output::Halt(Exit::Refused(cause)) = output else { panic!("{output:?}") };
+            let Output::Halt(Exit::Refused(cause, _)) = output else { panic!("{output:?}") };
             refusal = Some(cause);
         }
         now.mono = member.deadline().map_or(now.mono, |due| now.mono.max(due));

@@ -41,7 +41,7 @@ fn start(settings: Settings, segments: &[&str]) -> FirstAction {
                 Output::Dns { query, .. } => queries.push(query),
                 Output::Http { .. } => return FirstAction::HttpCall,
                 Output::Listen { .. } => return FirstAction::Listen,
-                Output::Halt(Exit::Refused(refusal)) => {
+                Output::Halt(Exit::Refused(refusal, _)) => {
                     return FirstAction::Refuse(refusal.message);
                 }
                 Output::Note(_) | Output::Publish(_) => {}

@@ -69,8 +69,7 @@ use quorate_core::base::note::Note;
 use quorate_core::base::repair::RepairEvent;
 use quorate_core::base::time::Now;
 use quorate_core::base::transfer::TransferStatus;
-use quorate_core::interface::{Task, View};
-use quorate_core::internal::{Input, NodeTask, Output};
+use quorate_core::interface::{Input, Output, Task, View};
 use quorate_core::peer::records::RECORDS_PATH;
 use quorate_core::peer::transfer::FILE_PREFIX;
 use quorate_core::raft::{Body, Message};
@@ -382,11 +381,11 @@ impl Oracles {
     }
 
     /// Records a task of a member, which may begin to encode a snapshot.
-    pub fn on_compute<M: Machine>(&mut self, machine: &M, task: &NodeTask) {
+    pub fn on_compute<M: Machine>(&mut self, machine: &M, task: &Task) {
         match task {
-            NodeTask::Pure(Task::Encode(_)) => {}
-            NodeTask::Pure(Task::EncodePiece { rest, .. }) if rest.is_unstarted() => {}
-            NodeTask::Storage(work) if work.begins_checkpoint() => {}
+            Task::Encode(_) => {}
+            Task::EncodePiece { rest, .. } if rest.is_unstarted() => {}
+            Task::Storage(work) if work.begins_checkpoint() => {}
             _ => return,
         }
         self.replicated.on_snapshot(machine.raft_status().map_or(0, |status| status.applied));

@@ -13,7 +13,7 @@ mod violation;
 
 use std::any::Any;
 
-use quorate_core::internal::PanicCause;
+use quorate_core::interface::PanicCause;
 
 pub use subject::Subject;
 pub use violation::{Kind, Violation};

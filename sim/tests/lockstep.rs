@@ -3,7 +3,8 @@
 
 use quorate_core::Node;
 use quorate_core::base::time::Now;
-use quorate_core::internal::{Input, Output, Threshold};
+use quorate_core::interface::{Input, Output};
+use quorate_core::internal::Threshold;
 use sim::options::Options;
 use sim::report::Report;
 use sim::report::branches::Branch;
@@ -192,7 +193,7 @@ struct Panicking;
 
 impl NodeWrapper for Panicking {
     fn handle(&mut self, node: &mut Node, now: Now, input: Input, out: &mut Vec<Output>) {
-        node.step(now, input, out);
+        node.handle(now, input, out);
         let applied = node.inspect().map_or(0, |member| member.raft.applied_index());
         assert!(applied < 20, "twenty are too many");
     }

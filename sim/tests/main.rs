@@ -3,7 +3,6 @@
 //! `cargo test --profile gate -p sim --test main` runs those of the gate. The ignored ones are release
 //! checks: large models, and swarms with coverage floors.
 
-mod adapter;
 mod bootstrap;
 mod command_line;
 mod contention;

@@ -9,8 +9,8 @@ use std::sync::Arc;
 use quorate_core::api::peer::secret;
 use quorate_core::base::peer_secret::PeerSecret;
 use quorate_core::base::time::Now;
-use quorate_core::interface::View;
-use quorate_core::internal::{Input, Output, Thresholds};
+use quorate_core::interface::{Input, Output, View};
+use quorate_core::internal::Thresholds;
 use quorate_core::node::{MemberCopy, Node};
 use quorate_core::storage::dump::StateSnapshot;
 use quorate_core::tools::recording::{Recorder, Recording, RecordingHeader, Redactor, Replayer};
@@ -74,10 +74,10 @@ impl NodeWrapper for CopyingWrapper {
         }
         // The copy of the last iteration has only the hash of that secret.
         if let Some((spare, admits_strangers)) = self.peer_port.filter(|_| self.iterations == 0) {
-            node.step(now, Input::PeerPort { spare, admits_strangers }, out);
+            node.handle(now, Input::PeerPort { spare, admits_strangers }, out);
         }
         let before = out.len();
-        node.step(now, input, out);
+        node.handle(now, input, out);
         for output in &out[before..] {
             if let Output::Publish(view) = output {
                 self.on_view(view);
@@ -151,7 +151,7 @@ impl RecordingWrapper {
                     .unwrap_or_else(|difference| panic!("{difference}"));
             }
             replay.resume(&read(&next)).unwrap_or_else(|difference| panic!("{difference}"));
-            assert_eq!(replay.node().next_timer(), node.next_timer());
+            assert_eq!(replay.node().deadline(), node.deadline());
             REPLAYED.set((files + 1, iterations + replay.iterations()));
         }
         self.file = next;
@@ -166,7 +166,7 @@ impl NodeWrapper for RecordingWrapper {
             recorder.record_input(now, &input);
         }
         let before = out.len();
-        node.step(now, input, out);
+        node.handle(now, input, out);
         if let Some(recorder) = &mut self.recorder {
             recorder.record_outputs(&out[before..]);
             if woken {

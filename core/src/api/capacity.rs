@@ -131,17 +131,9 @@ impl CapacityTracker {
     /// Takes note of a store that has become full, or has room again.
     pub fn note(&mut self, note: &Note, size: StoreSize) {
         match note {
-            Note::StoreFull { .. } => self.refused_at = Some(size.total),
+            Note::StoreFull { .. } | Note::MemoryFull { .. } => self.refused_at = Some(size.total),
             Note::StoreHasRoom => self.refused_at = None,
             _ => {}
-        }
-    }
-
-    /// Like [`note`](Self::note), for the memory limit.
-    #[doc(hidden)]
-    pub const fn notice(&mut self, notice: &crate::internal::Notice, size: StoreSize) {
-        if matches!(notice, crate::internal::Notice::MemoryFull { .. }) {
-            self.refused_at = Some(size.total);
         }
     }
 

@@ -243,11 +243,6 @@ impl DiskOps {
         ticket
     }
 
-    /// The owner of an operation whose result has not arrived yet.
-    pub(crate) fn owner_of(&self, ticket: Ticket) -> Option<Owner> {
-        self.pending.get(ticket)
-    }
-
     /// Returns and forgets the owner of an operation whose result has arrived.
     pub(crate) fn take_owner(&mut self, ticket: Ticket) -> Option<Owner> {
         self.backlog.complete(ticket);

@@ -59,10 +59,6 @@ impl<Id: Copy + Eq> PendingResults<Id> {
         self.0.push_back((id, owner));
     }
 
-    pub(crate) fn get(&self, id: Id) -> Option<Owner> {
-        self.0.iter().find(|(pending, _)| *pending == id).map(|(_, owner)| *owner)
-    }
-
     /// Removes and returns the owner. Disk results arrive in order, so theirs is the first entry.
     pub(crate) fn take(&mut self, id: Id) -> Option<Owner> {
         let at = self.0.iter().position(|(pending, _)| *pending == id)?;

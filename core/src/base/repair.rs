@@ -48,9 +48,6 @@ pub enum RepairEvent {
         /// The damage.
         cause: String,
     },
-    /// Only a start can repair the member, and the others have a quorum without it. The driver
-    /// should restart the node. Otherwise it stays as it is.
-    RestartNeeded,
 }
 
 /// The files from which a member that cannot start serves records to its peers.

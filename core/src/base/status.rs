@@ -16,7 +16,7 @@ use super::log_summary::LogSummary;
 use super::migration::MigrationStatus;
 use super::peer_secret::SecretStatus;
 use super::repair::{OfferedEntries, StoredRecords};
-use super::transfer::{EtcdSnapshotOrder, Transfers};
+use super::transfer::Transfers;
 use super::url_choice::UrlChoice;
 
 /// What a member that has never had a peer tells the others on its list, before it serves.
@@ -84,8 +84,6 @@ pub(crate) struct MemberStatus {
     pub(crate) is_listening: bool,
     /// What a member without a cluster waits for, and the remedy.
     pub(crate) boot_wait: Option<WaitReport>,
-    /// Only `compat` writes and reads this.
-    pub(crate) released_orders: Vec<EtcdSnapshotOrder>,
 }
 
 /// The wait of a member without a cluster. `/debug/vars` has it as `quorate.wait`.

@@ -1,23 +1,24 @@
-//! The events that a driver passes to a node, in their released form.
+//! The events that a driver passes to a node.
 
 use alloc::string::String;
 use alloc::vec::Vec;
 
-use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
+use super::request::Request;
+use super::task::TaskResult;
+use super::task_failure::{PanicCause, TaskRemedy};
+use crate::base::damage::DamagedValue;
 use crate::base::disk::OpResult;
 use crate::base::dns;
 use crate::base::http::CallResponse;
+use crate::base::http::call_error::CallError;
 use crate::base::id::{CallId, ClientId, MemberId};
+use crate::base::links::StreamDirection;
+use crate::base::peer_secret::PeerSecret;
 use crate::base::url::Url;
 use crate::raft::Message;
 use crate::state::cluster::identity::Introduction;
-use crate::state::v3::keyspace::{self, KvHash};
-use crate::storage::checkpoint;
-use crate::storage::dump::StateSnapshot;
-use crate::storage::etcd_db;
-use crate::storage::snap::SnapshotChunk;
 
 /// An event for a node to handle.
 #[derive(Clone, Debug, Serialize, Deserialize)]
@@ -57,7 +58,7 @@ pub enum Input {
         /// The ID that the response will carry.
         id: ClientId,
         /// The request.
-        request: super::Request,
+        request: Request,
     },
     /// The client has disconnected, so the response is no longer needed.
     Gone {
@@ -66,12 +67,12 @@ pub enum Input {
     },
     /// The result of a disk operation that carried a ticket.
     Disk(OpResult),
-    /// The result of an HTTP call: a response, or an error message.
+    /// The result of an HTTP call: a response, or why there is none.
     Http {
         /// The call.
         call: CallId,
         /// The result.
-        result: Result<CallResponse, String>,
+        result: Result<CallResponse, CallError>,
     },
     /// The result of a DNS lookup.
     Dns {
@@ -92,6 +93,18 @@ pub enum Input {
         /// The result.
         result: TaskResult,
     },
+    /// A background task has panicked, and the driver follows `remedy`. After a retry, it reports
+    /// the result or the next failure under the same ID.
+    TaskFailed {
+        /// The task, or `None` if the driver has run it for a client or a peer.
+        call: Option<CallId>,
+        /// Why the task has panicked.
+        cause: PanicCause,
+        /// The [decision](super::TaskFailure::remedy) about the task.
+        remedy: TaskRemedy,
+    },
+    /// A read outside the node has met a damaged value.
+    DamagedValue(DamagedValue),
     /// An event on the link to a peer.
     Link {
         /// The peer.
@@ -104,7 +117,7 @@ pub enum Input {
         /// The result.
         result: Result<(), ListenError>,
     },
-    /// Shut down gracefully: transfer leadership, respond to pending requests, then halt.
+    /// Drain: transfer leadership, finish the pending requests, then halt.
     Stop,
     /// As [`Input::Unlisted`], with the sender's address. The node can then ask the sender whether
     /// it belongs to an earlier cluster with the same ID.
@@ -113,6 +126,51 @@ pub enum Input {
         from: MemberId,
         /// The peer URLs that the sender claims.
         urls: Vec<Url>,
+    },
+    /// A member has dialled this process, which has no log yet, and another cluster ID or none.
+    ForeignCall {
+        /// The ID that the sender claims.
+        from: MemberId,
+        /// The peer URLs that the sender claims.
+        urls: Vec<Url>,
+    },
+    /// A stream for Raft's messages has opened or closed. Each stream is reported once for either.
+    Stream {
+        /// The peer.
+        peer: MemberId,
+        /// Which side has dialled.
+        direction: StreamDirection,
+        /// Whether it has opened.
+        is_open: bool,
+    },
+    /// The client of a write has given up, so the node must not propose the write from now on.
+    /// Unlike after [`Input::Gone`], the node still responds once the write is applied or dropped.
+    Abandoned {
+        /// The request.
+        id: ClientId,
+    },
+    /// The client port has opened, or has closed its listeners and its last connection. A draining
+    /// member waits for that, because a call may still be on its way to the node.
+    ClientPort {
+        /// Whether it has opened.
+        is_open: bool,
+    },
+    /// A caller has shown this member a peer secret that it does not hold.
+    SecretLoan(PeerSecret),
+    /// Describes the peer port of a running member, again after each change.
+    PeerPort {
+        /// A random secret, in case this member has to draw one. The node's own randomness is recorded.
+        spare: PeerSecret,
+        /// Whether a caller can reach the port without a certificate that only members have.
+        admits_strangers: bool,
+    },
+    /// The driver has tried a URL of a peer. The next view has the
+    /// [current URL](super::peer_url::current_url).
+    UrlTried {
+        /// The peer URL.
+        url: Url,
+        /// True if a stream at this URL works. False if a stream, message or snapshot has failed there.
+        works: bool,
     },
 }
 
@@ -125,30 +183,6 @@ pub enum ListenError {
     Overlap(String),
     /// A certificate, key or CA file cannot be used.
     Certificate(String),
-}
-
-/// The result of a [`Task`](super::Task).
-#[derive(Clone, Debug, Serialize, Deserialize)]
-pub enum TaskResult {
-    /// The encoded state snapshot.
-    Encoded(#[serde(with = "crate::base::sparse")] Bytes),
-    /// The decoded state snapshot, or why the bytes are invalid.
-    Decoded(Result<StateSnapshot, String>),
-    /// The hash of a password.
-    Hashed(String),
-    /// Whether the password was correct.
-    Verified(bool),
-    /// The checksum of the v3 keyspace, or why there is none.
-    HashedKeys(Result<KvHash, keyspace::KeyspaceError>),
-    /// The prefixes whose keys take the most space, each with their approximate size in bytes.
-    Largest(Vec<(String, u64)>),
-    /// The next chunk of a snapshot file.
-    Piece(SnapshotChunk),
-    /// The result of a step of a checkpoint.
-    Checkpoint(checkpoint::CheckpointResult),
-    /// The etcd database file of a snapshot. Only the driver requests it, never a node.
-    #[serde(skip)]
-    LaidOut(etcd_db::DatabaseFile),
 }
 
 /// An event on the link to a peer.

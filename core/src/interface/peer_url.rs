@@ -4,7 +4,7 @@ use super::View;
 use crate::base::url::Url;
 
 /// The current one of a peer's `urls`, which its streams, messages and snapshots use. `None` if there is
-/// none, or if the view comes from a state machine that has only the released interface.
+/// none.
 pub fn current_url<'a>(view: &View, urls: &'a [Url]) -> Option<&'a Url> {
-    view.status()?.url_choice.current(urls)
+    view.status().map_or_else(|| urls.first(), |status| status.url_choice.current(urls))
 }

@@ -48,6 +48,7 @@ use alloc::vec::Vec;
 
 use bytes::Bytes;
 
+use crate::base::decision::WaitCause;
 use crate::base::disk::{DirEntry, DiskError, DiskErrorKind, DiskOps, Op, OpOutput, Ticket};
 use crate::base::error::Refusal;
 use crate::base::failure::Failure;
@@ -57,12 +58,11 @@ use crate::base::repair::{OfferedEntries, StoredRecords};
 use crate::base::time::Instant;
 use crate::base::url::Url;
 use crate::config::{Config, RejoinCause};
-use crate::internal::Effects;
+use crate::interface::Effects;
 use crate::state::cluster::identity::{Identity, Incarnation};
 use crate::state::cluster::version::Version;
 use crate::storage::checkpoint::StoredFile;
 use crate::storage::origin::{self, ClusterOrigin, MemberFlags};
-use decision::outcome::WaitCause;
 use directory::earlier_start::FlagRecord;
 pub(crate) use outcome::{BootOutcome, BootRepairs, BootResult, RestoredSnapshot, RestoredState};
 pub(crate) use secret::BootSecret;

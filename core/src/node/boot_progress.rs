@@ -4,7 +4,7 @@ use crate::base::fitness::{Fitness, Impairment};
 use crate::base::phase::{OutageEvidence, StallTimer};
 use crate::base::time::Instant;
 use crate::config::{ClusterState, Config, MemberSource};
-use crate::internal::{Input, Output};
+use crate::interface::{Input, Output};
 use crate::node::boot::BootSequence;
 use crate::node::peer_activity::AskedPeers;
 

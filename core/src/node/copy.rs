@@ -102,7 +102,6 @@ impl From<MemberCopy> for Node {
             last_call,
             failed_tasks,
             dirty,
-            failure_kind: None,
         }
     }
 }

@@ -8,10 +8,10 @@ use alloc::format;
 
 use serde::{Deserialize, Serialize};
 
+use crate::base::damage::DamagedValue;
 use crate::base::error::Refusal;
 use crate::base::id::CallId;
-use crate::internal::{Exit, TaskRemedy};
-use crate::state::v3::keyspace::damage::DamagedValue;
+use crate::interface::{Exit, TaskRemedy};
 
 /// The essential tasks that have waited too long for a repair, and for which value.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]

@@ -22,7 +22,7 @@ use crate::base::id::CallId;
 use crate::base::member::Member;
 use crate::base::time::{Duration, Instant};
 use crate::base::tls::TlsRole;
-use crate::internal::Effects;
+use crate::interface::Effects;
 use crate::peer::poll::PeerPoll;
 use crate::state::cluster::version::{DEFAULT_VERSION, NOT_DECIDED, Version, VersionProfile};
 

@@ -1,8 +1,8 @@
 //! Decides whether a process restarts after a panic in its event loop.
 
+use crate::base::damage::DamagedValue;
 use crate::base::note::Note;
-use crate::internal::{Output, PanicCause};
-use crate::state::v3::keyspace::damage::DamagedValue;
+use crate::interface::{Output, PanicCause};
 
 /// What a process does when its node has panicked. The node is then in the middle of an input, so
 /// it can neither continue nor decide.

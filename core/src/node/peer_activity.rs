@@ -10,8 +10,9 @@ use alloc::string::String;
 use serde::{Deserialize, Serialize};
 
 use crate::base::http::CallResponse;
+use crate::base::http::call_error::{CallError, CallErrorKind};
 use crate::base::id::CallId;
-use crate::internal::{CallError, CallErrorKind, Output};
+use crate::interface::Output;
 use crate::peer::members::OWN_URL_QUERY;
 use crate::peer::members::report::MembersReport;
 use crate::raft::quorum::majority;

@@ -14,7 +14,7 @@ use crate::base::member::Member;
 use crate::base::repair::RepairEvent;
 use crate::base::time::{Duration, Instant};
 use crate::base::tls::TlsRole;
-use crate::internal::Effects;
+use crate::interface::Effects;
 use crate::peer::members::CONFIRM_QUERY;
 use crate::peer::members::report::{
     ClusterInfo, ClusterKey, ClusterMatch, ConfirmedBy, MembersReport,

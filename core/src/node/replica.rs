@@ -55,10 +55,10 @@ use crate::base::phase::OutageEvidence;
 use crate::base::rng::{Rng, RngStream};
 use crate::base::status::{LoneStart, MemberStatus};
 use crate::base::time::{Duration, Instant, Now};
+use crate::base::timer::Timer;
 use crate::config::{Config, RuntimeFlags};
-use crate::interface::View;
 use crate::interface::progress::Progress;
-use crate::internal::{Effects, Exit, Notice, Output, Timer};
+use crate::interface::{Effects, Exit, Output, PeerMessage, View};
 use crate::node::boot::{BootOutcome, RestoredState};
 use crate::peer::headers::LocalMember;
 use crate::raft::{Body, InitialState, Message, Raft, RaftSettings};
@@ -342,7 +342,7 @@ impl Replica {
         let cx = &mut self.cx;
         // First, because the gate drops all other proposals until then.
         if let Some(cause) = cx.log_raise(now.wall) {
-            fx.out.push(Output::Notice(Notice::RaiseWaits { cause }));
+            fx.log(Note::RaiseWaits { cause });
         }
         self.lifecycle.publish_attributes(cx, &self.data_loss);
         plant!(ExpireByOwnClock if !cx.raft.leads(), cx.state.store.expire(now.wall.unix_nanos()));
@@ -514,7 +514,7 @@ impl Replica {
             self.corruption.is_loaded() && !cx.fitness.has(Impairment::OutOfService);
         self.log.durability.release(|message| {
             if may_send_state || !matches!(message.body, Body::Snapshot(_)) {
-                fx.out.push(Output::Send(message));
+                fx.out.push(Output::Send(PeerMessage::Raft(message)));
             }
         });
         for note in cx.raft.take_notes() {
@@ -615,7 +615,9 @@ impl Replica {
         for order in self.snapshots.etcd_uploads.take_orders() {
             // A snapshot has the state of the view, so any other order times out and is repeated.
             if order.last.index == view.applied && !view.is_out_of_service() {
-                fx.out.push(Output::SendSnapshot(Box::new(view.snapshot_for_etcd(order))));
+                fx.out.push(Output::Send(PeerMessage::EtcdSnapshot(Box::new(
+                    view.snapshot_for_etcd(order),
+                ))));
             }
         }
         self.lifecycle.start.announce(&view, fx);
@@ -692,7 +694,7 @@ impl Replica {
             Timer::DataLoss | Timer::DirectoryCheck | Timer::LogComparison => (None, timer),
             _ => (at, timer),
         }));
-        let mut first = cx.raft.deadline().map(|(at, timer)| (at, timer.into()));
+        let mut first = cx.raft.deadline();
         for &(at, timer) in &timers {
             if let Some(at) = at
                 && first.is_none_or(|(earliest, _)| at < earliest)
@@ -716,11 +718,6 @@ impl Replica {
     /// Records whether the client port is open.
     pub(crate) const fn set_port_open(&mut self, is_open: bool) {
         self.lifecycle.stop.is_port_open = is_open;
-    }
-
-    /// Whether this member knows that its files are on the disk.
-    pub(crate) const fn has_seen_files(&self) -> bool {
-        self.directory.has_seen_files()
     }
 
     /// The replication progress of all members, if this member leads.

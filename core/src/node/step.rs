@@ -8,17 +8,17 @@ use super::early_requests::{self, EarlyRequests};
 use super::proxy::Proxy;
 use super::replica::Replica;
 use super::{Node, NodePhase};
-use crate::base::failure::FailureKind;
 use crate::base::time::{Duration, Instant, Now};
+use crate::base::timer::Timer;
 use crate::base::tls::TlsRole;
 use crate::config::Config;
-use crate::internal::{Effects, Exit, Input, Output, StopCause, Timer};
+use crate::interface::{Effects, Exit, Input, Output, StopCause};
 use crate::raft::Message;
 
 impl Node {
-    /// Like [`handle`](Self::handle), with the [internal](crate::internal) types.
-    #[doc(hidden)]
-    pub fn step(&mut self, now: Now, input: Input, out: &mut Vec<Output>) {
+    /// Handles one input and pushes the resulting outputs, in order. After [`Output::Halt`], inputs
+    /// are ignored.
+    pub fn handle(&mut self, now: Now, input: Input, out: &mut Vec<Output>) {
         if matches!(self.phase, NodePhase::Halted(_)) {
             return;
         }
@@ -62,22 +62,13 @@ impl Node {
             if let NodePhase::Running(replica) = previous {
                 self.phase = NodePhase::Halted(Some(replica));
             }
-            if let Exit::Refused(_, cause) = &exit {
-                self.failure_kind = Some(cause.kind);
-            }
             out.push(Output::Halt(exit));
         }
     }
 
-    /// The kind of the refusal with which the node has halted. A released exit cannot carry it.
-    #[doc(hidden)]
-    pub const fn failure_kind(&self) -> Option<FailureKind> {
-        self.failure_kind
-    }
-
-    /// Like [`deadline`](Self::deadline), with the [internal](crate::internal) type.
-    #[doc(hidden)]
-    pub fn next_timer(&self) -> Option<(Instant, Timer)> {
+    /// The latest time for the next [`Input::Wake`], and its reason. `None` once the node has
+    /// halted, or has lost its data directory.
+    pub fn deadline(&self) -> Option<(Instant, Timer)> {
         if self.dirty && !matches!(self.phase, NodePhase::Halted(_)) {
             return Some((Instant::default(), Timer::Flush));
         }
@@ -223,7 +214,7 @@ fn handle_booting(
     }
 }
 
-/// Halts the [successor](Node::successor) of a removed or damaged member.
+/// Halts the [successor](super::succession) of a removed or damaged member.
 fn stay_out(early: &mut EarlyRequests, fx: &mut Effects<'_>) -> Transition {
     early.reject_all(fx);
     Transition::Exit(Exit::Stopped(StopCause::NotReadmitted))

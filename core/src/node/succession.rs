@@ -3,7 +3,7 @@
 use alloc::boxed::Box;
 
 use crate::config::{ClusterState, Config, MemberSource, ProxyMode, RejoinCause};
-use crate::internal::{Exit, StopCause};
+use crate::interface::{Exit, StopCause};
 use crate::state::cluster::list::InitialCluster;
 
 /// The nodes of one process. A removed or damaged member may get a *successor*, which asks the
@@ -87,8 +87,9 @@ pub(crate) fn successor_config(config: &Config, exit: &Exit, entropy: [u8; 32]) 
 mod tests {
     use super::*;
     use crate::base::error::Refusal;
+    use crate::base::failure::FailureKind;
     use crate::config::Settings;
-    use crate::internal::{FailureCause, FailureKind};
+    use crate::interface::FailureCause;
 
     const REMOVED: Exit = Exit::Stopped(StopCause::Removed);
 

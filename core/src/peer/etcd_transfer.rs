@@ -5,9 +5,8 @@
 //! returns the message, the driver sends `Begin`, a `Chunk` for each part of the database, and `End`
 //! or `Abort`. It stops at the first error. A driver that never does so refuses such snapshots.
 //!
-//! **Sending.** The driver calls [`View::etcd_snapshots`](crate::interface::View::etcd_snapshots) on
-//! every published view, and posts the [body](OutgoingSnapshot::into_body) of each. It reports
-//! `Progress` every few seconds, and then `Sent`. A driver that never does so sends nothing to etcd.
+//! **Sending.** The node outputs an [`OutgoingSnapshot`], and the driver posts its
+//! [body](OutgoingSnapshot::into_body). It reports `Progress` every few seconds, and then `Sent`.
 
 use alloc::string::String;
 

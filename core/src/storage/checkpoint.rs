@@ -21,7 +21,6 @@ mod work;
 mod writer;
 
 pub(crate) use super::catalog::Catalog;
-pub use crate::compat::adapter::{CheckpointResult, CheckpointTask};
 pub(crate) use files::{SegmentEvent, SegmentFiles, SegmentWriter, StagedSegment};
 pub(crate) use load::{LoadedSnapshot, listed_segments, load, load_with};
 pub(crate) use scrub::StoredFile;

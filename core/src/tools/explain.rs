@@ -30,6 +30,7 @@ use alloc::sync::Arc;
 use alloc::vec::Vec;
 
 use crate::api::peer::access::PeerAccess;
+use crate::base::decision_event::DecisionEvent;
 use crate::base::disk::{DiskErrorKind, Op, OpOutput, OpResult, Ticket};
 use crate::base::dns::DnsQuery;
 use crate::base::error::Refusal;
@@ -37,12 +38,13 @@ use crate::base::http::Call;
 use crate::base::id::{CallId, LogOwner};
 use crate::base::note::Note;
 use crate::base::time::{Instant, Now};
+use crate::base::timer::Timer;
 use crate::base::url::Url;
 use crate::config::Config;
-use crate::interface::{ListenError, View};
-use crate::internal::{DecisionEvent, Exit, Input, Output, StopCause, Timer};
+use crate::interface::{Exit, Input, ListenError, Output, StopCause, View};
 use crate::node::Node;
 use crate::node::replica::AuthSetup;
+use crate::node::succession::successor_config;
 use crate::peer::headers::STREAM_PREFIX;
 use crate::peer::members::OWN_URL_QUERY;
 use crate::proto::call::GrpcCall;
@@ -137,9 +139,8 @@ impl Explainer {
         self.survey.iter().flat_map(|survey| survey.silent.clone()).collect()
     }
 
-    /// As [`Node::step`].
-    #[doc(hidden)]
-    pub fn step(&mut self, now: Now, mut input: Input, out: &mut Vec<Output>) {
+    /// As [`Node::handle`].
+    pub fn handle(&mut self, now: Now, mut input: Input, out: &mut Vec<Output>) {
         if self.is_done {
             return;
         }
@@ -155,7 +156,7 @@ impl Explainer {
                 self.progress.record_output(now.mono, output);
             }
             // The node decides only at the wake that follows its inputs.
-            if !matches!(self.node.next_timer(), Some((_, Timer::Flush)))
+            if !matches!(self.node.deadline(), Some((_, Timer::Flush)))
                 && self.findings.decision.is_none()
                 && self.waiting_at().is_some_and(|at| at <= now.mono)
             {
@@ -180,15 +181,14 @@ impl Explainer {
         }
     }
 
-    /// As [`Node::next_timer`].
-    #[doc(hidden)]
-    pub fn next_timer(&self) -> Option<(Instant, Timer)> {
+    /// As [`Node::deadline`].
+    pub fn deadline(&self) -> Option<(Instant, Timer)> {
         match &self.survey {
             _ if self.is_done => None,
             Some(survey) => Some((survey.deadline(), Timer::Boot)),
             None => {
                 let timeout = self.waiting_at().map(|at| (at, Timer::Boot));
-                self.node.next_timer().into_iter().chain(timeout).min_by_key(|(at, _)| *at)
+                self.node.deadline().into_iter().chain(timeout).min_by_key(|(at, _)| *at)
             }
         }
     }
@@ -241,7 +241,7 @@ impl Explainer {
         let mut inputs = VecDeque::from([input]);
         while let Some(input) = inputs.pop_front() {
             let mut outputs = Vec::new();
-            self.node.step(now, input, &mut outputs);
+            self.node.handle(now, input, &mut outputs);
             inputs.extend(outputs.into_iter().filter_map(|output| self.intercept(output, out)));
             let has_started = self.node.has_started() && self.findings.is_conclusive();
             if has_started && self.findings.decision.is_none() {
@@ -270,7 +270,7 @@ impl Explainer {
             {
                 return Some(Input::Http { call, result: Err("the member has stopped".into()) });
             }
-            Output::Decision(event) => {
+            Output::Note(Note::Decision(event)) => {
                 let observed = &mut self.findings.observed;
                 match event {
                     DecisionEvent::Start(decision) => observed.decision = Some(decision),
@@ -283,10 +283,7 @@ impl Explainer {
                 self.lookups.insert(call, query.clone());
                 out.push(output);
             }
-            Output::Http { .. }
-            | Output::Compute { .. }
-            | Output::Listen { .. }
-            | Output::Notice(_) => {
+            Output::Http { .. } | Output::Compute { .. } | Output::Listen { .. } => {
                 out.push(output);
             }
             Output::Publish(view) => {
@@ -294,6 +291,7 @@ impl Explainer {
                 out.push(Output::Publish(Arc::clone(&view)));
                 self.view = Some(view);
             }
+            Output::Note(Note::Restart(_)) => {}
             Output::Note(note) => {
                 self.findings.observe_note(&note);
                 if let Note::TakingOver { member, cluster, members, .. } = &note {
@@ -303,7 +301,7 @@ impl Explainer {
                 out.push(Output::Note(note));
             }
             Output::Halt(ref exit @ Exit::Refused(ref refusal, _))
-                if Node::successor_after(&self.config, exit, [0; 32]).is_some() =>
+                if successor_config(&self.config, exit, [0; 32]).is_some() =>
             {
                 self.findings.mark_damaged(refusal);
             }
@@ -316,11 +314,7 @@ impl Explainer {
                 self.findings.refuse(Refusal::new(cause.log_lines().join("; ")));
             }
             Output::Route(_) => self.findings.mark_proxy(),
-            Output::Send(_)
-            | Output::SendSnapshot(_)
-            | Output::Reply { .. }
-            | Output::Peers(_)
-            | Output::Restart(_) => {}
+            Output::Send(_) | Output::Reply { .. } | Output::Peers(_) => {}
         }
         None
     }

@@ -8,7 +8,8 @@ use std::time::Duration;
 
 use quorate_core::Config;
 use quorate_core::base::error::Refusal;
-use quorate_core::internal::{Exit, StopCause, shell_quote};
+use quorate_core::interface::{Exit, StopCause};
+use quorate_core::internal::shell_quote;
 
 use crate::embed::{Cluster, ClusterBuilder, MemberPorts};
 use crate::exit::print_exit;

@@ -9,7 +9,7 @@ use quorate_core::api::discovery_service::{Backend, ServiceConfig};
 use quorate_core::base::error::Refusal;
 use quorate_core::base::secret::redact;
 use quorate_core::config::{Resources, Settings};
-use quorate_core::internal::Exit;
+use quorate_core::interface::Exit;
 use quorate_shell::{DiscoveryFrontend, DriverOptions, Stopper};
 use tokio::runtime::Runtime;
 use tracing::info;
@@ -45,7 +45,7 @@ impl DiscoveryServer {
     fn run(self, runtime: &Runtime) -> Exit {
         match self {
             Self::Embedded(member) => member.run(),
-            Self::External(frontend) => runtime.block_on(frontend.run()).into(),
+            Self::External(frontend) => runtime.block_on(frontend.run()),
         }
     }
 }

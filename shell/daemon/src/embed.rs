@@ -44,7 +44,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use quorate_core::base::error::Refusal;
-use quorate_core::internal::{Exit, StopCause};
+use quorate_core::interface::{Exit, StopCause};
 use tempfile::TempDir;
 use tokio::runtime::{Handle, Runtime};
 

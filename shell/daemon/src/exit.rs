@@ -3,7 +3,7 @@
 use std::process::ExitCode;
 
 use quorate_core::base::error::Refusal;
-use quorate_core::internal::Exit;
+use quorate_core::interface::Exit;
 use tracing::{error, info};
 
 use crate::console;

@@ -9,12 +9,14 @@ use std::process::ExitCode;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use quorate_core::base::error::Refusal;
+use quorate_core::base::note::Note;
 use quorate_core::base::time::{Instant, Now};
+use quorate_core::base::timer::Timer;
 use quorate_core::config::Settings;
-use quorate_core::internal::{Input, Notice, Output, Timer, escape_controls};
+use quorate_core::interface::{Input, Output};
+use quorate_core::internal::escape_controls;
 use quorate_core::tools::explain::{Explainer, Findings};
-use quorate_shell::Platform as _;
-use quorate_shell::internal::{Machine, NodeDriver};
+use quorate_shell::{Driver, Platform as _, StateMachine};
 use serde_json::{Value, json};
 use tracing::level_filters::LevelFilter;
 use tracing::warn;
@@ -62,7 +64,7 @@ fn dry_run(cli: &mut CommandLine) -> Result<Findings, Refusal> {
     let platform = platform.dry_run(explainer.ignores_busy_ports());
     let run = DryRun { explainer, platform: platform.clone(), resumed_flags: Vec::new() };
     let shared = SharedExplainer(Arc::new(Mutex::new(run)));
-    let driver = NodeDriver::from_config(platform.clone(), shared.clone(), &config, add_signer);
+    let driver = Driver::from_config(platform.clone(), shared.clone(), &config, add_signer);
     runtime.block_on(driver.run());
     let DryRun { explainer, resumed_flags, .. } = &*shared.lock();
     for (flag, value) in resumed_flags {
@@ -96,21 +98,21 @@ impl SharedExplainer {
     }
 }
 
-impl Machine for SharedExplainer {
-    fn step(&mut self, now: Now, input: Input, out: &mut Vec<Output>) {
+impl StateMachine for SharedExplainer {
+    fn handle(&mut self, now: Now, input: Input, out: &mut Vec<Output>) {
         let mut run = self.lock();
         let has_shared_ca = run.platform.has_shared_ca();
         run.explainer.set_shared_ca(has_shared_ca);
-        run.explainer.step(now, input, out);
+        run.explainer.handle(now, input, out);
         for output in out {
-            if let Output::Notice(Notice::BootstrapResumed { flags }) = output {
+            if let Output::Note(Note::BootstrapResumed { flags }) = output {
                 run.resumed_flags.clone_from(flags);
             }
         }
     }
 
-    fn next_timer(&self) -> Option<(Instant, Timer)> {
-        self.lock().explainer.next_timer()
+    fn deadline(&self) -> Option<(Instant, Timer)> {
+        self.lock().explainer.deadline()
     }
 }
 

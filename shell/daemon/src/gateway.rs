@@ -33,5 +33,5 @@ pub(crate) fn run(cli: &CommandLine) -> Result<ExitCode, Refusal> {
         gateway.on_readiness(manager.listener());
     }
     signals::install(runtime.handle(), vec![gateway.stopper()], Vec::<fn()>::new(), manager)?;
-    Ok(print_exit(&runtime.block_on(gateway.run()).into()))
+    Ok(print_exit(&runtime.block_on(gateway.run())))
 }

@@ -11,7 +11,7 @@ use std::{io, thread};
 
 use bytes::Bytes;
 use memmap2::{Mmap, MmapOptions};
-use quorate_core::internal::{lost_pages, record_lost_page};
+use quorate_core::base::damage::{lost_pages, record_lost_page};
 
 use crate::{EXIT_FAULT, repair, syscall};
 

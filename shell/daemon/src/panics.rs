@@ -8,7 +8,8 @@ use std::cell::Cell;
 use std::panic::{self, AssertUnwindSafe, PanicHookInfo};
 use std::{process, thread};
 
-use quorate_core::internal::{self, DamagedValue, Exit};
+use quorate_core::base::damage::{DamagedValue, set_damage_handler};
+use quorate_core::interface::Exit;
 
 use crate::{EXIT_FAULT, repair};
 
@@ -26,9 +27,14 @@ thread_local! {
     static HANDLING: Cell<Handling> = const { Cell::new(Handling::Uncaught) };
 }
 
+/// Makes a read of a damaged value panic with that value, so that its catcher can tell it from a bug.
+pub(crate) fn set_typed_damage_panics() {
+    set_damage_handler(|value| panic::panic_any(value));
+}
+
 /// Applies these rules to every thread of the process.
 pub(crate) fn install_hook() {
-    internal::set_damage_handler(|value| panic::panic_any(value));
+    set_typed_damage_panics();
     let print_panic = panic::take_hook();
     panic::set_hook(Box::new(move |panic: &PanicHookInfo<'_>| {
         if let Some(value) = DamagedValue::in_panic(panic.payload()) {

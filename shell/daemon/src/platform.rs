@@ -36,14 +36,14 @@ use std::time::{Duration, Instant as StdInstant, SystemTime};
 use quorate_core::Config;
 use quorate_core::base::disk::DiskErrorKind;
 use quorate_core::base::dns::{self, DnsQuery};
+use quorate_core::base::note::RestartCause;
 use quorate_core::base::time::{Instant, Now, WallTime};
 use quorate_core::base::tls::TlsRole;
 use quorate_core::base::url::{Scheme, Url, is_socket_path};
 use quorate_core::config::NetworkConfig;
 use quorate_core::config::logging::Level;
 use quorate_core::interface::condition::{CertificateSummary, HostInfo};
-use quorate_core::interface::{ListenError, Task};
-use quorate_core::internal::{NodeTask, NodeTaskResult, PanicCause, RestartCause};
+use quorate_core::interface::{ListenError, PanicCause, Task, TaskResult};
 use quorate_core::storage::layout::DirLayout;
 use quorate_shell::FileOps as _;
 use quorate_shell::timer::with_timeout;
@@ -345,8 +345,8 @@ impl Platform for TokioPlatform {
         Self::random()
     }
 
-    async fn compute(&self, task: NodeTask) -> Result<NodeTaskResult, (NodeTask, PanicCause)> {
-        if matches!(task, NodeTask::Pure(Task::EncodePiece { .. })) {
+    async fn compute(&self, task: Task) -> Result<TaskResult, (Task, PanicCause)> {
+        if matches!(task, Task::EncodePiece { .. }) {
             self.sleep(SNAPSHOT_CHUNK_DELAY).await;
         }
         let dir = DataDir::with_layout(self.layout, self.data_dir.to_path_buf())
@@ -354,7 +354,7 @@ impl Platform for TokioPlatform {
         let attempt = task.clone();
         let run = move || {
             let read = |path: &str, len| dir.read_uncached(path, len);
-            panics::catch(|| mmap::without_lost_pages(|| attempt.clone().run(read)))
+            panics::catch(|| mmap::without_lost_pages(|| attempt.clone().run_with_files(read)))
         };
         match blocking::run(&self.workers, run).await {
             Ok(result) => {

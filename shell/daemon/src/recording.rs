@@ -12,12 +12,14 @@ use std::time::Duration;
 
 use quorate_core::base::note::Note;
 use quorate_core::base::time::{Instant, Now};
+use quorate_core::base::timer::Timer;
 use quorate_core::base::transfer::TransferDirection;
 use quorate_core::config::{Config, RecordingConfig};
-use quorate_core::internal::{Input, Output, Timer, confirms_load};
+use quorate_core::interface::{Input, Output};
+use quorate_core::internal::confirms_load;
 use quorate_core::node::Node;
 use quorate_core::tools::recording::{MemberCopy, Recorder, RecordingHeader, Redactor};
-use quorate_shell::internal::Machine;
+use quorate_shell::StateMachine;
 use tracing::{info, warn};
 
 use files::RecordingWriter;
@@ -269,15 +271,15 @@ fn state_limit(memory: Option<u64>) -> u64 {
     memory.map_or(MAX_STATE_BYTES, |memory| MAX_STATE_BYTES.min(memory / STATE_MEMORY_DIVISOR))
 }
 
-impl Machine for RecordedNode {
-    fn step(&mut self, now: Now, input: Input, out: &mut Vec<Output>) {
+impl StateMachine for RecordedNode {
+    fn handle(&mut self, now: Now, input: Input, out: &mut Vec<Output>) {
         let is_wake = matches!(input, Input::Wake);
         let before = out.len();
         if let Some(recorder) = &mut self.recorder {
             recorder.record_input(now, &input);
         }
         // A panic unwinds the loop before the process ends, so that `drop` completes the recording.
-        if let Err(panic) = panics::catch(|| self.node.step(now, input, out)) {
+        if let Err(panic) = panics::catch(|| self.node.handle(now, input, out)) {
             resume_unwind(panic);
         }
         if out[before..].iter().any(confirms_load) {
@@ -302,8 +304,8 @@ impl Machine for RecordedNode {
         }
     }
 
-    fn next_timer(&self) -> Option<(Instant, Timer)> {
-        self.node.next_timer()
+    fn deadline(&self) -> Option<(Instant, Timer)> {
+        self.node.deadline()
     }
 }
 

@@ -9,7 +9,10 @@ use std::process::{self, Command};
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
-use quorate_core::internal::{DamagedValue, PanicCause, PanicRemedy, RestartCause};
+use quorate_core::base::damage::DamagedValue;
+use quorate_core::base::note::RestartCause;
+use quorate_core::interface::PanicCause;
+use quorate_core::internal::PanicRemedy;
 use quorate_shell::DamageReporter;
 
 use crate::EXIT_FAULT;

@@ -9,9 +9,9 @@ use quorate_core::base::error::Refusal;
 use quorate_core::base::note::Readiness;
 use quorate_core::config::environment_proxy::EnvironmentProxy;
 use quorate_core::config::{Config, RecordingConfig, Settings, grpc_proxy};
-use quorate_core::internal::{self, AfterExit, Exit, PanicCause, PanicRemedy, Succession};
-use quorate_shell::internal::NodeDriver;
-use quorate_shell::{DriverOptions, Platform as _, ReadinessListener, Stopper};
+use quorate_core::interface::{Exit, PanicCause};
+use quorate_core::internal::{self, AfterExit, PanicRemedy, Succession};
+use quorate_shell::{Driver, DriverOptions, Platform as _, ReadinessListener, Stopper};
 use tokio::runtime::{Builder, Runtime};
 use tracing::{Instrument as _, Span, info, warn};
 
@@ -30,7 +30,7 @@ const LOOP_EVENT_INTERVAL: u32 = 8;
 
 /// One member in this process.
 pub(crate) struct MemberRunner {
-    driver: NodeDriver<TokioPlatform, RecordedNode>,
+    driver: Driver<TokioPlatform, RecordedNode>,
     recording: RecordingToggle,
     /// Runs the event loop and the peer links, on the thread that calls [`Self::run`].
     runtime: Runtime,
@@ -70,7 +70,7 @@ pub(crate) fn run(mut cli: CommandLine) -> Result<ExitCode, Refusal> {
     signals::install(runtime.handle(), vec![member.stopper()], recorders, manager)?;
     let effective = member.driver.effective_config();
     let exit = member.run();
-    let config = effective.get().unwrap_or(config);
+    let config = effective.get();
     Ok(print_exit(&run_successors(&runtime, config, &cli.settings, audit.as_ref(), exit)?))
 }
 
@@ -229,7 +229,7 @@ impl MemberRunner {
         let node = Node::new(config.clone(), platform.entropy(), platform.now());
         let recorded = RecordedNode::new(node, config, recording);
         let recording = recorded.toggle();
-        let driver = NodeDriver::from_config(platform, recorded, config, customize);
+        let driver = Driver::from_config(platform, recorded, config, customize);
         Ok(Self { driver, recording, runtime, span })
     }
 

@@ -5,7 +5,8 @@ pub(crate) mod readiness;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
-use quorate_core::internal::{DamagedValue, Input};
+use quorate_core::base::damage::DamagedValue;
+use quorate_core::interface::Input;
 use tokio::sync::mpsc;
 
 /// Asks a node to stop.
@@ -30,7 +31,6 @@ pub struct DamageReporter(pub(crate) mpsc::UnboundedSender<Input>);
 
 impl DamageReporter {
     /// Reports a damaged value. Does nothing after the node has halted.
-    #[doc(hidden)]
     pub fn report_value(&self, value: DamagedValue) {
         let _ = self.0.send(Input::DamagedValue(value));
     }

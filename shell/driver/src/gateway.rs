@@ -13,8 +13,7 @@ use quorate_core::base::note::Readiness;
 use quorate_core::base::tls::TlsRole;
 use quorate_core::base::url::Scheme;
 use quorate_core::config::gateway::GatewayConfig;
-use quorate_core::interface::Exit;
-use quorate_core::internal::Input;
+use quorate_core::interface::{Exit, Input, StopCause};
 use quorate_core::tools::gateway::{self, Balancer, GatewayEndpoint, address};
 use tokio::sync::{Semaphore, mpsc};
 use tracing::{debug, info, warn};
@@ -75,8 +74,8 @@ impl<P: Platform> Gateway<P> {
         };
         let exit = tokio::select! {
             biased;
-            Err(refusal) = serving => Exit::Refused(refusal),
-            _ = stopped.recv() => Exit::Stopped { lines: Vec::new() },
+            Err(refusal) = serving => Exit::refused(refusal),
+            _ = stopped.recv() => Exit::Stopped(StopCause::Requested),
         };
         shutdown.shutdown(&platform).await;
         exit

@@ -14,7 +14,6 @@
 mod bind;
 mod channels;
 pub mod client;
-mod compat;
 mod concurrency;
 mod control;
 mod discovery_service;

@@ -9,14 +9,15 @@
 mod changes;
 mod corruption;
 mod names;
-pub(crate) mod notices;
-pub(crate) mod repair;
+mod repair;
 mod waiting;
 
 use quorate_core::base::id::MemberId;
 use quorate_core::base::member::display_name;
 use quorate_core::base::note::{Note, PeerUrlMismatch};
+use quorate_core::base::secret::redact;
 use quorate_core::base::transfer::{TransferDirection, TransferStatus};
+use quorate_core::base::units::format_bytes;
 use quorate_core::base::url::Url;
 use quorate_core::internal::shell_quote;
 use tracing::{debug, error, info, trace, warn};
@@ -24,7 +25,9 @@ use tracing::{debug, error, info, trace, warn};
 pub(crate) use changes::view_changes;
 pub(crate) use names::MemberNames;
 pub use names::OutputLogger;
-pub(crate) use waiting::{describe_noticed_wait, describe_wait};
+pub(crate) use waiting::describe_wait;
+
+const MEMORY_REMEDY: &str = "delete keys and compact, or give all members more memory";
 
 /// Writes one note to the log, using `names` to label the members that it mentions.
 pub(crate) fn note_with_names(note: &Note, names: MemberNames<'_>) {
@@ -73,6 +76,27 @@ pub(crate) fn note_with_names(note: &Note, names: MemberNames<'_>) {
                 warn!(event = "initial_cluster_mismatch", "{line}");
             }
         }
+        Note::ForceDeclined { cause, .. } => warn!(
+            event = "flag_ignored",
+            flag = "force-new-cluster",
+            "{cause}, so no member is removed, and this one starts as usual. Remove the flag. To \
+             discard the other members, start once without it, and stop them before you set it again"
+        ),
+        Note::FoundersAbsent { founders, members } => warn!(
+            event = "founders_absent",
+            "no initial member is left, so this member keeps contacting {}, to stop them from \
+             forming a second cluster. If this cluster is a copy, restart it with its own \
+             -initial-cluster-token and -initial-cluster, and keep it out of the original's list. \
+             If the initial members are gone for good, list the current ones: {members}",
+            founders.join(", ")
+        ),
+        Note::BootstrapResumed { flags } => info!(
+            event = "bootstrap_resumed",
+            "the data directory has no cluster yet, so this start resumes an earlier one, with {}. To \
+             replace those flags, pass the member list or the discovery flags. For a cluster of only \
+             this member, empty the directory",
+            Vec::from_iter(flags.iter().map(|(flag, value)| describe_flag(flag, value))).join(", ")
+        ),
         Note::ProxyNotUsed { variable, url } => warn!(
             event = "http_proxy_ignored",
             variable,
@@ -161,8 +185,30 @@ pub(crate) fn note_with_names(note: &Note, names: MemberNames<'_>) {
         Note::ProxySilence { cause } | Note::ProxyMisled { cause } => {
             warn!(event = "proxy_unavailable", cause, "{description}");
         }
+        Note::ProxyMemberUsurped { url, cause } => warn!(
+            event = "proxy_member_usurped",
+            cause,
+            "proxy: not forwarding to the member at {}: {cause}. If that member is gone for good, \
+             run quorate member remove",
+            redact(url.as_str())
+        ),
+        Note::ProxyClusterChanged { former, next } => warn!(
+            event = "proxy_cluster_changed",
+            former,
+            next,
+            "proxy: cluster {former} does not respond, so this proxy now serves cluster {next}. If \
+             that is not its successor, stop the proxy, delete member/quorate.proxy in its data directory, \
+             and correct its flags"
+        ),
+        Note::ProxyListUnsaved { path, cause } => warn!(
+            event = "proxy_list_unsaved",
+            cause,
+            "proxy: cannot save the member list in {path}: {cause}. The proxy keeps serving, but \
+             its next start would begin with the earlier list"
+        ),
         // `WaitingToComeLate`: the other initial members formed the cluster without this one.
         Note::WaitingToForm { .. }
+        | Note::FormingBlocked { .. }
         | Note::WaitingToComeLate { .. }
         | Note::WaitingToJoin { .. } => info!(event = "bootstrap_waiting", "{description}"),
         Note::RootChanged { enabled } => {
@@ -178,6 +224,14 @@ pub(crate) fn note_with_names(note: &Note, names: MemberNames<'_>) {
                 cause,
                 "the password of the user root was not changed: cannot read the new one: {cause}"
             );
+        }
+        Note::PeerSecretRequired => info!(
+            event = "peer_secret_required",
+            "clients need a login or a certificate, so callers of the peer port must now prove that \
+             they are members"
+        ),
+        Note::PeerSecretObstacle { problem, remedy } => {
+            warn!(event = "peer_port_open", "this member {problem}; {remedy}");
         }
         Note::AdvertisedLocally { urls } => warn!(
             event = "loopback_advertised",
@@ -220,6 +274,24 @@ pub(crate) fn note_with_names(note: &Note, names: MemberNames<'_>) {
         Note::Ready => info!(event = "ready", "ready to serve client requests"),
 
         // Storage.
+        Note::ReplayingLog { snapshot_index, entries, bytes } => info!(
+            event = "log_replaying",
+            entries,
+            bytes,
+            "replaying {entries} log entries with about {} of data{}",
+            format_bytes(*bytes),
+            match snapshot_index {
+                0 => String::new(),
+                index => format!(", after the snapshot at entry {index}"),
+            }
+        ),
+        Note::IdentityUnsaved { cause } => warn!(
+            event = "identity_unsaved",
+            cause,
+            "this member cannot serve until it has written its identity file, and keeps trying: \
+             {cause}. If the disk is full, stop the program that fills it, and free some space \
+             outside the data directory"
+        ),
         Note::SnapshotSaved { last } => {
             info!(
                 event = "snapshot_saved",
@@ -294,6 +366,21 @@ pub(crate) fn note_with_names(note: &Note, names: MemberNames<'_>) {
             bytes,
             limit,
             "the store holds {}% of its limit, -quota-backend-bytes; most space is taken by {}",
+            bytes.saturating_mul(100) / (*limit).max(1),
+            format_prefixes(largest)
+        ),
+        Note::MemoryFull { bytes, limit } => error!(
+            event = "store_full",
+            bytes,
+            limit,
+            "the store holds {bytes} bytes in memory, and the memory limit is {limit}: writes that \
+             would make it larger are refused, regardless of -quota-backend-bytes; {MEMORY_REMEDY}"
+        ),
+        Note::MemoryFilling { bytes, limit, largest } => warn!(
+            event = "store_filling",
+            bytes,
+            limit,
+            "the store holds {}% of its memory limit; {MEMORY_REMEDY}; most space is taken by {}",
             bytes.saturating_mul(100) / (*limit).max(1),
             format_prefixes(largest)
         ),
@@ -392,6 +479,23 @@ pub(crate) fn note_with_names(note: &Note, names: MemberNames<'_>) {
             event = "data_restored",
             "the leader has restored this member's data: it votes again"
         ),
+        Note::NewestLogWins { warning } => warn!(event = "newest_log_wins", "{warning}"),
+        Note::Raised { revision, index } => info!(
+            event = "revision_raised",
+            revision,
+            index,
+            "the cluster may have lost writes, so it continues from revision {revision} and \
+             X-Etcd-Index {index}. Watches of earlier revisions end as compacted"
+        ),
+        Note::RaiseWaits { cause } => error!(event = "raise_waiting", "not serving: {cause}"),
+        Note::ForcedWithoutRaise => warn!(
+            event = "raise_skipped",
+            "the way back to etcd is open, and etcd cannot apply a raise, so this forced start has \
+             raised no revision. New writes may reuse the revisions of lost ones: restart all clients"
+        ),
+        Note::Restart(_) => repair::log_restart_request(),
+        // Other notes describe each decision.
+        Note::Decision(_) => {}
         Note::ChangeRefused { member, cause } => {
             let label = names.label(*member);
             warn!(
@@ -401,6 +505,14 @@ pub(crate) fn note_with_names(note: &Note, names: MemberNames<'_>) {
                 "ignored a membership change for {label}: {cause}"
             );
         }
+    }
+}
+
+/// A token admits members, so its value stays out of the log.
+fn describe_flag(flag: &str, value: &str) -> String {
+    match flag {
+        "discovery" | "discovery-token" | "initial-cluster-token" => format!("its -{flag}"),
+        _ => format!("-{flag}={value}"),
     }
 }
 

@@ -7,13 +7,13 @@ use std::time::Duration;
 
 use quorate_core::base::disk::{Op, OpResult};
 use quorate_core::base::dns::{self, DnsQuery};
+use quorate_core::base::note::RestartCause;
 use quorate_core::base::time::{Instant, Now, WallTime};
 use quorate_core::base::tls::{Certificate, HandshakeError, TlsRole};
 use quorate_core::base::url::{Scheme, Url};
 use quorate_core::config::logging::Level;
-use quorate_core::interface::ListenError;
 use quorate_core::interface::condition::{CertificateSummary, HostInfo};
-use quorate_core::internal::{Input, NodeTask, NodeTaskResult, PanicCause, RestartCause};
+use quorate_core::interface::{Input, ListenError, PanicCause, Task, TaskResult};
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::sync::mpsc;
 
@@ -105,8 +105,8 @@ pub trait Platform: Clone + Send + Sync + 'static {
     /// with the cause, so that the driver can retry it.
     fn compute(
         &self,
-        task: NodeTask,
-    ) -> impl Future<Output = Result<NodeTaskResult, (NodeTask, PanicCause)>> + Send;
+        task: Task,
+    ) -> impl Future<Output = Result<TaskResult, (Task, PanicCause)>> + Send;
 
     /// Ends the process as a kill would, and starts it again. Returns only if the platform cannot
     /// do that, which is the default.

@@ -25,8 +25,8 @@ use quorate_core::api::v3::forward::{HttpPlan, PROXY_HEADER};
 use quorate_core::base::http::Reply;
 use quorate_core::base::tls::TlsRole;
 use quorate_core::base::url::Url;
-use quorate_core::interface::{RouteDecision, Routes};
-use quorate_core::internal::{Input, is_unapplied_reply};
+use quorate_core::interface::{Input, RouteDecision, Routes};
+use quorate_core::internal::is_unapplied_reply;
 use quorate_core::node::proxy::{FORWARDED_FOR, forwarded_for, is_end_to_end, is_retryable};
 use tracing::debug;
 

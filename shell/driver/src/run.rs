@@ -3,7 +3,7 @@
 //! Only the event loop touches the node, and it waits only for inputs and deadlines. Tasks, the
 //! disk and the peer links do the slow work, and report back as inputs.
 
-pub(crate) mod driver;
+mod driver;
 mod effects;
 mod inbox;
 mod peer_service;
@@ -12,6 +12,6 @@ mod replies;
 #[cfg(test)]
 mod tests;
 
-pub use crate::compat::driver::{Driver, StateMachine};
 pub use crate::control::Stopper;
 pub use crate::shared::DriverOptions;
+pub use driver::{Driver, StateMachine};

@@ -1,8 +1,7 @@
 //! Runs the long computations of the node, its clients and its peers, and retries one that fails.
 
 use quorate_core::base::id::CallId;
-use quorate_core::interface::{Task, TaskResult};
-use quorate_core::internal::{Input, Necessity, NodeTask, NodeTaskResult, TaskFailure};
+use quorate_core::interface::{Input, Necessity, Task, TaskFailure, TaskResult};
 use tokio::sync::mpsc;
 
 use crate::platform::Platform;
@@ -21,12 +20,12 @@ impl<P: Platform> TaskRunner<P> {
 
     /// Runs a task whose result the node does not await. Returns `None` if it has failed for good.
     pub(crate) async fn run_for_client(&self, task: Task) -> Option<TaskResult> {
-        self.run(None, task.into()).await.map(TaskResult::from)
+        self.run(None, task).await
     }
 
     /// Runs a task until it succeeds, or its remedy is to drop it. `call` is the ID that the node
     /// has given to it, if any.
-    pub(crate) async fn run(&self, call: Option<CallId>, task: NodeTask) -> Option<NodeTaskResult> {
+    pub(crate) async fn run(&self, call: Option<CallId>, task: Task) -> Option<TaskResult> {
         let mut task = task.with_prefetch(P::prefetch);
         let mut first_failure = None;
         loop {
@@ -56,8 +55,9 @@ impl<P: Platform> TaskRunner<P> {
 #[cfg(test)]
 mod tests {
     use bytes::Bytes;
+    use quorate_core::base::damage::DamagedValue;
     use quorate_core::base::time::Duration;
-    use quorate_core::internal::{DamagedValue, PanicCause, TaskRemedy};
+    use quorate_core::interface::{PanicCause, TaskRemedy};
 
     use super::*;
     use crate::concurrency::sync::lock;
@@ -78,7 +78,7 @@ mod tests {
         *lock(&platform.task_failures) = vec![cause; count];
         let (control, mut inputs) = mpsc::unbounded_channel();
         let started = platform.mono();
-        let task = NodeTask::Pure(Task::Decode(Bytes::new()));
+        let task = Task::Decode(Bytes::new());
         let result = TaskRunner::new(platform.clone(), control).run(call, task).await;
         let remedies = std::iter::from_fn(|| inputs.try_recv().ok()).map(|input| match input {
             Input::TaskFailed { call: reported, remedy, .. } if reported == call => remedy,

@@ -16,10 +16,10 @@ use quorate_core::Node;
 use quorate_core::base::disk::{Op, OpOutput, OpResult};
 use quorate_core::base::dns::{self, DnsQuery};
 use quorate_core::base::time::{Instant, Now, WallTime};
+use quorate_core::base::timer::Timer;
 use quorate_core::base::tls::{HandshakeError, TlsRole};
 use quorate_core::base::url::{Scheme, Url};
-use quorate_core::interface::{ListenError, Task};
-use quorate_core::internal::{Input, NodeTask, NodeTaskResult, Output, PanicCause, Timer};
+use quorate_core::interface::{Input, ListenError, Output, PanicCause, Task, TaskResult};
 use tokio::io::DuplexStream;
 use tokio::sync::mpsc;
 use tokio::time::Sleep;
@@ -28,7 +28,7 @@ use crate::concurrency::sync::lock;
 use crate::platform::{
     ConnectInfo, Disk, DiskReporter, Endpoint, Listener, PendingConnection, Platform,
 };
-use crate::run::driver::Machine;
+use crate::run::StateMachine;
 
 const PIPE_BYTES: usize = 64 << 10;
 
@@ -66,17 +66,17 @@ pub(crate) struct NullDisk(DiskReporter);
 /// directory, so it gets no listing.
 pub(crate) struct DisklessNode(pub(crate) Node);
 
-impl Machine for DisklessNode {
-    fn step(&mut self, now: Now, input: Input, out: &mut Vec<Output>) {
+impl StateMachine for DisklessNode {
+    fn handle(&mut self, now: Now, input: Input, out: &mut Vec<Output>) {
         let is_listing =
             matches!(input, Input::Disk(OpResult { result: Ok(OpOutput::Entries(_)), .. }));
         if !is_listing || self.0.inspect().is_none() {
-            self.0.step(now, input, out);
+            self.0.handle(now, input, out);
         }
     }
 
-    fn next_timer(&self) -> Option<(Instant, Timer)> {
-        self.0.next_timer()
+    fn deadline(&self) -> Option<(Instant, Timer)> {
+        self.0.deadline()
     }
 }
 
@@ -160,15 +160,15 @@ impl Platform for MemoryPlatform {
         [7; 32]
     }
 
-    async fn compute(&self, task: NodeTask) -> Result<NodeTaskResult, (NodeTask, PanicCause)> {
+    async fn compute(&self, task: Task) -> Result<TaskResult, (Task, PanicCause)> {
         let failure = lock(&self.task_failures).pop();
         if let Some(cause) = failure {
             return Err((task, cause));
         }
-        if matches!(task, NodeTask::Pure(Task::VerifyPassword { .. })) {
+        if matches!(task, Task::VerifyPassword { .. }) {
             tokio::time::sleep(HASH_TIME).await;
         }
-        Ok(Task::from(task).run().into())
+        Ok(task.run())
     }
 
     fn disk(&self, reporter: DiskReporter) -> NullDisk {

@@ -5,8 +5,7 @@ use std::collections::BTreeSet;
 
 use quorate_core::base::id::{LogId, MemberId};
 use quorate_core::base::time::Now;
-use quorate_core::interface::{IndexStamp, View};
-use quorate_core::internal::{Input, Output};
+use quorate_core::interface::{IndexStamp, Input, Output, View};
 use quorate_core::raft::Entry;
 use quorate_core::state::v2::store::{self, Command, StoreHistory, StoreImage};
 use quorate_core::state::v3::keyspace;

@@ -8,7 +8,8 @@ use std::collections::BTreeMap;
 use std::panic::{AssertUnwindSafe, catch_unwind, resume_unwind};
 
 use bytes::Bytes;
-use quorate_core::internal::{DamagedValue, remap_segment, set_copy_source, set_damage_handler};
+use quorate_core::base::damage::{DamagedValue, set_copy_source, set_damage_handler};
+use quorate_core::internal::remap_segment;
 use quorate_core::state::v3::keyspace::KeyspaceImage;
 
 thread_local! {

@@ -21,8 +21,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use quorate_core::base::id::{CallId, ClusterId, MemberId};
-use quorate_core::interface::View;
-use quorate_core::internal::Exit;
+use quorate_core::interface::{Exit, View};
 use quorate_core::raft::EntryKind;
 use quorate_core::state::cluster::Cluster;
 use quorate_core::state::entry::conf_change::ConfChange;

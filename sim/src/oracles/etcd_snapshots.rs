@@ -5,8 +5,7 @@
 //! gets the snapshot as etcd would send it. The run itself is not affected.
 
 use quorate_core::base::time::Now;
-use quorate_core::interface::{Task, View};
-use quorate_core::internal::{Input, NodeTask, Output};
+use quorate_core::interface::{Input, Output, Task, View};
 use quorate_core::peer::message::encode_message;
 use quorate_core::peer::snapshot::SnapshotDecoder;
 use quorate_core::proto::kv::PutRequest;
@@ -52,7 +51,7 @@ impl EtcdSnapshots {
         {
             copy.handle(now, input, &mut outputs);
         }
-        let installs = |output: &Output| matches!(output, Output::Compute { task: NodeTask::Pure(Task::Decode(data)), .. } if *data == v2_store);
+        let installs = |output: &Output| matches!(output, Output::Compute { task: Task::Decode(data), .. } if *data == v2_store);
         if outputs.iter().any(installs) {
             let detail = "would install etcd's snapshot without its v3 data".to_owned();
             return Err(Violation::safety(NAME, node, detail));

@@ -4,8 +4,7 @@ use std::collections::BTreeSet;
 
 use quorate_core::base::id::{LogId, MemberId};
 use quorate_core::base::time::Now;
-use quorate_core::interface::View;
-use quorate_core::internal::{Input, Output};
+use quorate_core::interface::{Input, Output, View};
 use quorate_core::raft::{Entry, EntryKind};
 use quorate_core::state::v2::store::{Command, Store, StoreImage};
 

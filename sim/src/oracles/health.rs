@@ -7,8 +7,7 @@ use std::sync::Arc;
 
 use quorate_core::api::health::{HealthProblem, HealthQuery, HealthVerdict};
 use quorate_core::base::disk::{FileId, Op, Ticket};
-use quorate_core::interface::View;
-use quorate_core::internal::{Input, Output};
+use quorate_core::interface::{Input, Output, View};
 use quorate_core::storage::wal;
 
 use super::Violation;

@@ -6,8 +6,7 @@
 
 use quorate_core::base::disk::{DiskErrorKind, OpOutput};
 use quorate_core::base::note::Note;
-use quorate_core::interface::View;
-use quorate_core::internal::{Input, Output};
+use quorate_core::interface::{Input, Output, View};
 
 use super::Violation;
 use crate::environment::machine::Machine;

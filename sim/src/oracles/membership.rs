@@ -12,7 +12,7 @@
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use quorate_core::base::id::MemberId;
-use quorate_core::internal::{Exit, StopCause};
+use quorate_core::interface::{Exit, StopCause};
 use quorate_core::raft::{Body, Entry, EntryKind, Message};
 use quorate_core::state::cluster::boots::Boot;
 use quorate_core::state::cluster::identity::{Incarnation, Introduction};

@@ -2,7 +2,7 @@
 
 use quorate_core::Config;
 use quorate_core::base::id::MemberId;
-use quorate_core::internal::Exit;
+use quorate_core::interface::Exit;
 
 use super::{Oracles, Violation, health, rules};
 use crate::environment::machine::Machine;

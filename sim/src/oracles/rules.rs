@@ -30,7 +30,7 @@ mod step;
 use facts::Settings;
 use observer::Observer;
 use quorate_core::base::time::Instant;
-use quorate_core::internal::{Input, Output};
+use quorate_core::interface::{Input, Output};
 use quorate_core::{Config, Node};
 use step::Step;
 

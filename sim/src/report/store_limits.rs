@@ -2,7 +2,7 @@
 
 use quorate_core::base::note::Note;
 use quorate_core::config::Monitoring;
-use quorate_core::internal::{Notice, Output};
+use quorate_core::interface::Output;
 use quorate_core::{Config, Node};
 
 use super::stats::Stats;
@@ -29,7 +29,7 @@ impl Stats {
     ) {
         for output in outputs {
             match output {
-                Output::Notice(Notice::MemoryFull { bytes, .. }) => {
+                Output::Note(Note::MemoryFull { bytes, .. }) => {
                     self.memory_full += 1;
                     let Some((store, keys)) = member.image().zip(member.keys()) else { continue };
                     let has_reserve =

@@ -184,7 +184,8 @@ const fn is_milestone(event: &Traced) -> bool {
     match event {
         Traced::Note(note) => !matches!(
             note,
-            Note::Committed { .. }
+            Note::Decision(_)
+                | Note::Committed { .. }
                 | Note::Applied { .. }
                 | Note::SnapshotSaved { .. }
                 | Note::CorruptionCheck(_)
@@ -253,7 +254,10 @@ mod tests {
         let mut report = world.run(&world.scenario(1), false);
         let (member, cause) = (MemberId(0x8ecd_851e_434d_4cda), "connection refused; ".repeat(20));
         let started = Note::BootDecided { member, cluster: ClusterId(1), restart: false };
-        let waiting = Note::WaitingToForm { missing: vec![("infra1".into(), cause.clone())] };
+        let waiting = Note::WaitingToForm {
+            missing: vec![("infra1".into(), cause.clone())],
+            remedy: String::new(),
+        };
         let entry = |note| TraceEntry { time: 1, actor: Actor::Node(2), event: Traced::Note(note) };
         report.recording = [started, waiting].map(entry).into();
         let detail = format!("{member:?} lacks {member}: {}", cause.repeat(3));

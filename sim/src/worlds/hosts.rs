@@ -39,7 +39,7 @@ use quorate_core::base::id::MemberId;
 use quorate_core::base::note::Note;
 use quorate_core::base::repair::RepairEvent;
 use quorate_core::base::url::Url;
-use quorate_core::internal::{Exit, StopCause};
+use quorate_core::interface::{Exit, StopCause};
 use triggers::Triggers;
 #[cfg(feature = "world")]
 pub(crate) use {exit::Lookups, faults::fire_triggers, triggers::HostEvent};

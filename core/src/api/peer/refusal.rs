@@ -5,8 +5,7 @@ use alloc::vec::Vec;
 
 use crate::base::http::RequestHead;
 use crate::base::id::ClusterId;
-use crate::interface::{LinkEvent, View};
-use crate::internal::Input;
+use crate::interface::{Input, LinkEvent, View};
 use crate::peer::headers::{
     CLUSTER_ID, KNOWN_INCARNATION, sender_cluster, sender_id, sender_intro, sender_peer_urls,
 };

@@ -65,18 +65,16 @@ impl CompactionHashes {
         }
     }
 
-    /// Returns the kept result of a client's `task`.
-    ///
-    /// # Errors
-    /// There is none, and the driver must run the returned task instead.
-    pub fn lookup(&self, task: Task) -> Result<KvHash, Task> {
-        let Task::HashKeys { revision, .. } = task else { return Err(task) };
-        match self.hashes.iter().find(|(at, _)| *at == revision) {
-            Some((_, CompactionHash::Done(hash))) => Ok(*hash),
-            Some((_, CompactionHash::Pending(keys))) => {
-                Err(Task::HashKeys { keys: keys.clone(), revision })
+    /// Returns the kept result of a client's `task`. Without one, the driver must run the task, which
+    /// may now have the keyspace before its compaction.
+    pub fn lookup(&self, task: &mut Task) -> Option<KvHash> {
+        let Task::HashKeys { keys, revision } = task else { return None };
+        match &self.hashes.iter().find(|(at, _)| at == revision)?.1 {
+            CompactionHash::Done(hash) => Some(*hash),
+            CompactionHash::Pending(before) => {
+                keys.clone_from(before);
+                None
             }
-            None => Err(task),
         }
     }
 }
@@ -106,10 +104,12 @@ mod tests {
         hashes: &CompactionHashes,
         revision: i64,
     ) -> Result<KvHash, KeyspaceError> {
-        hashes.lookup(Task::HashKeys { keys: keys.image(), revision }).or_else(|task| {
-            let TaskResult::HashedKeys(hash) = task.run() else { panic!("expected a checksum") };
-            hash
-        })
+        let mut task = Task::HashKeys { keys: keys.image(), revision };
+        if let Some(kept) = hashes.lookup(&mut task) {
+            return Ok(kept);
+        }
+        let TaskResult::HashedKeys(hash) = task.run() else { panic!("expected a checksum") };
+        hash
     }
 
     #[test]

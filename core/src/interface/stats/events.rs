@@ -120,7 +120,8 @@ impl EventHistory {
     /// Records what the member waits for, if the event says so.
     fn record_waits(&mut self, note: &Note) {
         self.condition.waits_for = match note {
-            Note::WaitingToForm { missing }
+            Note::WaitingToForm { missing, .. }
+            | Note::FormingBlocked { missing }
             | Note::WaitingToComeLate { missing }
             | Note::WaitingToJoin { missing } => {
                 missing.iter().map(|(name, reason)| format!("{name}: {reason}")).collect()

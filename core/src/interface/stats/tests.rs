@@ -167,7 +167,7 @@ fn wait_reasons_are_cleared_once_leader_is_known() {
     let mut stats = new_stats();
     let waits = |stats: &MemberStats| stats.condition(HostInfo::default()).waits_for;
     let missing = [("infra1".to_string(), "connection refused".to_string())].into();
-    stats.note(at(0), &Note::WaitingToForm { missing });
+    stats.note(at(0), &Note::WaitingToForm { missing, remedy: String::new() });
     assert_eq!(waits(&stats), ["infra1: connection refused"]);
     stats.note(at(1), &Note::BecameFollower { term: 1, leader: None });
     assert_eq!(waits(&stats).len(), 1);

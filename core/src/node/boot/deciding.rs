@@ -5,7 +5,6 @@ use core::mem;
 
 use super::decision::decide;
 use super::decision::flags::shows_cluster;
-use super::decision::outcome::{Decision, RefusalCause, WaitCause};
 use super::directory::recovery::Recovery;
 use super::directory::restore::LoadedMember;
 use super::directory::stored_member::StoredMember;
@@ -18,10 +17,13 @@ use super::survey::joiner::{Joiner, Locator};
 use super::survey::restart::{Forcer, Restarter};
 use super::survey::{BootSurvey, Role, SurveySettings};
 use super::{BootResult, BootSequence, changed_peer_urls, refusals};
+use crate::base::decision::{Decision, RefusalCause, WaitCause};
+use crate::base::decision_event::{DecisionEvent, ListSource};
 use crate::base::failure::{Failure, FailureKind};
+use crate::base::note::Note;
 use crate::base::time::Instant;
 use crate::config::FormPolicy;
-use crate::internal::{DecisionEvent, Effects, ListSource, Notice, Output};
+use crate::interface::Effects;
 use crate::node::join_versions::VersionCheck;
 use crate::state::cluster::identity::Identity;
 use crate::state::cluster::list::InitialCluster;
@@ -156,7 +158,7 @@ impl BootSequence {
             Decision::Wait(cause) => {
                 if let Some(wait) = survey.record_wait(cause) {
                     fx.report(wait.decision_event());
-                    fx.out.push(wait.log_event());
+                    fx.log(wait.log_event());
                 }
                 survey.ask(now, |call| fx.http(call));
                 self.become_reachable(now, cause, fx)
@@ -254,7 +256,7 @@ impl BootSequence {
             (Decision::Restart, BootStage::AboutToForce(force)) => {
                 let cause = refusals::peers_have_quorum(force.loaded.owner, &[], &[]).message;
                 let data_dir = self.config.data_dir.clone();
-                fx.out.push(Output::Notice(Notice::ForceDeclined { cause, data_dir }));
+                fx.log(Note::ForceDeclined { cause, data_dir });
                 self.finish_restart(force.loaded, fx);
                 BootStage::Finished
             }

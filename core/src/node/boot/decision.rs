@@ -26,11 +26,10 @@ use facts::{
     Application, Caller, Confirmation, Entry, Facts, Founding, ListedPeer, Listing, Offer,
     OfferSource, OwnUrl, Peer, PeerState, Place, Search, Survivor,
 };
-use outcome::Decision::{self, Refuse, Wait};
-use outcome::{Doubt, RefusalCause, WaitCause};
 
+use crate::base::decision::Decision::{self, Refuse, Wait};
+use crate::base::decision::{Doubt, RefusalCause, WaitCause};
 use crate::base::id::MemberId;
-pub(crate) use crate::internal::decision as outcome;
 
 /// Decides how a process starts.
 pub fn decide(facts: &Facts) -> Decision {

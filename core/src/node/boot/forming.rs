@@ -7,10 +7,10 @@ use alloc::string::String;
 use alloc::vec::Vec;
 
 use super::decision::decide;
-use super::decision::outcome::Decision;
 use super::survey::founder::{Founder, OtherList};
 use super::survey::listing::JoinInfo;
 use super::survey::{BootSurvey, Role, SurveySettings};
+use crate::base::decision::Decision;
 use crate::base::disk::DiskOps;
 use crate::base::error::Refusal;
 use crate::base::http::{Call, CallResponse};
@@ -18,7 +18,7 @@ use crate::base::id::{CallId, ClusterId, LogOwner, MemberId};
 use crate::base::member::Member;
 use crate::base::note::Note;
 use crate::base::time::{Duration, Instant};
-use crate::internal::{Effects, Output};
+use crate::interface::Effects;
 use crate::peer::members::report::MembersReport;
 use crate::state::cluster::identity::Incarnation;
 use crate::state::cluster::list::InitialCluster;
@@ -130,11 +130,7 @@ impl ClusterFormation {
     pub fn report(&mut self, now: Instant) -> Option<Note> {
         self.survey.advance(now);
         let Decision::Wait(cause) = decide(&self.survey.facts(now)) else { return None };
-        match self.survey.record_wait(cause)?.log_event() {
-            Output::Note(note) => Some(note),
-            Output::Notice(notice) => notice.as_wait(),
-            _ => None,
-        }
+        Some(self.survey.record_wait(cause)?.log_event())
     }
 
     /// One message for each peer that has a different list.

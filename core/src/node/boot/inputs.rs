@@ -18,6 +18,7 @@ use super::survey::Role;
 use super::survey::lone::LoneMember;
 use super::table::BootPlan;
 use super::{BootResult, BootSequence, optional_file, refusals, table};
+use crate::base::decision_event::{DecisionEvent, ListSource};
 use crate::base::disk::{DiskError, Op, OpOutput, OpResult, Ticket};
 use crate::base::dns;
 use crate::base::error::Refusal;
@@ -28,8 +29,7 @@ use crate::base::id::CallId;
 use crate::base::note::Note;
 use crate::base::time::Instant;
 use crate::config::{Config, MemberSource};
-use crate::interface::ListenError;
-use crate::internal::{DecisionEvent, Effects, ListSource, NodeTaskResult, Notice, Output};
+use crate::interface::{Effects, ListenError, Output, TaskResult};
 use crate::node::join_versions::VersionStatus;
 use crate::peer::members::report::MembersReport;
 use crate::state::cluster::identity::Identity;
@@ -72,7 +72,7 @@ impl BootSequence {
                         forcing
                             .rewrite
                             .skips_raise
-                            .then_some(Output::Notice(Notice::ForcedWithoutRaise)),
+                            .then_some(Output::Note(Note::ForcedWithoutRaise)),
                     );
                     self.result = Some(BootResult::Member(Box::new(forcing.into_booted(identity))));
                 } else {
@@ -218,11 +218,11 @@ impl BootSequence {
         &mut self,
         now: Instant,
         call: CallId,
-        result: &NodeTaskResult,
+        result: &TaskResult,
         fx: &mut Effects<'_>,
     ) -> Result<(), Failure> {
         match (core::mem::replace(&mut self.stage, BootStage::Finished), result) {
-            (BootStage::Loading(loader), NodeTaskResult::Storage(outcome)) => {
+            (BootStage::Loading(loader), TaskResult::Storage(outcome)) => {
                 self.advance_loader(now, loader, Completion::Work(call, &outcome.0), fx)?;
             }
             (stage, _) => self.stage = stage,

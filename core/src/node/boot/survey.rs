@@ -25,15 +25,15 @@ use core::mem;
 
 use super::decision::evidence::caller;
 use super::decision::facts::{Caller, Facts, Founding};
-use super::decision::outcome::WaitCause;
 use super::decision::{blocks, doubt};
 use super::sources::list_check::HostLookups;
+use crate::base::decision::WaitCause;
 use crate::base::dns::DnsResult;
 use crate::base::id::{CallId, MemberId};
 use crate::base::member::Member;
 use crate::base::time::{Duration, Instant};
 use crate::base::url::Url;
-use crate::internal::Effects;
+use crate::interface::Effects;
 use crate::peer::members::report::MembersReport;
 use crate::peer::poll::PeerPoll;
 use crate::state::cluster::identity::Incarnation;

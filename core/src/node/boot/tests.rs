@@ -14,14 +14,14 @@ use crate::base::corruption::CheckEvent;
 use crate::base::disk::DiskOps;
 use crate::base::disk::mock::MockDisk;
 use crate::base::error::Refusal;
+use crate::base::failure::FailureKind;
 use crate::base::http::CallResponse;
 use crate::base::id::{LogOwner, MemberId};
 use crate::base::note::Note;
 use crate::base::repair::RepairEvent;
 use crate::base::time::{Duration, Instant, Now, WallTime};
 use crate::config::{Config, Settings};
-use crate::interface::View;
-use crate::internal::{Exit, FailureCause, FailureKind, Input, Notice, Output};
+use crate::interface::{Exit, FailureCause, Input, Output, View};
 use crate::node::Node;
 use crate::state::cluster::identity::Nonce;
 use crate::state::cluster::json;
@@ -42,8 +42,7 @@ const RUN_TIME: Duration = Duration::from_secs(3);
 /// Runs a node for a while, and returns its log events and its exit. No peer responds. The disk
 /// keeps the paths of the operations, which are the same in both layouts.
 fn run(settings: Settings, layout: DirLayout, disk: &mut MockDisk) -> (Vec<Note>, Option<Exit>) {
-    let (notes, _, exit) = run_with_contact(settings, layout, disk, None);
-    (notes, exit)
+    run_with_contact(settings, layout, disk, None)
 }
 
 /// Like [`run`]. The member `contact` keeps contacting the node.
@@ -52,16 +51,15 @@ fn run_with_contact(
     layout: DirLayout,
     disk: &mut MockDisk,
     contact: Option<MemberId>,
-) -> (Vec<Note>, Vec<Notice>, Option<Exit>) {
-    let Run { notes, notices, exit, .. } = run_among(settings, layout, disk, contact, |_| None);
-    (notes, notices, exit)
+) -> (Vec<Note>, Option<Exit>) {
+    let Run { notes, exit, .. } = run_among(settings, layout, disk, contact, |_| None);
+    (notes, exit)
 }
 
 /// What a node has reported.
 #[derive(Default)]
 struct Run {
     notes: Vec<Note>,
-    notices: Vec<Notice>,
     exit: Option<Exit>,
     /// The last view.
     view: Option<Arc<View>>,
@@ -86,14 +84,14 @@ fn run_among(
     disk.kill_process();
     while now.mono < end {
         let input = inputs.pop_front().unwrap_or_else(|| {
-            now.mono = now.mono.max(node.next_timer().map_or(end, |(at, _)| at));
+            now.mono = now.mono.max(node.deadline().map_or(end, |(at, _)| at));
             Input::Wake
         });
         let mut outputs = Vec::new();
         if let Some(from) = contact {
-            node.step(now, Input::Unlisted { from }, &mut outputs);
+            node.handle(now, Input::Unlisted { from }, &mut outputs);
         }
-        node.step(now, input, &mut outputs);
+        node.handle(now, input, &mut outputs);
         for output in outputs {
             match output {
                 Output::Disk(op) => disk.push(op),
@@ -103,7 +101,6 @@ fn run_among(
                     inputs.push_back(Input::Http { call, result });
                 }
                 Output::Note(note) => run.notes.push(note),
-                Output::Notice(notice) => run.notices.push(notice),
                 Output::Publish(view) => run.view = Some(view),
                 Output::Halt(exit) => return Run { exit: Some(exit), ..run },
                 _ => {}
@@ -272,17 +269,11 @@ fn wait_to_form_is_blocked_only_after_a_contact_from_an_unlisted_member() {
     let list = "default=http://localhost:2380,b=http://b:1";
     for contact in [None, Some(MemberId(9))] {
         let settings = Settings::new().flag("initial-cluster", list);
-        let (notes, notices, _) =
+        let (notes, _) =
             run_with_contact(settings, DirLayout::Member, &mut MockDisk::default(), contact);
-        let wait = notes.iter().find(|note| matches!(note, Note::WaitingToForm { .. }));
-        match (contact, wait, &notices[..]) {
-            (None, None, [notice @ Notice::FoundersMissing { .. }]) => {
-                assert_eq!(Notice::in_released_note(&notice.clone().into_note().unwrap()), None);
-            }
-            (Some(_), None, [notice @ Notice::FormingBlocked { .. }]) => {
-                let released = notice.clone().into_note().unwrap();
-                assert_eq!(Notice::in_released_note(&released).as_ref(), Some(notice));
-            }
+        let waits = Vec::from_iter(notes.iter().filter(|note| note.readiness().is_some()));
+        match (contact, &waits[..]) {
+            (None, [Note::WaitingToForm { .. }]) | (Some(_), [Note::FormingBlocked { .. }]) => {}
             other => panic!("{other:?}"),
         }
     }

@@ -32,7 +32,7 @@ use crate::base::time::{Duration, Instant};
 use crate::base::url::{Scheme, Url};
 use crate::config::resume::with_resumed_flags;
 use crate::config::{Bootstrap, ClusterState, Config, MemberSource, ProxyMode};
-use crate::internal::{Effects, Notice, Output};
+use crate::interface::{Effects, Output};
 use crate::state::cluster::list::InitialCluster;
 use crate::storage::disk_state::{self, DiskState};
 use crate::storage::roster::{self, Roster};
@@ -108,7 +108,7 @@ impl BootSequence {
         let flags = earlier.resumed_flags(&self.config)?;
         if !flags.is_empty() {
             self.config = Arc::new(with_resumed_flags(&self.config, &flags));
-            fx.out.push(Output::Notice(Notice::BootstrapResumed { flags }));
+            fx.log(Note::BootstrapResumed { flags });
         }
         self.flag_record = earlier.into_record(&self.config);
         self.follow_table(now, disk, fx)

@@ -25,8 +25,7 @@ use crate::base::time::{Duration, Instant};
 use crate::base::tls::TlsRole;
 use crate::base::url::{Scheme, Url};
 use crate::config::{Config, ProxyMode};
-use crate::interface::Routes;
-use crate::internal::{Effects, Exit, Notice, Output};
+use crate::interface::{Effects, Exit, Output, Routes};
 use crate::node::boot::{optional_file, read_file, refusals};
 use crate::peer::candidacy::Candidacy;
 use crate::raft::quorum::majority;
@@ -186,7 +185,7 @@ impl Proxy {
                 Err(error) if self.saved.is_some() => {
                     if !core::mem::replace(&mut self.is_unsaved, true) {
                         let (path, cause) = (self.config.real_path(PROXY), error.message);
-                        fx.out.push(Output::Notice(Notice::ProxyListUnsaved { path, cause }));
+                        fx.log(Note::ProxyListUnsaved { path, cause });
                     }
                     Ok(())
                 }
@@ -352,7 +351,7 @@ impl Proxy {
     fn avoid_member_at(&mut self, peer: &Url, cause: &str, fx: &mut Effects<'_>) {
         if self.record.peers.contains(peer) && self.usurped.insert(peer.clone()) {
             let (url, cause) = (peer.clone(), cause.into());
-            fx.out.push(Output::Notice(Notice::ProxyMemberUsurped { url, cause }));
+            fx.log(Note::ProxyMemberUsurped { url, cause });
             self.endpoints.set(self.client_urls(&self.members), &mut self.rng);
             self.publish(fx);
         }
@@ -371,7 +370,7 @@ impl Proxy {
         if let Some(cluster) = cluster {
             if let Some((former, next)) = affiliation.as_ref().and_then(|it| it.change_to(&cluster))
             {
-                fx.out.push(Output::Notice(Notice::ProxyClusterChanged { former, next }));
+                fx.log(Note::ProxyClusterChanged { former, next });
                 self.usurped.clear();
             }
             let urls = [&peers[..], &core::mem::take(&mut self.found)];

@@ -17,7 +17,7 @@ use crate::base::time::Instant;
 use crate::base::url::Url;
 use crate::config::{Config, Discovery, MemberSource, SrvDiscovery};
 use crate::discovery::{DiscoveryClient, DiscoveryStatus};
-use crate::internal::Effects;
+use crate::interface::Effects;
 use crate::node::boot::sources::srv::SrvSearch;
 use crate::state::cluster::list::InitialCluster;
 

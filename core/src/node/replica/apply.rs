@@ -20,8 +20,7 @@ use crate::base::owner::Owner;
 use crate::base::thresholds::Threshold;
 use crate::base::time::Now;
 use crate::interface::v3::{NodeError, NodeResponse, WriteOutcome};
-use crate::interface::{RequestFailure, Response};
-use crate::internal::{Effects, Exit, NodeTask, Notice, Output};
+use crate::interface::{Effects, Exit, RequestFailure, Response, Task};
 use crate::proto::log::Proposal;
 use crate::raft::Entry;
 use crate::state::entry::request::EntryRequest;
@@ -126,7 +125,7 @@ impl Replica {
         let responds = |id| self.clients.proposals.contains(id);
         let writes = KeyWrites::new(&cx.state, &entries, responds, cx.flags.connection_bytes);
         let len = writes.len();
-        let call = fx.run_for(Owner::Apply, NodeTask::Apply(writes));
+        let call = fx.run_for(Owner::Apply, Task::Apply(writes));
         cx.background_apply = Some(BackgroundApply { call, since: cx.now, len, results: None });
     }
 
@@ -152,7 +151,7 @@ impl Replica {
                 self.space.schedule_sweep(cx, revision);
                 self.corruption.schedule.record_compaction();
                 if !lifecycle.is_replaying(cx) {
-                    fx.out.push(Output::Notice(Notice::Raised { revision, index }));
+                    fx.log(Note::Raised { revision, index });
                 }
             }
             Applied::UnknownMethod { id } => {

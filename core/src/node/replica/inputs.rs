@@ -10,17 +10,18 @@ use super::membership::peers::Admission;
 use super::membership::promote;
 use super::participation::data_loss;
 use super::serving::clients::conf_changes::admit_forwarded;
+use crate::base::damage::DamagedValue;
 use crate::base::disk::OpResult;
 use crate::base::http::CallResponse;
 use crate::base::id::{CallId, ClientId, MemberId};
 use crate::base::owner::Owner;
 use crate::base::time::{Instant, Now};
-use crate::interface::{LinkEvent, Request, Response, TaskResult};
-use crate::internal::{Effects, Input, NodeTaskResult, Output, PanicCause, TaskRemedy};
+use crate::interface::{
+    Effects, Input, LinkEvent, Output, PanicCause, Request, Response, TaskRemedy, TaskResult,
+};
 use crate::peer::etcd_transfer::TransferRequest;
 use crate::raft::{Body, Message};
 use crate::state::cluster::identity::Introduction;
-use crate::state::v3::keyspace::damage::DamagedValue;
 use crate::storage::checkpoint::{Completion, ResultKind};
 use crate::storage::wal::WalEvent;
 
@@ -396,19 +397,19 @@ impl Replica {
         &mut self,
         owner: Option<Owner>,
         call: CallId,
-        result: NodeTaskResult,
+        result: TaskResult,
         fx: &mut Effects<'_>,
     ) {
         let cx = &mut self.cx;
         // A task without an owner is left over from the boot.
         let Some(owner) = owner else { return };
         match result {
-            NodeTaskResult::Applied(results) => {
+            TaskResult::Applied(results) => {
                 if let Some(task) = cx.background_apply.as_mut().filter(|task| task.call == call) {
                     task.results = Some(results);
                 }
             }
-            NodeTaskResult::Storage(outcome) => match (owner, *outcome.0) {
+            TaskResult::Storage(outcome) => match (owner, *outcome.0) {
                 (Owner::Snapshots, outcome) => {
                     self.advance_snapshots(Completion::Work(call, &outcome), fx);
                 }
@@ -426,7 +427,7 @@ impl Replica {
                 }
                 _ => {}
             },
-            NodeTaskResult::Pure(result) => match (owner, result) {
+            result => match (owner, result) {
                 (Owner::Snapshots, result) => fx.with_owner(Owner::Snapshots, |fx| {
                     self.snapshots.handle_task_result(cx, call, result, fx);
                 }),

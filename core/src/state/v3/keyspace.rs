@@ -38,7 +38,6 @@ mod change;
 mod compaction;
 pub(crate) mod copies;
 mod cost;
-pub(crate) mod damage;
 mod deletion;
 mod digest;
 mod dropped;
@@ -81,7 +80,6 @@ use record::KeyRecord;
 
 pub use change::KeyChange;
 pub(crate) use cost::KEY_OVERHEAD;
-pub use damage::DAMAGED_VALUE;
 pub(crate) use dropped::{DroppedRecord, DroppedRecords};
 pub(crate) use encode::{KEYSPACE_VERSION, KeyspaceEncoder};
 pub use encode::{KeyspaceDecodeError, RecordError, RecordImporter};

@@ -10,6 +10,7 @@ use alloc::string::String;
 use alloc::vec::Vec;
 
 use super::refusals;
+use crate::base::decision::Decision;
 use crate::base::disk::{DirEntry, DiskError};
 use crate::base::error::Refusal;
 use crate::base::http::head::RawHead;
@@ -22,7 +23,6 @@ use crate::config::security::CertSource;
 use crate::config::{Config, MemberSource, grammar};
 use crate::node::boot::decision::decide;
 use crate::node::boot::decision::facts::{Facts, Founding, Peer, PeerState};
-use crate::node::boot::decision::outcome::Decision;
 use crate::peer::headers::{CLUSTER_ID, NO_RECEIVER, PEER_URLS, RAFT_TO, STREAM_PREFIX};
 use crate::peer::members::CONFIRM_QUERY;
 use crate::peer::members::report::{ConfirmedBy, EmptyPeer, MembersReport};

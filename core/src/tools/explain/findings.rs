@@ -8,12 +8,12 @@ use serde::Serialize;
 
 use super::stricter::{EarlierRole, StricterRule};
 use crate::base::corruption::CheckEvent;
+use crate::base::decision::{Decision, WaitCause};
 use crate::base::dns::{DnsQuery, DnsRecords, DnsResult, SrvRecord};
 use crate::base::error::Refusal;
 use crate::base::id::{ClusterId, MemberId};
 use crate::base::note::Note;
 use crate::base::repair::RepairEvent;
-use crate::internal::decision::{Decision, WaitCause};
 use crate::node::boot::BootWait;
 use crate::storage::disk_state::DiskState;
 

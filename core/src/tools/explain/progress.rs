@@ -9,10 +9,13 @@ use alloc::sync::Arc;
 
 use bytes::Bytes;
 
+use crate::base::decision_event::DecisionEvent;
 use crate::base::dns::DnsQuery;
+use crate::base::http::call_error::CallErrorKind;
 use crate::base::id::CallId;
+use crate::base::note::Note;
 use crate::base::time::{Duration, Instant};
-use crate::internal::{CallErrorKind, DecisionEvent, Input, Output};
+use crate::interface::{Input, Output};
 
 /// How long a start must only repeat its questions to count as waiting. That covers an election
 /// among its peers, and the time in which a founder with `-auto-join` tries to start late.
@@ -57,7 +60,7 @@ impl DryRunProgress {
                 self.local_work += 1;
                 return;
             }
-            Output::Decision(DecisionEvent::Start(_)) => return self.begin_stage(now),
+            Output::Note(Note::Decision(DecisionEvent::Start(_))) => return self.begin_stage(now),
             Output::Http { call, request } => {
                 let question =
                     Question::Call { url: request.url.clone(), body: request.body.clone() };

@@ -5,12 +5,13 @@ use alloc::string::{String, ToString as _};
 use alloc::vec::Vec;
 
 use super::PeerReport;
+use crate::base::http::call_error::CallErrorKind;
 use crate::base::http::{Call, CallResponse};
 use crate::base::id::{CallId, LogOwner};
 use crate::base::member::{Member, display_name};
 use crate::base::time::{Duration, Instant};
 use crate::base::tls::TlsRole;
-use crate::internal::{CallErrorKind, Input, Output};
+use crate::interface::{Input, Output};
 use crate::node::join_versions;
 use crate::peer::members::report;
 use crate::peer::poll::PeerPoll;

@@ -10,9 +10,9 @@ use bytes::Bytes;
 use super::*;
 use crate::base::disk::{DirEntry, DiskError, DiskErrorKind};
 use crate::base::http::CallResponse;
+use crate::base::http::call_error::{CallError, CallErrorKind};
 use crate::base::time::{Duration, WallTime};
 use crate::config::Settings;
-use crate::internal::{CallError, CallErrorKind};
 use crate::state::cluster::json::encode_members;
 use crate::state::cluster::list::InitialCluster;
 
@@ -49,9 +49,9 @@ fn explain_with_latency(
         // Local I/O takes longer than the timeout for peers, which must not change the decision.
         if matches!(input, Input::Disk(_) | Input::Listening { .. }) {
             now.mono = now.mono + progress::SETTLE_TIME * 2;
-            explainer.step(now, Input::Wake, &mut outputs);
+            explainer.handle(now, Input::Wake, &mut outputs);
         }
-        explainer.step(now, input, &mut outputs);
+        explainer.handle(now, input, &mut outputs);
         for output in outputs {
             inputs.extend(match output {
                 Output::Disk(Op::List { path, ticket }) => {
@@ -85,14 +85,12 @@ fn explain_with_latency(
                 }
                 Output::Listen { .. } => Some(Input::Listening { result: Ok(()) }),
                 Output::Halt(Exit::Stopped(_)) => return explainer.findings().clone(),
-                Output::Note(_) | Output::Notice(_) | Output::Decision(_) | Output::Publish(_) => {
-                    None
-                }
+                Output::Note(_) | Output::Publish(_) => None,
                 other => panic!("{other:?} does more than read"),
             });
         }
         if inputs.is_empty() {
-            let timer = explainer.next_timer().unwrap().0;
+            let timer = explainer.deadline().unwrap().0;
             let response = responses.first_entry().filter(|it| it.key().0 <= timer);
             now.mono = now.mono.max(response.as_ref().map_or(timer, |it| it.key().0));
             inputs.extend(response.map(OccupiedEntry::remove));

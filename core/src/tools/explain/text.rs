@@ -6,7 +6,7 @@ use alloc::vec::Vec;
 
 use super::{DnsLookup, Findings, PeerReport, StartDecision, StricterRule};
 use crate::base::command_line::quote;
-use crate::internal::decision::Decision;
+use crate::base::decision::Decision;
 
 impl Findings {
     /// The findings as lines of text. The first line states the decision.

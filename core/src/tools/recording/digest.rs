@@ -5,8 +5,7 @@
 
 use crate::base::digest::Digest;
 use crate::base::disk::Op;
-use crate::interface::Response;
-use crate::internal::Output;
+use crate::interface::{Output, PeerMessage, Response};
 use crate::raft::{Body, Entry, Message};
 
 pub(super) fn add(digest: &mut Digest, outputs: &[Output]) {
@@ -17,7 +16,7 @@ pub(super) fn add(digest: &mut Digest, outputs: &[Output]) {
 
 fn add_output(digest: &mut Digest, output: &Output) {
     match output {
-        Output::Send(message) => {
+        Output::Send(PeerMessage::Raft(message)) => {
             digest.add(1);
             add_message(digest, message);
         }
@@ -44,10 +43,9 @@ fn add_output(digest: &mut Digest, output: &Output) {
             digest.add(view.applied);
             digest.add(view.term << 1 | u64::from(view.ready));
         }
-        Output::Note(_) | Output::Notice(_) | Output::Restart(_) => digest.add(7),
+        Output::Note(_) => digest.add(7),
         Output::Halt(exit) => digest.add(8 + u64::from(exit.code())),
-        // The released outputs have no form for these, and must give the same digest.
-        Output::SendSnapshot(_) | Output::Decision(_) => {}
+        Output::Send(PeerMessage::EtcdSnapshot(snapshot)) => digest.add(snapshot.id()),
         // A running member emits neither.
         Output::Listen { .. } | Output::Route(_) => {}
     }

@@ -11,8 +11,7 @@ use crate::base::http::CallResponse;
 use crate::base::redact::Redact as _;
 use crate::base::time::Now;
 use crate::interface::v3::{NodeRequest, WriteRequest};
-use crate::interface::{Request, TaskResult};
-use crate::internal::{Input, NodeTaskResult};
+use crate::interface::{Input, Request, TaskResult};
 use crate::peer::etcd_transfer::TransferRequest;
 use crate::peer::records::NEXT_RECORD_HEADER;
 use crate::peer::transfer::{APPLIED_BYTES_HEADER, CheckpointOffer};
@@ -86,16 +85,7 @@ pub(super) fn redacted(input: &Input, redactor: &Redactor) -> Option<Input> {
             Input::Http { call: *call, result: Ok(response) }
         }
         Input::Computed { call, result } => {
-            let result = match result {
-                NodeTaskResult::Applied(_) => return None,
-                NodeTaskResult::Pure(result) => {
-                    NodeTaskResult::Pure(redacted_result(result, redactor)?)
-                }
-                NodeTaskResult::Storage(result) => {
-                    NodeTaskResult::Storage(result.redacted(redactor))
-                }
-            };
-            Input::Computed { call: *call, result }
+            Input::Computed { call: *call, result: redacted_result(result, redactor)? }
         }
         Input::Peer { message, said: intro } => {
             Input::Peer { message: redactor.message(message)?, said: *intro }
@@ -131,6 +121,7 @@ fn redacted_result(result: &TaskResult, redactor: &Redactor) -> Option<TaskResul
         TaskResult::Largest(largest) if redactor.redacts_user_data() => TaskResult::Largest(
             largest.iter().map(|(prefix, bytes)| (redactor.secret(prefix), *bytes)).collect(),
         ),
+        TaskResult::Storage(result) => TaskResult::Storage(result.redacted(redactor)),
         TaskResult::Encoded(bytes) => TaskResult::Encoded(zeros(bytes.len())),
         TaskResult::Piece(chunk) => TaskResult::Piece(chunk.zeroed()),
         TaskResult::Decoded(Ok(state)) => {

@@ -12,8 +12,7 @@ use super::{RecordingHeader, Redactor, digest};
 use crate::base::digest::Digest;
 use crate::base::disk::{OpOutput, OpResult};
 use crate::base::time::Now;
-use crate::interface::{Request, TaskResult};
-use crate::internal::{Input, NodeTaskResult, Output};
+use crate::interface::{Input, Output, Request, TaskResult};
 use crate::node::MemberCopy;
 use crate::peer::etcd_transfer::TransferRequest;
 use crate::raft::{Body, Message};
@@ -102,10 +101,10 @@ fn is_large(input: &Input) -> bool {
         Input::Client { request: Request::Transfer(_), .. } => true,
         Input::Computed { result, .. } => matches!(
             result,
-            NodeTaskResult::Storage(_)
-                | NodeTaskResult::Pure(
-                    TaskResult::Encoded(_) | TaskResult::Piece(_) | TaskResult::Decoded(_)
-                )
+            TaskResult::Storage(_)
+                | TaskResult::Encoded(_)
+                | TaskResult::Piece(_)
+                | TaskResult::Decoded(_)
         ),
         Input::Disk(OpResult { result: Ok(OpOutput::Bytes(file)), .. }) => is_checkpoint(file),
         Input::Http { result: Ok(response), .. } => is_chunk(response),

@@ -11,7 +11,7 @@ use super::event::RecordedEvent;
 use super::{Recording, RecordingError, digest};
 use crate::base::digest::Digest;
 use crate::base::time::Now;
-use crate::internal::Output;
+use crate::interface::Output;
 use crate::node::{MemberCopy, Node};
 use crate::storage::dump::{StateSnapshot, V3State};
 
@@ -122,7 +122,7 @@ impl Replayer {
             RecordedEvent::Time(now) => self.now = now,
             RecordedEvent::Input(input) => {
                 self.inputs += 1;
-                self.node.step(self.now, *input, &mut self.outputs);
+                self.node.handle(self.now, *input, &mut self.outputs);
                 digest::add(&mut self.digest, &self.outputs);
             }
             RecordedEvent::Turn(recorded) => {

@@ -106,6 +106,7 @@ impl ChartBuilder {
     /// Records a log event of the member.
     pub fn note(&mut self, member: usize, at: u64, note: &Note) {
         let kind = match note {
+            Note::Decision(_) => return,
             Note::Applied { last, .. } => {
                 self.chart.members[member].applied.push((at, last.index));
                 return;

@@ -14,7 +14,7 @@ use super::member::Member;
 use super::ports::{MemberPorts, PortReservation};
 use super::states::MemberStates;
 use crate::flags::{self, Command};
-use crate::threads;
+use crate::{panics, threads};
 
 const DEFAULT_START_TIMEOUT: Duration = Duration::from_secs(60);
 
@@ -105,6 +105,8 @@ impl ClusterBuilder {
 
     /// Starts the members without waiting.
     pub(crate) fn spawn(self) -> Result<Cluster, Error> {
+        // The panic hook belongs to the embedding program, so it stays as it is.
+        panics::set_typed_damage_panics();
         let shared = parse_flags(&self.args).map_err(Error)?;
         let (dir, ports, temporary_dir, reservations) = match self.placement {
             Placement::Persistent { dir, ports } => (dir, ports, None, Vec::new()),

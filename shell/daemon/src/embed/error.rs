@@ -4,7 +4,7 @@ use std::fmt;
 use std::time::Duration;
 
 use quorate_core::base::error::Refusal;
-use quorate_core::internal::{Exit, StopCause};
+use quorate_core::interface::{Exit, StopCause};
 
 /// Why a cluster or a member has not started, or has failed. It prints the cause, and a line for each
 /// hint at the remedy, as the binary does.

@@ -6,7 +6,7 @@ use std::thread::JoinHandle;
 use quorate_core::base::error::Refusal;
 use quorate_core::base::note::Readiness;
 use quorate_core::config::Settings;
-use quorate_core::internal::Exit;
+use quorate_core::interface::Exit;
 use quorate_shell::Stopper;
 use tokio::runtime::Runtime;
 use tracing::info_span;

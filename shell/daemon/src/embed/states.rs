@@ -3,7 +3,7 @@
 use std::sync::{Condvar, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
-use quorate_core::internal::{Exit, StopCause};
+use quorate_core::interface::{Exit, StopCause};
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) enum MemberState {

@@ -10,7 +10,7 @@ use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::sync::mpsc::{self, Receiver, Sender};
 use std::thread::{self, JoinHandle};
 
-use quorate_core::internal::DamagedValue;
+use quorate_core::base::damage::DamagedValue;
 use quorate_core::tools::recording::{RecordingChunk, Redactor};
 use tracing::warn;
 

@@ -8,7 +8,7 @@ use quorate_core::base::id::MemberId;
 use quorate_core::base::member::display_name;
 use quorate_core::base::time::Now;
 use quorate_core::base::time::rfc3339::Rfc3339;
-use quorate_core::internal::{Input, Output};
+use quorate_core::interface::{Input, Output, PeerMessage};
 use quorate_core::node::{Inspection, Node};
 use quorate_core::raft::Message;
 use quorate_core::tools::recording::RecordingHeader;
@@ -136,11 +136,7 @@ impl TimelineBuilder {
                     mark.text = logged.join("\n");
                 }
             }
-            Output::Notice(_) | Output::Restart(_) => {
-                let lane = self.lane(member_id, &member_id.to_string());
-                self.lanes().mark(lane, at, "note", logged.join("\n"));
-            }
-            Output::Send(message) => self.record_sent(member_id, at, message),
+            Output::Send(PeerMessage::Raft(message)) => self.record_sent(member_id, at, message),
             _ => {}
         }
     }

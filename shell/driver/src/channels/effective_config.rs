@@ -12,25 +12,25 @@ use crate::concurrency::sync::lock;
 ///
 /// A first start may resume the flags of an earlier one, after the driver was set up. So code outside
 /// the node must read bootstrap flags here, at the time when it needs them.
-#[derive(Clone, Debug, Default)]
-pub struct EffectiveConfig(Arc<Mutex<Option<Config>>>);
+#[derive(Clone, Debug)]
+pub struct EffectiveConfig(Arc<Mutex<Config>>);
 
 impl EffectiveConfig {
     pub(crate) fn new(config: Config) -> Self {
-        Self(Arc::new(Mutex::new(Some(config))))
+        Self(Arc::new(Mutex::new(config)))
     }
 
-    /// The current configuration. `None` for a driver that was created from options alone.
-    pub fn get(&self) -> Option<Config> {
+    /// The current configuration.
+    pub fn get(&self) -> Config {
         lock(&self.0).clone()
     }
 
     pub(crate) fn resume(&self, flags: &[(String, String)]) {
         let mut config = lock(&self.0);
-        *config = config.as_ref().map(|given| with_resumed_flags(given, flags));
+        *config = with_resumed_flags(&config, flags);
     }
 
     pub(crate) fn join_policy(&self) -> JoinPolicy {
-        lock(&self.0).as_ref().map(JoinPolicy::of).unwrap_or_default()
+        JoinPolicy::of(&lock(&self.0))
     }
 }

@@ -8,8 +8,7 @@ use std::task::{Context, Poll};
 
 use quorate_core::base::id::ClientId;
 use quorate_core::base::time::Instant;
-use quorate_core::interface::{Request, RequestFailure, Response};
-use quorate_core::internal::Input;
+use quorate_core::interface::{Input, Request, RequestFailure, Response};
 use tokio::sync::mpsc::error::TrySendError;
 use tokio::sync::{mpsc, oneshot};
 

@@ -123,12 +123,12 @@ impl PublishedView {
     pub(crate) async fn compute<P: Platform>(
         &self,
         runner: &TaskRunner<P>,
-        task: Task,
+        mut task: Task,
     ) -> Option<TaskResult> {
-        let kept = lock(&self.hashes).lookup(task);
+        let kept = lock(&self.hashes).lookup(&mut task);
         match kept {
-            Ok(hash) => Some(TaskResult::HashedKeys(Ok(hash))),
-            Err(task) => runner.run_for_client(task).await,
+            Some(hash) => Some(TaskResult::HashedKeys(Ok(hash))),
+            None => runner.run_for_client(task).await,
         }
     }
 

@@ -2,7 +2,7 @@
 
 use quorate_core::base::note::{Note, Readiness};
 use quorate_core::interface::View;
-use quorate_core::internal::{LastReport, Notice, Phase, has_started, not_serving_cause};
+use quorate_core::internal::{LastReport, Phase, has_started, not_serving_cause};
 
 use crate::channels::published::PublishedView;
 use crate::log;
@@ -41,12 +41,6 @@ impl ReadinessReporter {
         if let Some(readiness) = note.readiness() {
             let text = log::describe_wait(note).unwrap_or_else(|| SERVING_STATUS.to_owned());
             self.record(readiness, text);
-        }
-    }
-
-    pub(crate) fn record_notice(&mut self, notice: &Notice) {
-        if let Some(text) = log::describe_noticed_wait(notice) {
-            self.record(Readiness::Waits, text);
         }
     }
 

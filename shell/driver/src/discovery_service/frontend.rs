@@ -7,8 +7,7 @@ use quorate_core::base::note::Readiness;
 use quorate_core::base::tls::TlsRole;
 use quorate_core::base::url::Url;
 use quorate_core::config::Resources;
-use quorate_core::interface::Exit;
-use quorate_core::internal::Input;
+use quorate_core::interface::{Exit, Input, StopCause};
 use tokio::sync::mpsc;
 
 use super::remote::RemoteStore;
@@ -72,7 +71,7 @@ impl<P: Platform> DiscoveryFrontend<P> {
         let (tasks, mut shutdown) = TaskGroup::new();
         let listeners = match bind(&self.platform, "listen", &self.listen, TlsRole::Client).await {
             Ok(listeners) => listeners,
-            Err(error) => return Exit::Refused(error.into()),
+            Err(error) => return Exit::refused(error.into()),
         };
         let store = RemoteStore::new(self.platform.clone(), tasks.clone(), Arc::new(self.backend));
         let handler = DiscoveryHandler::new(self.platform.clone(), store, self.config);
@@ -93,6 +92,6 @@ impl<P: Platform> DiscoveryFrontend<P> {
         }
         let _ = self.stopped.recv().await;
         shutdown.shutdown(&self.platform).await;
-        Exit::Stopped { lines: Vec::new() }
+        Exit::Stopped(StopCause::Requested)
     }
 }

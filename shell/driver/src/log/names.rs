@@ -4,10 +4,8 @@ use std::sync::Arc;
 
 use quorate_core::base::id::MemberId;
 use quorate_core::base::member::display_name;
-use quorate_core::internal::Output;
+use quorate_core::interface::Output;
 
-use super::notices::log_notice;
-use super::repair::log_restart_request;
 use super::{note_with_names, view_changes};
 use crate::channels::published::PublishedView;
 use crate::shared::Shared;
@@ -50,7 +48,6 @@ impl OutputLogger {
     }
 
     /// Logs an event, or what a view changes. Must be called with all outputs, in order.
-    #[doc(hidden)]
     pub fn log_output(&self, output: &Output) {
         if let Output::Publish(view) = output {
             self.published.with_view(|before| view_changes(before, view));
@@ -58,10 +55,6 @@ impl OutputLogger {
         } else if let Output::Note(note) = output {
             let names = MemberNames { self_name: &self.name, published: Some(&self.published) };
             note_with_names(note, names);
-        } else if let Output::Notice(notice) = output {
-            log_notice(notice);
-        } else if let Output::Restart(_) = output {
-            log_restart_request();
         }
     }
 }

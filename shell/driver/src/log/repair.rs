@@ -36,7 +36,6 @@ pub(super) fn log(event: &RepairEvent) {
             event = "repair_reset",
             "repair: the leader will restore this member's data: {cause}. The disk may be failing"
         ),
-        RepairEvent::RestartNeeded => log_restart_request(),
         _ => info!(event = "repair", "repair: {event:?}"),
     }
 }

@@ -2,7 +2,6 @@
 
 use quorate_core::base::member::{Member, display_name};
 use quorate_core::base::note::Note;
-use quorate_core::internal::Notice;
 
 /// Describes what a member is waiting for. Returns `None` if the log event is not about waiting.
 #[expect(clippy::wildcard_enum_match_arm, reason = "`note_with_names` logs the other notes")]
@@ -24,7 +23,10 @@ pub(crate) fn describe_wait(note: &Note) -> Option<String> {
         Note::WaitingForRecords { missing, .. } => {
             format!("waiting for the list of members in DNS: {}", missing.join("; "))
         }
-        Note::WaitingToForm { missing } => describe_forming(missing),
+        Note::WaitingToForm { missing, remedy } => {
+            format!("{}; {remedy}", describe_forming(missing))
+        }
+        Note::FormingBlocked { missing } => describe_forming(missing),
         Note::WaitingToComeLate { missing } => format!(
             "the cluster was formed without this member. Before it joins, every voter must confirm \
              that it has never seen this member: waiting for {}; start those voters, or remove \
@@ -58,14 +60,6 @@ pub(crate) fn describe_wait(note: &Note) -> Option<String> {
         }
         _ => return None,
     })
-}
-
-/// Like [`describe_wait`], for a notice.
-pub(crate) fn describe_noticed_wait(notice: &Notice) -> Option<String> {
-    if let Notice::FoundersMissing { missing, remedy } = notice {
-        return Some(format!("{}; {remedy}", describe_forming(missing)));
-    }
-    describe_wait(&notice.as_wait()?)
 }
 
 fn describe_forming(missing: &[(String, String)]) -> String {

@@ -8,7 +8,6 @@ use quorate_core::api::capacity::{Capacity, CapacityTracker, SAMPLE_INTERVAL, St
 use quorate_core::base::note::Note;
 use quorate_core::base::time::Instant;
 use quorate_core::interface::View;
-use quorate_core::internal::Notice;
 
 use super::MetricFactory;
 use crate::channels::published::PublishedView;
@@ -60,13 +59,9 @@ impl CapacityMonitor {
     }
 
     pub(crate) fn record_note(&self, note: &Note, published: &PublishedView) {
-        if matches!(note, Note::StoreFull { .. } | Note::StoreHasRoom) {
+        if matches!(note, Note::StoreFull { .. } | Note::MemoryFull { .. } | Note::StoreHasRoom) {
             lock(&self.tracker).note(note, published.with_view(StoreSize::of).unwrap_or_default());
         }
-    }
-
-    pub(crate) fn record_notice(&self, notice: &Notice, published: &PublishedView) {
-        lock(&self.tracker).notice(notice, published.with_view(StoreSize::of).unwrap_or_default());
     }
 
     pub(crate) fn report(&self, now: Instant, view: &View, quota: Option<u64>) -> Capacity {

@@ -1,7 +1,6 @@
 //! The state and helpers that the tasks of a peer link share.
 
 use std::sync::Arc;
-use std::sync::atomic::{AtomicUsize, Ordering};
 
 use hyper::header::{HOST, HeaderName, HeaderValue};
 use hyper::{Method, Request};
@@ -10,8 +9,8 @@ use quorate_core::base::id::MemberId;
 use quorate_core::base::peer_secret::PeerSecret;
 use quorate_core::base::tls::TlsRole;
 use quorate_core::base::url::{Scheme, Url};
-use quorate_core::interface::{LinkEvent, View};
-use quorate_core::internal::{Input, StreamDirection, current_url};
+use quorate_core::interface::{Input, LinkEvent, View};
+use quorate_core::internal::{StreamDirection, current_url};
 use quorate_core::peer::headers::StreamKind;
 use tokio::sync::mpsc;
 
@@ -86,9 +85,6 @@ pub(super) struct LinkHandle<P: Platform> {
     pub(super) urls: WatchReceiver<Arc<[Url]>>,
     /// The secret that the peer has shown, if this member does not list it yet.
     pub(super) echo: Option<PeerSecret>,
-    /// The index after that of the last failed URL. A state machine that has only the released
-    /// interface chooses no URL, so its links use this one.
-    next_url: Arc<AtomicUsize>,
 }
 
 impl<P: Platform> LinkHandle<P> {
@@ -97,7 +93,7 @@ impl<P: Platform> LinkHandle<P> {
         peer: MemberId,
         urls: WatchReceiver<Arc<[Url]>>,
     ) -> Self {
-        Self { context, peer, urls, echo: None, next_url: Arc::default() }
+        Self { context, peer, urls, echo: None }
     }
 
     /// The header with the peer secret, if this member has one for the peer.
@@ -118,20 +114,15 @@ impl<P: Platform> LinkHandle<P> {
     pub(super) async fn url(&self) -> Result<Url, HttpError> {
         let view = self.context.shared.published.wait_for_member_id().await;
         let urls = self.urls.get();
-        let next = || urls.get(self.next_url.load(Ordering::Relaxed)).or_else(|| urls.first());
-        let url = current_url(&view, &urls).or_else(next).cloned();
+        let url = current_url(&view, &urls).cloned();
         url.ok_or_else(|| "the peer has no known URL".to_owned())
     }
 
     /// Tells the node whether a URL works. A failure matters only if there is another URL, but a success
     /// also protects against one that is added later.
     pub(super) fn report_url(&self, url: &Url, works: bool) {
-        let urls = self.urls.get();
-        if urls.len() < 2 && !works {
+        if self.urls.get().len() < 2 && !works {
             return;
-        }
-        if !works && let Some(at) = urls.iter().position(|it| it == url) {
-            self.next_url.store(at + 1, Ordering::Relaxed);
         }
         self.context.notify(Input::UrlTried { url: url.clone(), works });
     }

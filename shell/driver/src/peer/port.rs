@@ -9,8 +9,8 @@ use quorate_core::api::peer::{HashQuery, secret};
 use quorate_core::api::{self, limits};
 use quorate_core::base::http::{Reply, RequestHead};
 use quorate_core::base::id::MemberId;
-use quorate_core::interface::{self, View};
-use quorate_core::internal::{Input, PeerAccess, refusal_inputs};
+use quorate_core::interface::{self, Input, View};
+use quorate_core::internal::{PeerAccess, refusal_inputs};
 use quorate_core::peer::headers::{
     LocalMember, PIPELINE_PATH, SNAPSHOT_PATH, STREAM_PREFIX, sender_intro, sender_peer_urls,
 };

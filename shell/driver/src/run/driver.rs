@@ -8,8 +8,10 @@ use std::task::Poll;
 use quorate_core::Config;
 use quorate_core::api::budget::Budget;
 use quorate_core::base::time::{Instant, Now};
+use quorate_core::base::timer::Timer;
 use quorate_core::config::{Exposure, Monitoring, PeerLinkConfig, Resources};
-use quorate_core::internal::{Exit, Input, Output, Thresholds, Timer};
+use quorate_core::interface::{Exit, Input, Output};
+use quorate_core::internal::Thresholds;
 use quorate_core::node::Node;
 use quorate_core::tools::backup::continuous::ChangeFeed;
 use quorate_core::tools::backup::continuous::internal::FeedLimits;
@@ -30,35 +32,34 @@ use crate::shared::{DriverOptions, Shared};
 use crate::shutdown::TaskGroup;
 
 /// The state machine that the event loop drives: a [`Node`], or a wrapper that observes one.
-pub trait Machine: Send + 'static {
-    /// See [`Node::step`].
-    fn step(&mut self, now: Now, input: Input, out: &mut Vec<Output>);
-    /// See [`Node::next_timer`].
-    fn next_timer(&self) -> Option<(Instant, Timer)>;
+pub trait StateMachine: Send + 'static {
+    /// See [`Node::handle`].
+    fn handle(&mut self, now: Now, input: Input, out: &mut Vec<Output>);
+    /// See [`Node::deadline`].
+    fn deadline(&self) -> Option<(Instant, Timer)>;
 }
 
-impl Machine for Node {
-    fn step(&mut self, now: Now, input: Input, out: &mut Vec<Output>) {
-        Self::step(self, now, input, out);
+impl StateMachine for Node {
+    fn handle(&mut self, now: Now, input: Input, out: &mut Vec<Output>) {
+        Self::handle(self, now, input, out);
     }
 
-    fn next_timer(&self) -> Option<(Instant, Timer)> {
-        Self::next_timer(self)
+    fn deadline(&self) -> Option<(Instant, Timer)> {
+        Self::deadline(self)
     }
 }
 
 /// Drives one node.
-pub struct NodeDriver<P: Platform, M> {
+pub struct Driver<P: Platform, M> {
     platform: P,
     machine: M,
     options: DriverOptions,
-    pub(crate) exposure: Arc<Exposure>,
-    pub(crate) resources: Resources,
-    pub(crate) peer_links: PeerLinkConfig,
-    pub(crate) monitoring: Monitoring,
+    exposure: Arc<Exposure>,
+    resources: Resources,
+    pub(super) peer_links: PeerLinkConfig,
+    pub(super) monitoring: Monitoring,
     thresholds: Thresholds,
-    /// `None` until it is first needed, because the resources may change before that.
-    budget: Option<Budget>,
+    budget: Budget,
     config: EffectiveConfig,
     inbox: Inbox,
     mailbox: Mailbox,
@@ -68,7 +69,7 @@ pub struct NodeDriver<P: Platform, M> {
     feed_limits: Option<FeedLimits>,
 }
 
-impl<P: Platform, M: Machine> NodeDriver<P, M> {
+impl<P: Platform, M: StateMachine> Driver<P, M> {
     /// Creates a driver that follows every setting of `config`, for a state machine that has not
     /// started yet. `customize` adds the options that are not part of a configuration, such as a
     /// [signer](DriverOptions::signing). Pass [`identity`](std::convert::identity) to add none.
@@ -78,48 +79,33 @@ impl<P: Platform, M: Machine> NodeDriver<P, M> {
         config: &Config,
         customize: impl FnOnce(DriverOptions) -> DriverOptions,
     ) -> Self {
-        let mut driver = Self::new(platform, machine, customize(DriverOptions::of(config)));
-        driver.configure(config);
-        driver
-    }
-
-    /// Applies the settings of `config` that are not among the options.
-    pub(crate) fn configure(&mut self, config: &Config) {
-        self.config = EffectiveConfig::new(config.clone());
-        self.exposure = Arc::new(config.exposure());
-        self.resources = Resources::of(config);
-        self.peer_links = PeerLinkConfig::of(config);
-        self.monitoring = Monitoring::of(config);
-        self.thresholds = Thresholds::of(config).clone();
-    }
-
-    /// Creates a driver that uses the flags' default values for all settings outside `options`.
-    pub(crate) fn new(platform: P, machine: M, options: DriverOptions) -> Self {
+        let options = customize(DriverOptions::of(config));
         let (mailbox, inbox) = inbox::channels(options.queues.inputs);
-        let probe = LivenessProbe::new(mailbox.control.clone());
-        let exposure = Arc::default();
-        let resources = Resources::default();
-        let peer_links = PeerLinkConfig::default();
-        let monitoring = Monitoring::default();
-        let readiness = ReadinessReporter::default();
+        let resources = Resources::of(config);
         Self {
             platform,
             machine,
             options,
-            exposure,
+            exposure: Arc::new(config.exposure()),
             resources,
-            peer_links,
-            monitoring,
-            thresholds: Thresholds::DEFAULT,
-            budget: None,
-            config: EffectiveConfig::default(),
+            peer_links: PeerLinkConfig::of(config),
+            monitoring: Monitoring::of(config),
+            thresholds: Thresholds::of(config).clone(),
+            budget: Budget::new(resources.memory_bytes),
+            config: EffectiveConfig::new(config.clone()),
             inbox,
+            probe: LivenessProbe::new(mailbox.control.clone()),
             mailbox,
-            probe,
-            readiness,
+            readiness: ReadinessReporter::default(),
             audit: None,
             feed_limits: None,
         }
+    }
+
+    /// Sets limits that no flags can express.
+    #[cfg(test)]
+    pub(super) fn with_resources(self, resources: Resources) -> Self {
+        Self { resources, budget: Budget::new(resources.memory_bytes), ..self }
     }
 
     /// Adds the lines of the audit log to `queue`. By default, there is no audit log.
@@ -149,8 +135,8 @@ impl<P: Platform, M: Machine> NodeDriver<P, M> {
     }
 
     /// Returns the memory budget of the clients, for an observer.
-    pub fn budget(&mut self) -> Budget {
-        self.budget.get_or_insert_with(|| Budget::new(self.resources.memory_bytes)).clone()
+    pub fn budget(&self) -> Budget {
+        self.budget.clone()
     }
 
     /// Returns a handle to the configuration that the node follows. It outlives the driver.
@@ -169,8 +155,7 @@ impl<P: Platform, M: Machine> NodeDriver<P, M> {
     }
 
     /// Runs the node until it halts, then shuts down its tasks and closes its disk.
-    pub async fn run(mut self) -> Exit {
-        let budget = self.budget();
+    pub async fn run(self) -> Exit {
         let Self {
             platform,
             mut machine,
@@ -180,7 +165,7 @@ impl<P: Platform, M: Machine> NodeDriver<P, M> {
             peer_links,
             monitoring,
             thresholds,
-            budget: _,
+            budget,
             config,
             mut inbox,
             mailbox,
@@ -227,7 +212,7 @@ impl<P: Platform, M: Machine> NodeDriver<P, M> {
     }
 }
 
-async fn run_loop<P: Platform, M: Machine>(
+async fn run_loop<P: Platform, M: StateMachine>(
     platform: &P,
     machine: &mut M,
     inbox: &mut Inbox,
@@ -239,14 +224,14 @@ async fn run_loop<P: Platform, M: Machine>(
     let mut outputs = Vec::new();
     loop {
         let now = platform.now();
-        effects.feed_inputs(now, &mut batch, |input| machine.step(now, input, &mut outputs));
-        machine.step(now, Input::Wake, &mut outputs);
+        effects.feed_inputs(now, &mut batch, |input| machine.handle(now, input, &mut outputs));
+        machine.handle(now, Input::Wake, &mut outputs);
         if let Some(exit) = effects.execute_all(now, &mut outputs) {
             return exit;
         }
         probe.record_iteration();
         if !effects.has_feedback() {
-            timer.set(machine.next_timer().map(|(at, _)| at));
+            timer.set(machine.deadline().map(|(at, _)| at));
             let mut due = false;
             let mut was_polled = false;
             poll_fn(|cx| {

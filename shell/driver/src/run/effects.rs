@@ -12,10 +12,8 @@ use quorate_core::base::note::Note;
 use quorate_core::base::peer_secret::PeerSecret;
 use quorate_core::base::time::{Duration, Instant, Now};
 use quorate_core::base::url::Url;
-use quorate_core::interface::{LinkEvent, View};
-use quorate_core::internal::{
-    AuditClass, Exit, Input, NodeTask, Notice, Output, Threshold, Thresholds,
-};
+use quorate_core::interface::{Exit, Input, LinkEvent, Output, PeerMessage, Task, View};
+use quorate_core::internal::{AuditClass, Threshold, Thresholds};
 
 use super::inbox::InputBatch;
 use super::peer_service::PeerService;
@@ -170,7 +168,7 @@ impl<P: Platform> Effects<P> {
 
     fn execute(&mut self, now: Now, output: Output) {
         match output {
-            Output::Send(message) => {
+            Output::Send(PeerMessage::Raft(message)) => {
                 self.shared.metrics.record_sent(now, &message);
                 let peer = message.to;
                 if let Err(event) = self.links.send(message) {
@@ -189,7 +187,7 @@ impl<P: Platform> Effects<P> {
             Output::Http { call, request } => self.spawn_call(call, request),
             Output::Dns { call, query } => self.resolve(call, query),
             Output::Compute { call, task } => self.spawn_task(call, task),
-            Output::SendSnapshot(snapshot) => self.links.send_to_etcd(*snapshot),
+            Output::Send(PeerMessage::EtcdSnapshot(snapshot)) => self.links.send_to_etcd(*snapshot),
             Output::Listen { peer, client } => self.listen(peer, client),
             Output::Peers(peers) => self.links.set_peers(peers),
             Output::Route(routes) => self.shared.published.set_routes(routes),
@@ -202,34 +200,26 @@ impl<P: Platform> Effects<P> {
                 self.audit(now, &view);
                 self.publish(view);
             }
-            Output::Note(note) => {
-                self.shared.metrics.record_note(now, &note);
-                self.shared.metrics.capacity.record_note(&note, &self.shared.published);
-                self.log_note(now.mono, &note);
-                if let Note::Applied { .. } = note {
-                    self.shared.metrics.record_apply(now.mono, self.platform.mono());
-                }
-                self.readiness.record_note(&note);
-            }
-            Output::Notice(notice) => {
-                if let Notice::BootstrapResumed { flags } = &notice {
-                    self.shared.config.resume(flags);
-                }
-                self.shared.metrics.capacity.record_notice(&notice, &self.shared.published);
-                if let Some(wait) = notice.as_wait() {
-                    self.shared.metrics.record_note(now, &wait);
-                }
-                log::notices::log_notice(&notice);
-                self.readiness.record_notice(&notice);
-            }
-            Output::Restart(cause) => {
-                self.platform.restart(cause);
-                // The process is still here, so the operator must do it.
-                log::repair::log_restart_request();
-            }
-            // `execute_all` handles a halt, and the notes describe each decision.
-            Output::Halt(_) | Output::Decision(_) => {}
+            Output::Note(note) => self.handle_note(now, &note),
+            // `execute_all` handles a halt.
+            Output::Halt(_) => {}
         }
+    }
+
+    fn handle_note(&mut self, now: Now, note: &Note) {
+        match note {
+            Note::BootstrapResumed { flags } => self.shared.config.resume(flags),
+            // If the process is still here afterwards, the log asks the operator for the restart.
+            Note::Restart(cause) => self.platform.restart(*cause),
+            _ => {}
+        }
+        self.shared.metrics.record_note(now, note);
+        self.shared.metrics.capacity.record_note(note, &self.shared.published);
+        self.log_note(now.mono, note);
+        if let Note::Applied { .. } = note {
+            self.shared.metrics.record_apply(now.mono, self.platform.mono());
+        }
+        self.readiness.record_note(note);
     }
 
     /// Logs what was applied since the published view.
@@ -303,7 +293,7 @@ impl<P: Platform> Effects<P> {
         });
     }
 
-    fn spawn_task(&self, call: CallId, task: NodeTask) {
+    fn spawn_task(&self, call: CallId, task: Task) {
         let runner = self.shared.task_runner(&self.platform);
         let control = self.shared.mailbox.control.clone();
         let (platform, metrics) = (self.platform.clone(), Arc::clone(&self.shared.metrics));

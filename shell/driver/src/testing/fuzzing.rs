@@ -8,7 +8,7 @@ use tokio::io::DuplexStream;
 
 use super::{DisklessNode, MemoryPlatform, Network};
 use crate::platform::Platform as _;
-use crate::run::driver::NodeDriver;
+use crate::run::Driver;
 
 /// Passes the bytes of an HTTP/2 connection through the authority rewriter, in chunks of `size`.
 pub fn rewrite_authorities(bytes: &[u8], size: usize) -> Vec<u8> {
@@ -31,7 +31,7 @@ impl FuzzMember {
         let config =
             Config::validate(settings, platform.entropy()).expect("the settings are valid");
         let node = DisklessNode(Node::new(config.clone(), platform.entropy(), platform.now()));
-        tokio::spawn(NodeDriver::from_config(platform.clone(), node, &config, identity).run());
+        tokio::spawn(Driver::from_config(platform.clone(), node, &config, identity).run());
         Self(platform)
     }
 

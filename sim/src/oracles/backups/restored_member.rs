@@ -6,8 +6,7 @@ use std::sync::Arc;
 use quorate_core::base::disk::DiskOps;
 use quorate_core::base::time::{Duration, Instant, Now, WallTime};
 use quorate_core::config::Settings;
-use quorate_core::interface::View;
-use quorate_core::internal::{Input, Output};
+use quorate_core::interface::{Input, Output, View};
 use quorate_core::state::v2::store::StoreImage;
 use quorate_core::storage::directory::{DataDirContent, DataDirWriter};
 use quorate_core::storage::dump::StateSnapshot;
@@ -56,7 +55,7 @@ pub(crate) fn start_restored_member(
     for _ in 0..MAX_ITERATIONS {
         let mut outputs = Vec::new();
         for input in inputs.drain(..).chain([Input::Wake]) {
-            node.step(now, input, &mut outputs);
+            node.handle(now, input, &mut outputs);
         }
         // The new leader soon expires keys, so only the loaded state equals the backup.
         if let (Some(store), Some(keys), false) = (node.image(), node.keys(), is_compared) {
@@ -70,7 +69,7 @@ pub(crate) fn start_restored_member(
             match output {
                 Output::Disk(op) => inputs.extend(disk.perform(op).map(Input::Disk)),
                 Output::Compute { call, task } => {
-                    let result = task.run(|path, _| disk.files().read_uncached(path));
+                    let result = task.run_with_files(|path, _| disk.files().read_uncached(path));
                     inputs.push_back(Input::Computed { call, result });
                 }
                 Output::Listen { .. } => inputs.push_back(Input::Listening { result: Ok(()) }),
@@ -87,7 +86,7 @@ pub(crate) fn start_restored_member(
             }
         }
         if inputs.is_empty() {
-            let timer = node.next_timer().map_or(now.mono, |(at, _)| at);
+            let timer = node.deadline().map_or(now.mono, |(at, _)| at);
             now.mono = timer.max(now.mono + Duration::from_millis(1));
         }
     }

@@ -1,4 +1,4 @@
-use quorate_core::internal::StopCause;
+use quorate_core::interface::StopCause;
 use std::sync::Arc;
 
 use quorate_core::base::error::Refusal;

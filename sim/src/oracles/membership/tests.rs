@@ -1,7 +1,7 @@
 use quorate_core::base::error::Refusal;
 use quorate_core::base::id::LogId;
 use quorate_core::base::member::Member;
-use quorate_core::internal::StopCause;
+use quorate_core::interface::StopCause;
 use quorate_core::state::cluster::boots::BootHistory;
 use quorate_core::state::cluster::record::attributes_path;
 use quorate_core::state::entry::conf_change::ConfChangeKind;

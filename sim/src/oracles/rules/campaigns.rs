@@ -16,7 +16,7 @@ use std::collections::BTreeSet;
 
 use quorate_core::base::id::{LogId, MemberId};
 use quorate_core::base::time::Instant;
-use quorate_core::internal::Input;
+use quorate_core::interface::Input;
 use quorate_core::peer::members::MEMBER_HEADER;
 use quorate_core::raft::{Body, EntryKind, Integrity};
 

@@ -6,8 +6,7 @@ use quorate_core::Config;
 use quorate_core::base::id::{LogId, MemberId};
 use quorate_core::base::time::Duration;
 use quorate_core::config::Bounds;
-use quorate_core::interface::LinkEvent;
-use quorate_core::internal::Output;
+use quorate_core::interface::{LinkEvent, Output, PeerMessage};
 use quorate_core::raft::{Body, Entry, Integrity, Log, Message, Raft};
 
 /// The settings of a process that its rules depend on.
@@ -166,7 +165,7 @@ pub(super) struct StepSummary {
 #[inline]
 pub(super) fn sent(outputs: &[Output]) -> impl Iterator<Item = &Message> {
     outputs.iter().filter_map(|output| match output {
-        Output::Send(message) => Some(message),
+        Output::Send(PeerMessage::Raft(message)) => Some(message),
         _ => None,
     })
 }

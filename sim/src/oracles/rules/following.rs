@@ -13,9 +13,8 @@ use std::collections::BTreeSet;
 
 use bytes::Bytes;
 use quorate_core::base::id::LogId;
-use quorate_core::interface::Request;
 use quorate_core::interface::v3::{NodeRequest, WriteRequest};
-use quorate_core::internal::Input;
+use quorate_core::interface::{Input, Request};
 use quorate_core::proto::log::Proposal;
 use quorate_core::raft::{Body, Conf, Entry, EntryKind, Integrity};
 use quorate_core::state::entry::request::EntryRequest;

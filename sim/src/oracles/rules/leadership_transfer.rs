@@ -17,8 +17,9 @@ use quorate_core::base::id::{CallId, MemberId};
 use quorate_core::base::note::Note;
 use quorate_core::base::time::{Duration, Instant};
 use quorate_core::interface::v3::NodeRequest;
-use quorate_core::interface::{LinkEvent, MembersRequest, Request, RequestFailure, Response};
-use quorate_core::internal::{Exit, Input, Output};
+use quorate_core::interface::{
+    Exit, Input, LinkEvent, MembersRequest, Output, Request, RequestFailure, Response,
+};
 use quorate_core::raft::{Body, Entry, EntryKind};
 use quorate_core::state::entry::conf_change::{ConfChange, ConfChangeKind};
 

@@ -9,8 +9,8 @@ use quorate_core::base::disk::{Op, Ticket};
 use quorate_core::base::id::MemberId;
 use quorate_core::base::note::Note;
 use quorate_core::base::time::{Duration, Instant};
-use quorate_core::interface::{LinkEvent, View};
-use quorate_core::internal::{Input, Notice, Output, Threshold, Thresholds};
+use quorate_core::interface::{Input, LinkEvent, Output, View};
+use quorate_core::internal::{Threshold, Thresholds};
 use quorate_core::node::Inspection;
 use quorate_core::raft::{Body, Conf, Message};
 use quorate_core::state::cluster::identity::Introduction;
@@ -217,7 +217,7 @@ impl Observer {
                 Output::Note(Note::Behind { .. }) => {
                     (self.is_opaque, self.has_lost_data, self.may_be_mute) = (true, true, true);
                 }
-                Output::Notice(Notice::NewestLogWins { .. }) => self.is_opaque = true,
+                Output::Note(Note::NewestLogWins { .. }) => self.is_opaque = true,
                 Output::Note(Note::CorruptionCheck(CheckEvent::OutOfService { .. })) => {
                     self.may_be_ineligible = true;
                 }

@@ -14,8 +14,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use bytes::Bytes;
 use quorate_core::base::id::{ClientId, MemberId};
 use quorate_core::interface::v3::{NodeRequest, NodeResponse};
-use quorate_core::interface::{Request, Response};
-use quorate_core::internal::{Input, Output};
+use quorate_core::interface::{Input, Output, PeerMessage, Request, Response};
 use quorate_core::proto::log::{Proposal, RaftRequest};
 use quorate_core::raft::{Body, Message};
 use quorate_core::state::entry::request::EntryRequest;
@@ -98,7 +97,11 @@ impl ReadIndex {
             self.check_leader(step)?;
         }
         for output in step.outputs {
-            if let Output::Send(Message { body: Body::ReadIndex { context }, .. }) = output {
+            if let Output::Send(PeerMessage::Raft(Message {
+                body: Body::ReadIndex { context },
+                ..
+            })) = output
+            {
                 ensure!(step, self.sent.insert(context.clone()), "repeats the context {context:?}");
             }
             if let Output::Reply { id, response, .. } = output

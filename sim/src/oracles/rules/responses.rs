@@ -14,8 +14,9 @@ use quorate_core::Node;
 use quorate_core::base::id::ClientId;
 use quorate_core::base::time::{Duration, Instant};
 use quorate_core::interface::v3::{NodeRequest, NodeResponse};
-use quorate_core::interface::{IndexStamp, Request, RequestFailure, Response, View};
-use quorate_core::internal::{Exit, Input, Output};
+use quorate_core::interface::{
+    Exit, IndexStamp, Input, Output, Request, RequestFailure, Response, View,
+};
 use quorate_core::state::v2::store::Verb;
 
 use super::Violation;
@@ -258,7 +259,7 @@ impl Responses {
 
     fn check_timeouts(&mut self, process: &Observer, node: &Node) -> Result<(), Violation> {
         let now = process.now;
-        let wake_at = node.next_timer().map(|(at, _)| at);
+        let wake_at = node.deadline().map(|(at, _)| at);
         self.next_check = now + BASE_TIMEOUT;
         for request in self.pending.values_mut().filter(|it| it.kind != Kind::Stream) {
             if request.since.is_none() && is_admitted(process, request.kind) {

@@ -7,8 +7,7 @@ use std::ops::Deref;
 use quorate_core::Node;
 use quorate_core::base::id::MemberId;
 use quorate_core::base::note::Note;
-use quorate_core::interface::LinkEvent;
-use quorate_core::internal::Output;
+use quorate_core::interface::{LinkEvent, Output};
 use quorate_core::node::Inspection;
 use quorate_core::raft::{Body, Entry, Log, Message};
 

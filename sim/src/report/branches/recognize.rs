@@ -1,12 +1,12 @@
 //! Maps the decisions, notes and disk operations of a process to the branches that it takes.
 
+use quorate_core::base::decision_event::{DataLossCause, DecisionEvent, ListSource};
 use quorate_core::base::disk::{Op, Ticket};
 use quorate_core::base::error::Refusal;
+use quorate_core::base::failure::FailureKind;
 use quorate_core::base::note::Note;
+use quorate_core::interface::{Exit, Input, Output, StopCause};
 use quorate_core::internal::boot_decision::{Decision, WaitCause};
-use quorate_core::internal::{
-    DataLossCause, DecisionEvent, Exit, FailureKind, Input, ListSource, Notice, Output, StopCause,
-};
 use quorate_core::storage::disk_state::{IDENTITY, REGISTRATION, WAL};
 
 use super::{Branch, BranchCounts};
@@ -104,11 +104,11 @@ impl BootObserver {
         let was_booting = !self.has_booted;
         for output in outputs {
             match output {
-                Output::Note(note) => self.on_note(machine, note, counts),
-                Output::Decision(event) => self.on_decision(*event, counts),
-                Output::Notice(Notice::ForceDeclined { .. }) => {
+                Output::Note(Note::Decision(event)) => self.on_decision(*event, counts),
+                Output::Note(Note::ForceDeclined { .. }) => {
                     counts.count(Branch::IgnoreForceFlag);
                 }
+                Output::Note(note) => self.on_note(machine, note, counts),
                 Output::Halt(Exit::Refused(refusal, cause)) => {
                     counts.count(Branch::of_refusal(refusal, cause.kind));
                 }

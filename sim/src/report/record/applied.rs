@@ -1,7 +1,7 @@
 //! Records what the log does: each entry and each expiry of a v2 key, when a member first applies it.
 
 use quorate_core::base::note::Note;
-use quorate_core::internal::Output;
+use quorate_core::interface::Output;
 use quorate_core::raft::{Entry, EntryKind};
 use quorate_core::state::entry::conf_change::ConfChange;
 use quorate_core::state::entry::request::EntryRequest;

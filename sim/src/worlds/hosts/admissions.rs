@@ -10,8 +10,7 @@ use quorate_core::base::http::{Call, CallResponse, Method};
 use quorate_core::base::id::{CallId, MemberId};
 use quorate_core::base::member::Member;
 use quorate_core::base::note::Note;
-use quorate_core::interface::{MembersRequest, Request, View};
-use quorate_core::internal::{Input, Output};
+use quorate_core::interface::{Input, MembersRequest, Output, PeerMessage, Request, View};
 use quorate_core::peer::join::JOIN_PATH;
 use quorate_core::peer::members::{CONFIRM_QUERY, CONFIRMED_BY_QUORUM, CONFIRMED_HEADER};
 use quorate_core::raft::{Body, Message};
@@ -125,7 +124,9 @@ pub(super) fn on_output(world: &mut impl Hosts, host: usize, output: &Output) {
             on_call(world, host, *call, request);
         }
         _ if !has_pods => {}
-        Output::Send(message) => _ = host_states.admissions.last_sent.insert(message.from, now),
+        Output::Send(PeerMessage::Raft(message)) => {
+            _ = host_states.admissions.last_sent.insert(message.from, now);
+        }
         Output::Publish(view) => on_publish(world, host, view),
         Output::Note(Note::BecameLeader { term, .. }) => {
             (state.search.elected, state.search.heard) = ((*term, now), BTreeMap::new());

@@ -5,9 +5,10 @@ use quorate_core::base::corruption::CheckEvent;
 use quorate_core::base::disk::{DiskErrorKind, OpResult};
 use quorate_core::base::dns::{DnsError, DnsResult};
 use quorate_core::base::error::Refusal;
+use quorate_core::base::failure::FailureKind;
 use quorate_core::base::note::Note;
 use quorate_core::base::repair::RepairEvent;
-use quorate_core::internal::{Exit, FailureCause, FailureKind, Input, PanicCause, StopCause};
+use quorate_core::interface::{Exit, FailureCause, Input, PanicCause, StopCause};
 
 use super::{DataLoss, HostState, HostStates};
 use crate::environment::disk::{FileSystem, IO_ERROR, NO_FILES, NO_SPACE, NOT_A_DIRECTORY};

@@ -1,6 +1,6 @@
 //! Injects the faults of the plan at their scheduled times, in both worlds.
 
-use quorate_core::internal::{Input, Output};
+use quorate_core::interface::{Input, Output};
 
 use super::interface::{FaultEvent, Hosts, PendingCrash, WorldParts};
 use super::membership::{self, ChangeResult};

@@ -2,8 +2,8 @@
 
 use std::sync::Arc;
 
+use quorate_core::base::damage::DamagedValue;
 use quorate_core::interface::{MembersRequest, View};
-use quorate_core::internal::DamagedValue;
 
 use super::HostStates;
 use crate::environment::certificates::Certificates;

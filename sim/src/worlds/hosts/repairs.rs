@@ -4,14 +4,12 @@
 use std::collections::BTreeSet;
 
 use quorate_core::base::corruption::CheckEvent;
+use quorate_core::base::damage::DamagedValue;
 use quorate_core::base::disk::Op;
-use quorate_core::base::note::Note;
+use quorate_core::base::note::{Note, RestartCause};
 use quorate_core::base::repair::RepairEvent;
-use quorate_core::interface::View;
-use quorate_core::internal::{
-    DamagedValue, Input, Output, PanicCause, PanicRemedy, RestartCause, confirms_load,
-    first_damaged_value,
-};
+use quorate_core::interface::{Input, Output, PanicCause, View};
+use quorate_core::internal::{PanicRemedy, confirms_load, first_damaged_value};
 use quorate_core::peer::members::{CONFIRMED_BY_QUORUM, CONFIRMED_HEADER};
 use quorate_core::peer::records::RECORDS_PATH;
 use quorate_core::peer::transfer::FILE_PREFIX;
@@ -138,7 +136,7 @@ pub(super) fn on_output(world: &mut impl Hosts, host: usize, output: &Output) {
             Ok(())
         }
         Output::Note(Note::BootDecided { restart: true, .. }) => on_loaded(world, host),
-        Output::Restart(cause) => {
+        Output::Note(Note::Restart(cause)) => {
             check_cause(world, host, cause).and_then(|()| on_restart(world, host, *cause))
         }
         _ => Ok(()),

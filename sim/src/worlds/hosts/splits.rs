@@ -7,7 +7,7 @@
 
 use quorate_core::base::disk::Op;
 use quorate_core::base::note::Note;
-use quorate_core::internal::{Input, Output};
+use quorate_core::interface::{Input, Output};
 use quorate_core::peer::members::{CONFIRMED_BY_QUORUM, CONFIRMED_HEADER};
 
 pub(crate) use super::data::ORIGIN;

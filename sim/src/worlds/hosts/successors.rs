@@ -5,7 +5,8 @@ use quorate_core::Config;
 use quorate_core::base::disk::Op;
 use quorate_core::base::http::Method;
 use quorate_core::base::note::Note;
-use quorate_core::internal::{AfterExit, Exit, Output, StopCause, Succession};
+use quorate_core::interface::{Exit, Output, StopCause};
+use quorate_core::internal::{AfterExit, Succession};
 
 use super::admissions::fail;
 use super::exit::ExitAction;

@@ -13,7 +13,7 @@ use quorate_core::base::corruption::CheckEvent;
 use quorate_core::base::digest::Digest;
 use quorate_core::base::disk::Op;
 use quorate_core::base::note::Note;
-use quorate_core::internal::{Input, NodeTask, Notice, Output};
+use quorate_core::interface::{Input, Output, PeerMessage, Task};
 use quorate_core::tools::timeline::message_kind;
 
 use crate::report::record::brief;
@@ -54,30 +54,34 @@ impl<'a> HostEvent<'a> {
     pub(crate) fn of_output(output: &'a Output) -> Option<Self> {
         Some(match output {
             Output::Publish(_)
-            | Output::Decision(_)
-            | Output::Notice(Notice::ReplayingLog { .. }) => return None,
-            Output::Send(message) => Self::new("send", message_kind(&message.body)),
+            | Output::Note(Note::Decision(_))
+            | Output::Note(Note::ReplayingLog { .. }) => return None,
+            Output::Send(PeerMessage::Raft(message)) => {
+                Self::new("send", message_kind(&message.body))
+            }
             Output::Note(Note::CorruptionCheck(CheckEvent::Repair(event))) => {
                 Self::new("repair", "").with_variant(event)
+            }
+            // Both waits are the same moment of a start, so a fault needs only one kind of event.
+            Output::Note(Note::FormingBlocked { .. }) => {
+                static WAIT: Note =
+                    Note::WaitingToForm { missing: Vec::new(), remedy: String::new() };
+                Self::new("note", "").with_variant(&WAIT)
             }
             Output::Note(note) => Self {
                 ends_start: matches!(note, Note::Ready),
                 ..Self::new("note", "").with_variant(note)
             },
-            // Both waits are the same moment of a start, so a fault needs only one kind of event.
-            Output::Notice(Notice::FoundersMissing { .. } | Notice::FormingBlocked { .. }) => {
-                static WAIT: Note = Note::WaitingToForm { missing: Vec::new() };
-                Self::new("note", "").with_variant(&WAIT)
-            }
             Output::Disk(op) => Self::new("disk", file_kind(op)).with_variant(op),
             Output::Http { request, .. } => {
                 let resource = request.url.split(['/', '?']).nth(3).unwrap_or_default();
                 Self::new("output", resource).with_variant(output)
             }
-            Output::Compute { task: NodeTask::Pure(task), .. } => {
-                Self::new("output", "").with_variant(task)
+            // These tasks are frequent and alike, so they share one kind.
+            Output::Compute { task: Task::Apply(_) | Task::Storage(_), .. } => {
+                Self::new("output", "Checkpoint")
             }
-            Output::Compute { .. } => Self::new("output", "Checkpoint"),
+            Output::Compute { task, .. } => Self::new("output", "").with_variant(task),
             _ => Self::new("output", "").with_variant(output),
         })
     }
@@ -231,8 +235,16 @@ impl Triggers {
 
 #[cfg(test)]
 mod tests {
+    use std::collections::BTreeSet;
+
+    use quorate_core::base::disk::{FileId, Ticket};
+    use quorate_core::base::id::{CallId, ClientId, ClusterId, LogId, MemberId};
+    use quorate_core::base::repair::RepairEvent;
+    use quorate_core::interface::Request;
+
     use super::*;
     use crate::scenario::plan::Effect;
+    use crate::worlds::WorldKind;
 
     fn armed(on: EventKinds, skip: u32, later: u32) -> Triggers {
         let (delay_us, hits_leader, effect, length_us) = (0, false, Effect::Kill, 0);
@@ -263,6 +275,70 @@ mod tests {
         }
         assert_eq!(log(triggers, 0, Note::DiskRecovered).as_deref(), Some("note QuorumBack"));
         assert_eq!(log(triggers, 0, Note::QuorumBack), None, "a trigger fires once");
+    }
+
+    /// The names of one event of each kind that a plan may wait for, except for messages.
+    fn names_of_events() -> Vec<String> {
+        let (text, last, ticket) = (String::new, LogId::default(), Ticket(1));
+        let (member, cluster) = (MemberId(1), ClusterId(1));
+        let repairs = [
+            RepairEvent::Damaged { path: text() },
+            RepairEvent::Fetched { url: text(), bytes: 0 },
+            RepairEvent::Repaired { path: text() },
+            RepairEvent::Reset { cause: text() },
+        ];
+        let notes = [
+            Note::AllQuorate,
+            Note::Applied { last, store_index: 0 },
+            Note::BecameLeader { term: 1, last },
+            Note::Behind { cause: text() },
+            Note::BootDecided { member, cluster, restart: false },
+            Note::BroughtBack,
+            Note::CorruptionCheck(CheckEvent::Matched { index: 1 }),
+            Note::Formed,
+            Note::Joined,
+            Note::Ready,
+            Note::SnapshotInstalled { last },
+            Note::SnapshotSaved { last },
+            Note::TakingOver { member, cluster, members: Vec::new(), revision: 1, kept_as: text() },
+            Note::WaitingToJoin { missing: Vec::new() },
+        ];
+        let ops = [
+            Op::List { path: "".into(), ticket },
+            Op::Create { file: FileId(1), path: "quorate/peers.tmp".into() },
+            Op::Rename { from: "".into(), to: "quorate/snap/1.snap".into() },
+            Op::Rename { from: "".into(), to: "aside".into() },
+        ];
+        let repairs = repairs.map(|event| Note::CorruptionCheck(CheckEvent::Repair(event)));
+        let outputs =
+            notes.into_iter().chain(repairs).map(Output::Note).chain(ops.map(Output::Disk));
+        let listen = Output::Listen { peer: Vec::new(), client: Vec::new() };
+        let outputs = Vec::from_iter(outputs.chain([listen]));
+        let inputs = [
+            Input::Http { call: CallId(1), result: Err("refused".into()) },
+            Input::Client { id: ClientId(1), request: Request::Progress },
+        ];
+        let events = outputs.iter().filter_map(HostEvent::of_output);
+        let events = events.chain(inputs.iter().filter_map(HostEvent::of_input));
+        events.flat_map(|event| [event.name(false), event.name(true)]).collect()
+    }
+
+    /// A kind has the name of its variant. After a rename, a trigger would silently never fire.
+    #[test]
+    fn plans_wait_only_for_kinds_that_exist() {
+        let mut named = BTreeSet::new();
+        for (world, seed) in
+            WorldKind::ALL.iter().flat_map(|it| (0..300).map(move |seed| (it, seed)))
+        {
+            let plan = format!("{:?}", world.scenario(seed).plan);
+            let names = plan.split("Named(\"").skip(1).filter_map(|rest| rest.split('"').next());
+            named.extend(names.map(str::to_owned));
+        }
+        assert!(named.len() >= 15, "the plans name only {named:?}");
+        let existing = names_of_events();
+        let is_message = |name: &str| name.starts_with("send ") || name.starts_with("receive ");
+        named.retain(|name| !is_message(name) && !existing.contains(name));
+        assert!(named.is_empty(), "no event has these kinds: {named:?}");
     }
 
     #[test]

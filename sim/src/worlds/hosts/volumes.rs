@@ -1,7 +1,8 @@
 //! A backup job that copies the volumes of all members, at different moments.
 
 use quorate_core::base::id::LogId;
-use quorate_core::internal::{Notice, Output};
+use quorate_core::base::note::Note;
+use quorate_core::interface::Output;
 
 use super::interface::{FaultEvent, Hosts, WorldParts};
 use super::{HostStates, data};
@@ -60,7 +61,7 @@ impl HostStates {
 }
 
 pub(super) fn on_output(world: &mut impl Hosts, host: usize, output: &Output) {
-    if let Output::Notice(Notice::NewestLogWins { .. }) = output {
+    if let Output::Note(Note::NewestLogWins { .. }) = output {
         let WorldParts { oracles, stats, .. } = world.parts();
         oracles.on_newest_log_wins(host);
         stats.losses_overridden += 1;

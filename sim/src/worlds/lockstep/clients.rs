@@ -2,8 +2,7 @@
 //! with a short timeout.
 
 use quorate_core::base::id::ClientId;
-use quorate_core::interface::{self, IndexStamp, RequestFailure, Response};
-use quorate_core::internal::Input;
+use quorate_core::interface::{self, IndexStamp, Input, RequestFailure, Response};
 use quorate_core::state::v2::store;
 
 use super::bursts::BURST_DELAY;

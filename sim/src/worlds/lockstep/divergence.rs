@@ -4,8 +4,7 @@
 //! The other oracles assume equal states, so they have ended before, and the clients are idle.
 
 use quorate_core::base::note::Note;
-use quorate_core::interface::View;
-use quorate_core::internal::Output;
+use quorate_core::interface::{Output, PeerMessage, View};
 use quorate_core::node::{MemberCopy, Node};
 
 use super::host::Server;
@@ -102,7 +101,9 @@ impl World {
                 oracle.has_installed |= host == oracle.host;
                 Ok(())
             }
-            Output::Send(message) => Divergence::on_send(host, self.hosts[host].view(), message),
+            Output::Send(PeerMessage::Raft(message)) => {
+                Divergence::on_send(host, self.hosts[host].view(), message)
+            }
             _ => Ok(()),
         });
         self.violation = self.violation.take().or_else(|| verdict.err());

@@ -6,10 +6,9 @@
 use quorate_core::Node;
 use quorate_core::base::disk::Op;
 use quorate_core::base::id::ClientId;
-use quorate_core::base::note::Note;
+use quorate_core::base::note::{Note, RestartCause};
 use quorate_core::base::transfer::TransferDirection;
-use quorate_core::interface::Response;
-use quorate_core::internal::{Input, Notice, Output, RestartCause};
+use quorate_core::interface::{Input, Output, PeerMessage, Response};
 use quorate_core::raft::Body;
 
 use super::host::{LiveProcess, PeerCall, Server};
@@ -71,7 +70,7 @@ impl World {
         let host = &self.hosts[process.host];
         if host.clock.now(self.time).mono >= instant {
             self.recorder.record(self.time, Actor::Node(process.host), || {
-                let timer = host.node().and_then(Node::next_timer).map(|(_, timer)| brief(&timer));
+                let timer = host.node().and_then(Node::deadline).map(|(_, timer)| brief(&timer));
                 Traced::Timer(timer.unwrap_or_default())
             });
             self.wake(process);
@@ -135,7 +134,7 @@ impl World {
         let mut outputs = std::mem::take(&mut self.outputs);
         let stepped = as_member(|| match wrapper {
             Some(wrapper) => wrapper.handle(node, now, input, &mut outputs),
-            None => node.step(now, input, &mut outputs),
+            None => node.handle(now, input, &mut outputs),
         });
         // A node cannot continue in the middle of an input, and its outputs so far are lost.
         if let Err(value) = stepped {
@@ -204,7 +203,9 @@ impl World {
         }
         for output in outputs {
             verdict = verdict.and_then(|()| match output {
-                Output::Send(message) => self.oracles.on_send(host, node, message),
+                Output::Send(PeerMessage::Raft(message)) => {
+                    self.oracles.on_send(host, node, message)
+                }
                 Output::Http { request, .. } => self.oracles.on_call(host, node, &request.url),
                 Output::Compute { task, .. } => {
                     self.oracles.on_compute(node, task);
@@ -225,13 +226,15 @@ impl World {
         self.observe_output(process.host, &output);
         self.count_output(process.host, &output);
         match output {
-            Output::Send(message) => self.send(process, message, None),
+            Output::Send(PeerMessage::Raft(message)) => self.send(process, message, None),
             Output::Reply { id, response, last } => self.handle_reply(process, id, *response, last),
             Output::Disk(op) => self.submit_disk_op(process, op),
             Output::Http { call, request } => self.send_call(process, call, request),
             Output::Dns { call, query } => self.resolve(process, call, &query),
             Output::Compute { call, task } => self.run_task(process, call, task, None),
-            Output::SendSnapshot(snapshot) => self.send_etcd_snapshot(process, *snapshot),
+            Output::Send(PeerMessage::EtcdSnapshot(snapshot)) => {
+                self.send_etcd_snapshot(process, *snapshot);
+            }
             Output::Listen { .. } => {
                 if let Some(running) = self.hosts[process.host].process(process) {
                     running.listening = true;
@@ -261,13 +264,14 @@ impl World {
             }
             // The clients of this world do not use HTTP, so no request is forwarded.
             Output::Route(_) => {}
-            Output::Note(note) => self.handle_note(process, &note),
-            Output::Notice(Notice::Raised { .. }) => self.stats.raises += 1,
-            Output::Notice(_) | Output::Decision(_) => {}
-            Output::Restart(RestartCause::DamagedValue(_)) if self.divergence.is_some() => {
+            Output::Note(Note::Raised { .. }) => self.stats.raises += 1,
+            Output::Note(Note::Restart(RestartCause::DamagedValue(_)))
+                if self.divergence.is_some() =>
+            {
                 self.restart_during_divergence(process.host);
             }
-            Output::Restart(_) => self.restart_for_repair(process),
+            Output::Note(Note::Restart(_)) => self.restart_for_repair(process),
+            Output::Note(note) => self.handle_note(process, &note),
             Output::Halt(exit) => self.halt(process, &exit),
         }
     }
@@ -482,7 +486,7 @@ impl World {
             return;
         }
         self.recorder.record(self.time, Actor::Node(host), || match output {
-            Output::Send(message) => {
+            Output::Send(PeerMessage::Raft(message)) => {
                 let peers = self.hosts[host].running.iter().flat_map(|running| &running.peers);
                 let to = peers.filter(|link| link.peer == message.to).find_map(|link| link.host);
                 Traced::Send { to, message: Box::new(message.clone()) }

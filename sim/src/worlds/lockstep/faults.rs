@@ -3,8 +3,8 @@
 use std::collections::VecDeque;
 use std::sync::Arc;
 
-use quorate_core::interface::{MembersRequest, Request, View};
-use quorate_core::internal::{DamagedValue, Input};
+use quorate_core::base::damage::DamagedValue;
+use quorate_core::interface::{Input, MembersRequest, Request, View};
 use quorate_core::state::cluster::record::VERSION_KEY;
 use quorate_core::state::v2::store::{Command, Verb};
 

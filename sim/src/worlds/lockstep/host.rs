@@ -14,9 +14,9 @@ use quorate_core::base::member::Member;
 use quorate_core::base::peer_secret::PeerSecret;
 use quorate_core::base::time::{Instant, Now};
 use quorate_core::config::Settings;
-use quorate_core::interface::View;
 use quorate_core::interface::stats::MemberStats;
-use quorate_core::internal::{Exit, Input, NodeTask, Output, StreamDirection};
+use quorate_core::interface::{Exit, Input, Output, Task, View};
+use quorate_core::internal::StreamDirection;
 use quorate_core::peer::etcd_transfer::TransferRequest;
 use quorate_core::raft::Raft;
 use quorate_core::state::cluster::Cluster;
@@ -120,7 +120,7 @@ pub(super) struct LiveProcess {
     /// The time of the earliest scheduled deadline check.
     pub(super) deadline_at: Option<u64>,
     /// The tasks that wait for a retry, each with the time of its first failure.
-    pub(super) failed_tasks: BTreeMap<CallId, (NodeTask, u64)>,
+    pub(super) failed_tasks: BTreeMap<CallId, (Task, u64)>,
     pub(super) disk_queue: VecDeque<QueuedOp>,
     pub(super) disk_free_at: u64,
     /// The file of the last queued sync and when that sync begins, while only writes of that file follow it.
@@ -240,7 +240,7 @@ impl LiveProcess {
     /// When the process must be woken.
     pub(super) fn deadline(&self) -> Option<Instant> {
         match &self.server {
-            Server::Quorate(node) => node.next_timer().map(|(at, _)| at),
+            Server::Quorate(node) => node.deadline().map(|(at, _)| at),
             Server::Etcd(member) => member.deadline(),
         }
     }

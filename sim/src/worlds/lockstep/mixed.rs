@@ -14,9 +14,8 @@ use std::collections::BTreeMap;
 use quorate_core::api::v3::{RpcRequest, RpcResponse, Status};
 use quorate_core::base::id::{ClientId, MemberId};
 use quorate_core::base::note::Note;
-use quorate_core::interface::Response;
 use quorate_core::interface::migration::{FinishError, finish_request, finish_result};
-use quorate_core::internal::{Exit, Output};
+use quorate_core::interface::{Exit, Output, PeerMessage, Response};
 
 use super::host::PeerCall;
 use super::v3::{CallOrigin, RpcClient};
@@ -166,7 +165,7 @@ impl World {
         }
         for output in outputs {
             match output {
-                Output::Send(message) => {
+                Output::Send(PeerMessage::Raft(message)) => {
                     let to = self.host_of(message.to);
                     let receiver = to.and_then(|to| self.hosts[to].implementation());
                     self.check_mixed(|oracles| oracles.on_send(host, message, receiver));

@@ -7,8 +7,7 @@ use quorate_core::api::v2::read;
 use quorate_core::base::id::{LogId, MemberId};
 use quorate_core::base::time::Now;
 use quorate_core::interface::progress::PromotionBlocker;
-use quorate_core::interface::{Response, View};
-use quorate_core::internal::{Input, Output};
+use quorate_core::interface::{Input, Output, Response, View};
 use quorate_core::node::Inspection;
 use quorate_core::raft::{Entry, Log};
 use quorate_core::state::v2::store::{Command, StoreImage};
@@ -22,7 +21,7 @@ fn log(node: &Node) -> Option<&Log> {
 
 impl Machine for Node {
     fn handle(&mut self, now: Now, input: Input, out: &mut Vec<Output>) {
-        self.step(now, input, out);
+        self.handle(now, input, out);
     }
 
     fn read(&self, view: Option<&View>, request: &Command) -> Option<ReadResponse> {

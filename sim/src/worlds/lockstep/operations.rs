@@ -20,8 +20,7 @@ mod sick_disks;
 use std::sync::Arc;
 
 use quorate_core::base::time::Now;
-use quorate_core::interface::{Request, Response, View};
-use quorate_core::internal::Input;
+use quorate_core::interface::{Input, Request, Response, View};
 
 use super::{Event, MS, World};
 use crate::report::Violation;

@@ -5,7 +5,8 @@ use quorate_core::api::peer::secret;
 use quorate_core::base::http::{Method, Reply, RequestHead};
 use quorate_core::base::id::MemberId;
 use quorate_core::base::peer_secret::PeerSecret;
-use quorate_core::internal::{Input, PeerAccess};
+use quorate_core::interface::Input;
+use quorate_core::internal::PeerAccess;
 
 use super::{Event, MS, Process, World};
 

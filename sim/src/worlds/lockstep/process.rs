@@ -1,7 +1,7 @@
 //! The life cycle of processes in the `lockstep` world: start, resume and exit.
 
 use quorate_core::api::peer::join::JoinPolicy;
-use quorate_core::internal::Exit;
+use quorate_core::interface::Exit;
 use quorate_core::{Config, Node};
 
 use super::host::{LiveProcess, Server};

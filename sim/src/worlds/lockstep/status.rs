@@ -13,8 +13,8 @@ use quorate_core::base::time::Now;
 use quorate_core::base::url::Url;
 use quorate_core::interface::condition::HostInfo;
 use quorate_core::interface::stats::MemberStats;
-use quorate_core::interface::{LinkEvent, Response};
-use quorate_core::internal::{Input, Output, PeerSurvey, RelayedReport, report_reply};
+use quorate_core::interface::{Input, LinkEvent, Output, PeerMessage, Response};
+use quorate_core::internal::{PeerSurvey, RelayedReport, report_reply};
 
 use super::http::not_found;
 use super::{Event, MS, World};
@@ -138,7 +138,7 @@ impl World {
             Output::Note(note) => {
                 self.update_member_stats(host, |stats, now| stats.note(now, note));
             }
-            Output::Send(message) => {
+            Output::Send(PeerMessage::Raft(message)) => {
                 self.update_member_stats(host, |stats, now| stats.record_sent(now, message));
             }
             Output::Publish(_) => self.update_member_stats(host, |_, _| {}),

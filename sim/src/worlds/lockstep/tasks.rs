@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use quorate_core::base::id::CallId;
-use quorate_core::internal::{Input, NodeTask, NodeTaskResult, PanicCause};
+use quorate_core::interface::{Input, PanicCause, Task, TaskResult};
 
 use super::{Event, MS, Process, World};
 use crate::environment::mapped::as_member;
@@ -20,7 +20,7 @@ impl World {
         &mut self,
         process: Process,
         call: CallId,
-        task: NodeTask,
+        task: Task,
         first_failure: Option<u64>,
     ) {
         // All later writes wait for an apply, so few of those are slow.
@@ -57,16 +57,13 @@ impl World {
         self.queue.push(end, Event::Input(process, Box::new(input)));
     }
 
-    fn attempt_task(
-        &mut self,
-        process: Process,
-        task: NodeTask,
-    ) -> Result<NodeTaskResult, PanicCause> {
+    fn attempt_task(&mut self, process: Process, task: Task) -> Result<TaskResult, PanicCause> {
         if repairs::take_task_bug(self, process.host) {
             return Err(PanicCause::Bug("a simulated bug".to_owned()));
         }
         let files = self.hosts[process.host].disk.files();
-        as_member(|| task.run(|path, _| files.read_uncached(path))).map_err(PanicCause::Damage)
+        as_member(|| task.run_with_files(|path, _| files.read_uncached(path)))
+            .map_err(PanicCause::Damage)
     }
 
     /// Runs a read of a client or a peer. If it meets a damaged value, the member learns of that.

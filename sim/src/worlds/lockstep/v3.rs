@@ -8,8 +8,7 @@ mod watchers;
 pub(super) use calls::{CallOrigin, CallServer, PendingCall, RpcClient};
 use quorate_core::base::id::ClientId;
 use quorate_core::interface::v3::{self, NodeError, NodeRequest, NodeResponse, WriteRequest};
-use quorate_core::interface::{Request, Response};
-use quorate_core::internal::Input;
+use quorate_core::interface::{Input, Request, Response};
 use quorate_core::proto::kv::{self, RangeRequest};
 
 use super::bursts::BURST_DELAY;

@@ -19,7 +19,7 @@ use quorate_core::api::budget::Budget;
 use quorate_core::config::Settings;
 use quorate_core::internal::{Threshold, Thresholds};
 use quorate_core::{Config, Node};
-use quorate_shell::internal::NodeDriver;
+use quorate_shell::Driver;
 
 use self::client::{Client, Verdict, require};
 use self::unsaved::{MeteredNode, UnsavedPeak};
@@ -140,7 +140,7 @@ fn start_member(world: &World, load: Load) -> (Budget, WorkClock, UnsavedPeak) {
     // A flood of overwrites has no long values, and too many records to count.
     let is_counted = load.has_slow_disk && load.shape != Shape::Overwrite;
     let node = MeteredNode::new(node, is_counted.then(|| unsaved.clone()));
-    let mut driver = NodeDriver::from_config(platform, node, &config, |options| options);
+    let driver = Driver::from_config(platform, node, &config, |options| options);
     let budget = driver.budget();
     let running = async move { panic!("the member has halted: {:?}", driver.run().await) };
     drop(spawner.spawn(clock.clone().observe(running)));

@@ -2,9 +2,9 @@
 
 use std::sync::Arc;
 
+use quorate_core::base::damage::DamagedValue;
 use quorate_core::base::disk::DiskError;
 use quorate_core::interface::{MembersRequest, View};
-use quorate_core::internal::DamagedValue;
 
 use super::{Event, MS, Process, WorldState};
 use crate::environment::discovery::DiscoveryFault;

@@ -4,9 +4,8 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use quorate_core::Node;
-use quorate_core::internal::Exit;
-use quorate_shell::internal::NodeDriver;
-use quorate_shell::{DriverOptions, QueueSizes};
+use quorate_core::interface::Exit;
+use quorate_shell::{Driver, DriverOptions, QueueSizes};
 
 use super::host::LiveProcess;
 use super::machine::ObservedNode;
@@ -57,11 +56,9 @@ impl World {
         let platform = SimPlatform::new(self.clone(), process, spawner.clone());
         let platform = SimPlatform { is_member: true, ..platform };
         let machine = ObservedNode { world: self.clone(), process, node: Arc::clone(&node) };
-        let driver = NodeDriver::from_config(platform, machine, &config, |it| DriverOptions {
-            queues,
-            ..it
-        });
-        let mut driver = driver.with_feed_limits(state.scenario.options.feed_limits());
+        let driver =
+            Driver::from_config(platform, machine, &config, |it| DriverOptions { queues, ..it });
+        let driver = driver.with_feed_limits(state.scenario.options.feed_limits());
         let host_state = &state.host_states[process.host];
         let reasons = ExitReasons::new(host_state, &host.files);
         host.running =

@@ -7,8 +7,9 @@ use quorate_core::base::http::CallResponse;
 use quorate_core::base::id::{CallId, ClusterId, MemberId};
 use quorate_core::base::note::Note;
 use quorate_core::base::time::{Instant, Now};
-use quorate_core::interface::View;
-use quorate_core::internal::{Input, Output, Phase, Timer};
+use quorate_core::base::timer::Timer;
+use quorate_core::interface::{Input, Output, PeerMessage, View};
+use quorate_core::internal::Phase;
 use quorate_core::peer::members::{MEMBER_HEADER, STATE_HEADER};
 use quorate_core::raft::Message;
 use quorate_core::state::cluster::json;
@@ -27,8 +28,8 @@ pub(super) struct ObservedNode {
     pub(super) node: Arc<Mutex<Node>>,
 }
 
-impl quorate_shell::internal::Machine for ObservedNode {
-    fn step(&mut self, now: Now, input: Input, out: &mut Vec<Output>) {
+impl quorate_shell::StateMachine for ObservedNode {
+    fn handle(&mut self, now: Now, input: Input, out: &mut Vec<Output>) {
         let process = self.process;
         let before = out.len();
         let woken = matches!(input, Input::Wake);
@@ -40,12 +41,12 @@ impl quorate_shell::internal::Machine for ObservedNode {
             self.world.lock().oracles.on_input(process.host, &*node, now, &input);
             self.world.lock().track_isolation(process.host, &node, &input);
         });
-        node.step(now, input, out);
+        node.handle(now, input, out);
         as_observer(|| self.world.lock().on_outputs(process, &node, &out[before..], woken));
     }
 
-    fn next_timer(&self) -> Option<(Instant, Timer)> {
-        self.node.lock().unwrap_or_else(PoisonError::into_inner).next_timer()
+    fn deadline(&self) -> Option<(Instant, Timer)> {
+        self.node.lock().unwrap_or_else(PoisonError::into_inner).deadline()
     }
 }
 
@@ -164,7 +165,9 @@ impl WorldState {
         }
         for output in outputs {
             verdict = verdict.and_then(|()| match output {
-                Output::Send(message) => self.oracles.on_send(host, node, message),
+                Output::Send(PeerMessage::Raft(message)) => {
+                    self.oracles.on_send(host, node, message)
+                }
                 Output::Compute { task, .. } => {
                     self.oracles.on_compute(node, task);
                     Ok(())
@@ -192,7 +195,7 @@ impl WorldState {
 
     fn on_output(&mut self, process: Process, output: &Output) {
         match output {
-            Output::Send(message) => self.digest.add(message.term),
+            Output::Send(PeerMessage::Raft(message)) => self.digest.add(message.term),
             Output::Note(note) => self.on_note(process, note),
             Output::Http { request, .. } if request.url.ends_with("/version") => {
                 self.oracles.on_version_call(process.host);
@@ -220,7 +223,7 @@ impl WorldState {
             return;
         }
         self.record(Actor::Node(host), || match output {
-            Output::Send(message) => {
+            Output::Send(PeerMessage::Raft(message)) => {
                 let to = self.host_of(message.to);
                 Traced::Send { to, message: Box::new(message.clone()) }
             }

@@ -3,7 +3,7 @@
 use std::future::{Future, poll_fn};
 use std::task::Poll;
 
-use quorate_core::internal::DamagedValue;
+use quorate_core::base::damage::DamagedValue;
 
 use super::{Process, World};
 use crate::environment::mapped::{as_member, take_last_met};

@@ -8,11 +8,11 @@ use std::time::Duration;
 
 use madsim::runtime::NodeHandle;
 use quorate_core::base::dns::{self, DnsQuery};
+use quorate_core::base::note::RestartCause;
 use quorate_core::base::time::Now;
 use quorate_core::base::tls::TlsRole;
 use quorate_core::base::url::{Scheme, Url};
-use quorate_core::interface::ListenError;
-use quorate_core::internal::{NodeTask, NodeTaskResult, PanicCause, RestartCause};
+use quorate_core::interface::{ListenError, PanicCause, Task, TaskResult};
 use quorate_shell::{Dialer, DiskReporter, Endpoint, Platform};
 
 use super::sleep::Sleep;
@@ -164,9 +164,9 @@ impl Platform for SimPlatform {
         self.world.lock().rngs.hosts.seed()
     }
 
-    async fn compute(&self, task: NodeTask) -> Result<NodeTaskResult, (NodeTask, PanicCause)> {
+    async fn compute(&self, task: Task) -> Result<TaskResult, (Task, PanicCause)> {
         if let Some(clock) = self.work_clock.clone().filter(|_| task.applies_entries()) {
-            let apply = || task.run(|_, _| unreachable!("an apply reads no file"));
+            let apply = || task.run();
             return Ok(clock.run(self.world.clone(), apply).await);
         }
         let latency = self.world.lock().task_time(&task);
@@ -176,7 +176,7 @@ impl Platform for SimPlatform {
             return Err((task, PanicCause::Bug("a simulated bug".to_owned())));
         }
         let read = |path: &str, _| self.world.lock().files(host).read_uncached(path);
-        as_member(|| task.clone().run(read)).map_err(|value| {
+        as_member(|| task.clone().run_with_files(read)).map_err(|value| {
             self.world.lock().stats.task_retries += 1;
             (task, PanicCause::Damage(value))
         })
@@ -229,7 +229,7 @@ impl WorldState {
         self.rngs.hosts.below(max_delay)
     }
 
-    fn task_time(&mut self, task: &NodeTask) -> u64 {
+    fn task_time(&mut self, task: &Task) -> u64 {
         let time = self.compute_time(task.applies_entries());
         if task.applies_entries() && self.healthy.is_none() {
             return time + self.scenario.options.draw_apply_delay(&mut self.rngs.hosts);

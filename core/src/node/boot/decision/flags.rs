@@ -6,7 +6,7 @@
 //! founders from forming.
 
 use super::facts::Facts;
-use super::outcome::{Decision, WaitCause};
+use crate::base::decision::{Decision, WaitCause};
 
 /// What a directory without a log says about the earlier starts in it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]

@@ -16,7 +16,7 @@ use crate::base::failure::Failure;
 use crate::base::id::LogOwner;
 use crate::base::time::Instant;
 use crate::config::{Config, Settings};
-use crate::internal::{Effects, NodeTask, Output};
+use crate::interface::{Effects, Output, Task};
 use crate::state::cluster::identity::Identity;
 use crate::storage::checkpoint::Completion;
 use crate::storage::disk_state::{IDENTITY, WAL};
@@ -83,7 +83,7 @@ impl DirImage {
                     .pop()
                     .expect("a start without peers waits only for its disk and tasks")
                 {
-                    Output::Compute { call, task: NodeTask::Storage(task) } => {
+                    Output::Compute { call, task: Task::Storage(task) } => {
                         recovery.handle(now, Completion::Work(call, &task.run().0), fx)?
                     }
                     _ => None,

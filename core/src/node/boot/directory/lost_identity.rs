@@ -9,7 +9,7 @@ use crate::base::disk::{DiskOps, OpResult, Ticket};
 use crate::base::failure::Failure;
 use crate::base::repair::RepairEvent;
 use crate::config::Config;
-use crate::internal::Effects;
+use crate::interface::Effects;
 use crate::node::boot::{optional_file, read_file};
 use crate::state::cluster::identity::Identity;
 use crate::storage::disk_state::IDENTITY;

@@ -32,7 +32,7 @@ use crate::base::member::Member;
 use crate::base::repair::{EntryCopies, OfferedEntries, RepairEvent, StoredRecords};
 use crate::base::time::Instant;
 use crate::config::{Config, RuntimeFlags};
-use crate::internal::Effects;
+use crate::interface::Effects;
 use crate::node::boot::refusals;
 use crate::node::repair_calls::{QuorumPoll, REPORT_INTERVAL, peer_urls};
 use crate::peer::records::STATE_SEGMENT_BYTES;

@@ -17,7 +17,7 @@ use crate::base::id::{LogId, LogOwner};
 use crate::base::member::Member;
 use crate::base::note::Note;
 use crate::config::Config;
-use crate::internal::{Effects, Notice, Output};
+use crate::interface::{Effects, Output};
 use crate::node::boot::{
     BootOutcome, BootRepairs, Listing, RestoredSnapshot, RestoredState, list_dir, read_file,
     refusals,
@@ -353,7 +353,7 @@ impl MemberLoader {
         // A start that runs out of memory cannot say why, so this comes before the state is loaded.
         let newest = recovered.marks.last().map_or(0, |mark| mark.index);
         let extents = recovered.index().extents(&(newest.saturating_add(1)..=u64::MAX));
-        fx.out.push(Output::Notice(Notice::ReplayingLog {
+        fx.out.push(Output::Note(Note::ReplayingLog {
             snapshot_index: newest,
             entries: extents.iter().map(LogExtent::len).sum(),
             bytes: extents.iter().map(LogExtent::bytes).sum(),

@@ -32,7 +32,7 @@ use crate::base::disk::{AtomicWrite, DirEntry, DiskOps, Op, OpOutput, OpResult, 
 use crate::base::error::Refusal;
 use crate::base::note::Note;
 use crate::config::Config;
-use crate::internal::Effects;
+use crate::interface::Effects;
 use crate::node::boot::{list_dir, refusals};
 use crate::state::cluster::Cluster;
 use crate::storage::directory::DataDirWriter;

@@ -90,7 +90,7 @@ impl Harness {
     /// The peers that block formation, with the causes.
     fn missing(&mut self) -> Vec<(String, String)> {
         match self.forming.report(after_listen() + REPORT_INTERVAL) {
-            Some(Note::WaitingToForm { missing }) => missing,
+            Some(Note::WaitingToForm { missing, .. } | Note::FormingBlocked { missing }) => missing,
             note => panic!("{note:?}"),
         }
     }

@@ -18,7 +18,7 @@ use crate::base::rng::Rng;
 use crate::base::time::Instant;
 use crate::config::{Config, Discovery, Fallback, FormPolicy};
 use crate::discovery::{DiscoveryClient, DiscoveryStatus, Registration};
-use crate::internal::{Effects, Output};
+use crate::interface::{Effects, Output};
 use crate::node::boot::{optional_file, read_file, refusals};
 use crate::state::cluster::list::InitialCluster;
 use crate::storage::disk_state::REGISTRATION;

@@ -36,7 +36,7 @@ use crate::base::secret::redact;
 use crate::base::time::{Duration, Instant};
 use crate::base::tls::TlsRole;
 use crate::base::url::Url;
-use crate::internal::Effects;
+use crate::interface::Effects;
 use crate::state::cluster::list::InitialCluster;
 use crate::state::cluster::version::{FIRST_UNSUPPORTED, Version};
 use api::{ApiError, EnrollRejection, ExistingMember, MembersApi};

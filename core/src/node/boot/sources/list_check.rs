@@ -13,7 +13,7 @@ use crate::base::failure::{Failure, FailureKind};
 use crate::base::id::CallId;
 use crate::base::url::Url;
 use crate::config::{Bootstrap, MemberSource, not_supported};
-use crate::internal::Effects;
+use crate::interface::Effects;
 use crate::state::cluster::list::{InitialCluster, ResolvedHosts};
 
 /// A list whose check is waiting for DNS lookups.

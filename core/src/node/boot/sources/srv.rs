@@ -30,7 +30,7 @@ use crate::base::retry::Retry;
 use crate::base::time::{Duration, Instant};
 use crate::base::url::Url;
 use crate::config::{ClusterState, SrvDiscovery};
-use crate::internal::Effects;
+use crate::interface::Effects;
 use crate::state::cluster::list::InitialCluster;
 pub(crate) use earlier::earlier_list;
 pub(crate) use founders::FounderLookup;

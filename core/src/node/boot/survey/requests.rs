@@ -13,7 +13,7 @@ use crate::base::note::Note;
 use crate::base::time::{Duration, Instant};
 use crate::base::tls::TlsRole;
 use crate::base::url::Url;
-use crate::internal::Effects;
+use crate::interface::Effects;
 use crate::peer::join::JOIN_PATH;
 use crate::peer::members::{CONFIRM_QUERY, OWN_URL_QUERY};
 

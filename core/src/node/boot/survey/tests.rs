@@ -5,19 +5,19 @@ use alloc::string::ToString as _;
 
 use super::joiner::Locator;
 use super::*;
+use crate::base::decision::Decision::{self, *};
+use crate::base::decision::RefusalCause::*;
+use crate::base::decision::WaitCause::{
+    CallerMayHaveData, FirstResponses, FoundersMissing, OwnUrlSilent, QuorumMissing, VotersMissing,
+};
 use crate::base::disk::DiskOps;
 use crate::base::http::CallResponse;
+use crate::base::http::call_error::{CallError, CallErrorKind};
 use crate::base::id::{ClusterId, LogOwner};
 use crate::base::member::Member;
 use crate::config::flags::DEFAULT_CLUSTER_TOKEN as DEFAULT;
 use crate::config::{Config, RejoinCause, Settings};
-use crate::internal::{CallError, CallErrorKind};
 use crate::node::boot::decision::decide;
-use crate::node::boot::decision::outcome::Decision::{self, *};
-use crate::node::boot::decision::outcome::RefusalCause::*;
-use crate::node::boot::decision::outcome::WaitCause::{
-    CallerMayHaveData, FirstResponses, FoundersMissing, OwnUrlSilent, QuorumMissing, VotersMissing,
-};
 use crate::peer::members::encode_known;
 use crate::state::cluster::identity::Nonce;
 use crate::state::cluster::json;

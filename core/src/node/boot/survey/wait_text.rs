@@ -14,13 +14,14 @@ use super::observations::BootQuery;
 use super::restart::Restarter;
 use super::{BootSurvey, Role, SurveySettings};
 use crate::base::command_line::quote;
+use crate::base::decision::{Doubt, WaitCause};
+use crate::base::decision_event::DecisionEvent;
+use crate::base::http::call_error::CallErrorKind;
 use crate::base::member::Member;
 use crate::base::note::Note;
 use crate::base::status::WaitReport;
 use crate::base::url::Url;
-use crate::internal::{CallErrorKind, DecisionEvent, Notice, Output};
 use crate::node::boot::decision::facts::{Offer, OfferSource, PeerState, Search};
-use crate::node::boot::decision::outcome::{Doubt, WaitCause};
 use crate::node::boot::decision::{accepts, doubt};
 use crate::node::boot::name_or_id;
 use crate::peer::members::report::{ClusterInfo, ConfirmedBy, MembersReport};
@@ -62,10 +63,8 @@ pub(crate) struct BootWait {
 
 impl BootWait {
     pub(crate) fn report(&self) -> WaitReport {
-        let is_joining = matches!(
-            self.log_event(),
-            Output::Note(Note::WaitingToJoin { .. } | Note::WaitingToComeLate { .. })
-        );
+        let is_joining =
+            matches!(self.log_event(), Note::WaitingToJoin { .. } | Note::WaitingToComeLate { .. });
         WaitReport { text: self.to_string(), remedy: self.remedy.clone(), is_joining }
     }
 
@@ -74,15 +73,13 @@ impl BootWait {
         DecisionEvent::Wait { cause, is_founder, lists_differ }
     }
 
-    pub(crate) fn log_event(&self) -> Output {
+    pub(crate) fn log_event(&self) -> Note {
         let missing = self.missing.clone();
         match (self.cause, self.remedy.clone()) {
-            (_, Some(remedy)) => Output::Notice(Notice::FoundersMissing { missing, remedy }),
-            (WaitCause::CallerMayHaveData, _) => Output::Notice(Notice::FormingBlocked { missing }),
-            (WaitCause::VotersMissing, _) if self.is_founder => {
-                Output::Note(Note::WaitingToComeLate { missing })
-            }
-            _ => Output::Note(Note::WaitingToJoin { missing }),
+            (_, Some(remedy)) => Note::WaitingToForm { missing, remedy },
+            (WaitCause::CallerMayHaveData, _) => Note::FormingBlocked { missing },
+            (WaitCause::VotersMissing, _) if self.is_founder => Note::WaitingToComeLate { missing },
+            _ => Note::WaitingToJoin { missing },
         }
     }
 }

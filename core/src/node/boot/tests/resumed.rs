@@ -8,15 +8,15 @@ const EXISTING: &str = "initial-cluster-state=existing";
 
 /// Returns how a start ends, followed by the flags that it has resumed.
 fn start(disk: &mut MockDisk, flags: &[&str]) -> Vec<String> {
-    let (notes, notices, exit) = run_with_contact(settings(flags), DirLayout::Member, disk, None);
+    let (notes, exit) = run_with_contact(settings(flags), DirLayout::Member, disk, None);
     let end = match exit {
         Some(_) => "exits",
         None if notes.contains(&Note::Formed) => "forms",
         None => "waits",
     };
     let mut outcome = Vec::from([end.into()]);
-    for notice in notices {
-        if let Notice::BootstrapResumed { flags } = notice {
+    for note in notes {
+        if let Note::BootstrapResumed { flags } = note {
             outcome.extend(flags.iter().map(|(flag, value)| format!("{flag}={value}")));
         }
     }

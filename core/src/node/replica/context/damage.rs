@@ -4,7 +4,7 @@ use alloc::collections::{BTreeMap, BTreeSet};
 
 use serde::{Deserialize, Serialize};
 
-use crate::state::v3::keyspace::damage::DamagedValue;
+use crate::base::damage::DamagedValue;
 use crate::state::v3::keyspace::segment::SegmentId;
 use crate::storage::checkpoint::StoredFile;
 

@@ -14,7 +14,7 @@ use crate::base::time::{Duration, Instant};
 use crate::base::tls::TlsRole;
 use crate::base::url::Url;
 use crate::base::url_choice::{UrlChoice, origin};
-use crate::internal::Output;
+use crate::interface::Output;
 
 /// A link settles after this time and an election timeout. That covers a dial that times out.
 const SETTLE_TIME: Duration = Duration::from_secs(2);
@@ -29,7 +29,7 @@ const UPDATE_INTERVAL: Duration = Duration::from_millis(500);
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub(crate) struct Links {
     peers: BTreeMap<MemberId, Streams>,
-    /// False while the driver has reported no stream. A driver of the released interface never does.
+    /// False while the driver has reported no stream. A minimal driver never does.
     is_reported: bool,
     /// `None` once this process has been ready with enough links.
     connecting_until: Option<Instant>,

@@ -19,6 +19,7 @@ use crate::storage::wal::Wal;
 use crate::storage::wal::end_marker::{DurableMarker, EndMarker, move_marker};
 
 const CHECK_INTERVAL: Duration = Duration::from_secs(1);
+const LISTINGS_PER_CHECK: u8 = 2;
 
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub(crate) struct DirectoryCheck {
@@ -29,6 +30,10 @@ pub(crate) struct DirectoryCheck {
     last_active: Option<(Arc<str>, u64)>,
     /// Whether a restart has loaded the files, or a listing has shown them.
     has_seen_files: bool,
+    /// How many listings of a new member's first check are outstanding. An empty one decides
+    /// nothing, so that a driver whose disk stores nothing can run a node until its first election.
+    /// The next check finds a real loss.
+    first_listings: u8,
     is_lost: bool,
     /// The marker on the disk, once a listing has shown one.
     durable: Option<DurableMarker>,
@@ -50,6 +55,7 @@ impl DirectoryCheck {
             pending: Vec::new(),
             last_active: None,
             has_seen_files,
+            first_listings: if has_seen_files { 0 } else { LISTINGS_PER_CHECK },
             is_lost: false,
             durable: None,
         }
@@ -125,7 +131,12 @@ impl DirectoryCheck {
         let Some(at) = self.pending.iter().position(|(ticket, _)| *ticket == done.ticket) else {
             return false;
         };
+        let is_first_check = self.first_listings > 0;
+        self.first_listings = self.first_listings.saturating_sub(1);
         let is_in_place = match (self.pending.remove(at).1, &done.result) {
+            (_, Ok(OpOutput::Entries(found))) if is_first_check && found.is_empty() => {
+                return false;
+            }
             (PendingListing::Log(files), Ok(OpOutput::Entries(found))) => files
                 .iter()
                 .all(|(path, len)| find_file(found, path).is_some_and(|file| file.len >= *len)),

@@ -18,7 +18,7 @@ use serde::{Deserialize, Serialize};
 use crate::base::disk::Op;
 use crate::base::repair::RepairEvent;
 use crate::base::time::Instant;
-use crate::internal::Effects;
+use crate::interface::Effects;
 use crate::node::replica::Replica;
 use crate::storage::checkpoint::StoredFile;
 use crate::storage::disk_state::{IDENTITY, PEERS, SNAP};

@@ -16,12 +16,13 @@ use crate::base::dns::DnsResult;
 use crate::base::http::Call;
 use crate::base::id::CallId;
 use crate::base::member::Member;
+use crate::base::note::Note;
 use crate::base::owner::Owner;
 use crate::base::time::{Duration, Instant};
 use crate::base::tls::TlsRole;
 use crate::base::url::Url;
 use crate::config::Config;
-use crate::internal::{Effects, Notice, Output};
+use crate::interface::Effects;
 use crate::node::boot::sources::srv::FounderLookup;
 use crate::node::replica::context::Context;
 use crate::peer::headers::{LocalMember, NO_RECEIVER, StreamKind};
@@ -93,7 +94,7 @@ impl FounderDialer {
         if self.poll.peers().is_empty() {
             let founders = absent.iter().map(|it| describe_members(slice::from_ref(it))).collect();
             let members = describe_members(&Vec::from_iter(local.cluster.iter().cloned()));
-            fx.out.push(Output::Notice(Notice::FoundersAbsent { founders, members }));
+            fx.log(Note::FoundersAbsent { founders, members });
         }
         for url in absent.iter().flat_map(|founder| &founder.peer_urls) {
             self.poll.add_due(url.clone(), (), cx.now);

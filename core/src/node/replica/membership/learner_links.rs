@@ -12,7 +12,7 @@ use crate::base::links::{has_linked_majority, is_linked};
 use crate::base::owner::Owner;
 use crate::base::tls::TlsRole;
 use crate::base::url::Url;
-use crate::internal::Effects;
+use crate::interface::Effects;
 use crate::node::replica::context::Context;
 use crate::peer::members::report::MembersReport;
 use crate::peer::poll::PeerPoll;

@@ -21,6 +21,7 @@ use core::cmp::Ordering;
 use serde::{Deserialize, Serialize};
 
 use crate::base::disk::{DiskOps, OpResult};
+use crate::base::failure::FailureKind;
 use crate::base::http::{Call, CallResponse};
 use crate::base::id::{CallId, MemberId};
 use crate::base::owner::Owner;
@@ -28,7 +29,7 @@ use crate::base::retry::Retry;
 use crate::base::time::{Duration, Instant};
 use crate::base::tls::TlsRole;
 use crate::base::url::Url;
-use crate::internal::{Effects, Exit, FailureKind};
+use crate::interface::{Effects, Exit};
 use crate::node::boot::refusals;
 use crate::node::replica::context::{Context, Start};
 use crate::node::replica::durable_file::{DurableFile, DurableFileKind, WriteEvent};

@@ -14,14 +14,14 @@ use crate::base::disk::{DiskOps, OpResult};
 use crate::base::id::MemberId;
 use crate::base::member::Member;
 use crate::base::migration::Implementation;
+use crate::base::note::Note;
 use crate::base::peer_secret::{
     PeerSecret, SecretHash, SecretObstacle, SecretReport, SecretStatus,
 };
 use crate::base::release::RELEASE;
 use crate::base::retry::Retry;
 use crate::base::time::Instant;
-use crate::interface::Response;
-use crate::internal::{Effects, Notice, Output};
+use crate::interface::{Effects, Response};
 use crate::node::boot::BootSecret;
 use crate::node::replica::context::Context;
 use crate::node::replica::durable_file::{DurableFile, DurableFileKind, WriteEvent};
@@ -128,7 +128,7 @@ impl SecretKeeper {
         }
         let required = self.required(cx, knows_auth);
         if required.is_some() && self.status.required.is_none() && cx.ready {
-            fx.out.push(Output::Notice(Notice::PeerSecretRequired));
+            fx.log(Note::PeerSecretRequired);
         }
         let rollout_ends = cx.now + cx.config.election_timeout * ROLLOUT_TIMEOUTS;
         let local = cx.state.cluster.members.get(&cx.owner.member);
@@ -149,7 +149,7 @@ impl SecretKeeper {
         if self.report_at.take_if(|at| *at <= cx.now).is_some()
             && let Some(SecretObstacle { problem, remedy }) = self.status.obstacle.clone()
         {
-            fx.out.push(Output::Notice(Notice::PeerSecretObstacle { problem, remedy }));
+            fx.log(Note::PeerSecretObstacle { problem, remedy });
         }
     }
 

@@ -22,6 +22,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::base::disk::{DiskErrorKind, DiskOps, OpOutput, OpResult};
 use crate::base::error::Refusal;
+use crate::base::failure::FailureKind;
 use crate::base::fitness::Impairment;
 use crate::base::id::MemberId;
 use crate::base::note::Note;
@@ -30,7 +31,7 @@ use crate::base::release::{lacks_safeguards, lacks_v3};
 use crate::base::retry::Retry;
 use crate::base::time::{Duration, Instant};
 use crate::config::Config;
-use crate::internal::{Effects, Exit, FailureKind};
+use crate::interface::{Effects, Exit};
 use crate::node::replica::context::Context;
 use crate::node::replica::durable_file::{DurableFile, DurableFileKind, WriteEvent};
 use crate::raft::{Body, Message};

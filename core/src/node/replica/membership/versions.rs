@@ -14,7 +14,7 @@ use crate::base::id::{CallId, MemberId};
 use crate::base::owner::Owner;
 use crate::base::time::{Duration, Instant};
 use crate::base::tls::TlsRole;
-use crate::internal::Effects;
+use crate::interface::Effects;
 use crate::node::replica::context::Context;
 use crate::peer::hash::HASH_MATCHED_HEADER;
 use crate::state::cluster::Cluster;

@@ -34,7 +34,7 @@ use crate::base::disk::OpResult;
 use crate::base::id::{CallId, MemberId};
 use crate::base::note::Note;
 use crate::base::time::{Instant, Now, WallTime};
-use crate::internal::Effects;
+use crate::interface::Effects;
 use crate::node::replica::context::{Context, Start};
 use crate::state::entry::check::CheckEntry;
 use crate::storage::checkpoint::HashProgress;

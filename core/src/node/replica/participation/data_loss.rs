@@ -19,11 +19,12 @@ use alloc::string::String;
 
 use serde::{Deserialize, Serialize};
 
+use crate::base::decision_event::{DataLossCause, DecisionEvent};
 use crate::base::disk::{DiskOps, OpResult};
 use crate::base::id::MemberId;
 use crate::base::note::Note;
 use crate::base::time::Instant;
-use crate::internal::{DataLossCause, DecisionEvent, Effects, Notice, Output};
+use crate::interface::Effects;
 use crate::node::replica::context::{Context, Start, TIMER_SLACK};
 use crate::node::replica::durable_file::{DurableFile, DurableFileKind, RESERVE_RETRY, WriteEvent};
 use crate::node::replica::membership::peers::ack_of;
@@ -330,7 +331,7 @@ impl DataLossDetector {
             // The first failure only frees the reserve.
             if self.failed_writes == 2 && self.durable_boots.is_none() {
                 let cause = error.message.clone();
-                fx.out.push(Output::Notice(Notice::IdentityUnsaved { cause }));
+                fx.log(Note::IdentityUnsaved { cause });
             }
         }
         // If the identity has changed during the write, the file lacks its boot IDs, and peers must

@@ -12,8 +12,7 @@ use crate::base::error::Refusal;
 use crate::base::failure::Remedy;
 use crate::base::owner::Owner;
 use crate::interface::v3::{NodeRequest, NodeResponse};
-use crate::interface::{Request, RequestFailure, Response};
-use crate::internal::{Effects, Exit, Input, Output};
+use crate::interface::{Effects, Exit, Input, Output, Request, RequestFailure, Response};
 use crate::node::replica::Replica;
 use crate::state::v2::store::Verb;
 

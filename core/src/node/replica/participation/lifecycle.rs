@@ -18,7 +18,7 @@ use super::data_loss::DataLossDetector;
 use crate::base::note::Note;
 use crate::base::time::Instant;
 use crate::config::Config;
-use crate::internal::Effects;
+use crate::interface::Effects;
 use crate::node::replica::context::{Context, Start};
 use crate::raft::{Integrity, Log};
 use crate::state::cluster::entry::ClusterEntry;

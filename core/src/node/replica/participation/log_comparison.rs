@@ -18,15 +18,17 @@ use alloc::vec::Vec;
 
 use serde::{Deserialize, Serialize};
 
+use crate::base::http::call_error::CallError;
 use crate::base::http::{Call, CallResponse};
 use crate::base::id::{CallId, LogId, MemberId};
 use crate::base::log_summary::LogSummary;
 use crate::base::member::Member;
+use crate::base::note::Note;
 use crate::base::owner::Owner;
 use crate::base::time::{Duration, Instant};
 use crate::base::tls::TlsRole;
 use crate::base::url::Url;
-use crate::internal::{CallError, Effects, Notice, Output};
+use crate::interface::Effects;
 use crate::node::peer_activity::{self, PeerActivity};
 use crate::node::replica::context::{Context, Start};
 use crate::node::replica::membership::peers::KnownPeers;
@@ -307,7 +309,7 @@ impl LogComparison {
                     } else {
                         describe_loss(cx, newest, last)
                     };
-                    fx.out.push(Output::Notice(Notice::NewestLogWins { warning }));
+                    fx.log(Note::NewestLogWins { warning });
                 }
             }
         }

@@ -21,8 +21,7 @@ use crate::base::owner::Owner;
 use crate::base::thresholds::{Threshold, Thresholds};
 use crate::base::time::{Duration, Instant};
 use crate::config::Config;
-use crate::interface::Task;
-use crate::internal::{Effects, NodeTask, Notice, Output};
+use crate::interface::{Effects, Output, Task};
 use crate::node::replica::context::Context;
 use crate::proto::log::Proposal;
 use crate::proto::maintenance::{AlarmAction, AlarmRequest, AlarmType};
@@ -223,7 +222,7 @@ impl Space {
         if should_report && !core::mem::replace(&mut self.is_scanning, true) {
             let task =
                 Task::FindLargest { keys: cx.state.keys.image(), store: cx.state.store.image() };
-            fx.run_for(Owner::Space, NodeTask::Pure(task));
+            fx.run_for(Owner::Space, task);
         }
         self.raise_alarm_if_exceeded(cx, bytes);
         self.clear_alarms(cx, bytes);
@@ -265,7 +264,7 @@ impl Space {
         };
         fx.out.push(match kind {
             LimitKind::Quota => Output::Note(Note::StoreFilling { bytes, limit, largest }),
-            LimitKind::Memory => Output::Notice(Notice::MemoryFilling { bytes, limit, largest }),
+            LimitKind::Memory => Output::Note(Note::MemoryFilling { bytes, limit, largest }),
         });
     }
 

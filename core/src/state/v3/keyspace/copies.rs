@@ -155,7 +155,7 @@ impl KeyspaceImage {
     ///
     /// This is for simulators, whose files are not mapped. It is not part of the supported API.
     #[doc(hidden)]
-    pub fn damage_value(&self, key: &[u8]) -> Option<super::damage::DamagedValue> {
+    pub fn damage_value(&self, key: &[u8]) -> Option<crate::base::damage::DamagedValue> {
         self.state().keys.get(key)?.long_value()?.damage()
     }
 }

@@ -7,8 +7,8 @@ use alloc::vec::Vec;
 use bytes::Bytes;
 
 use super::KeyspaceImage;
-use super::damage::DamagedValue;
 use super::value::{MappedSegment, ValueLocation};
+use crate::base::damage::DamagedValue;
 
 /// Makes the values in the segment `id` read `file`, as after the OS has read its pages again. That
 /// holds for all images that share them. Returns the former content of each value that has changed.

@@ -17,7 +17,7 @@ use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 use spin::RwLock;
 
-use super::damage::{self, DamagedValue};
+use crate::base::damage::{self, DamagedValue};
 
 /// The directory of the segments, relative to the data directory.
 pub(crate) const DIR: &str = "quorate/segments";

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use quorate_core::interface::Exit;
+use quorate_core::interface::{Exit, StopCause};
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _, DuplexStream};
 
 use super::script::{REQUEST_TIMEOUT, RunningNode, Script, client_port, start};
@@ -254,7 +254,7 @@ async fn shutdown_fails_pending_requests_and_closes_idle_connections() {
     assert!(response.contains("etcdserver: server stopped"), "{response}");
     assert_eq!(read_to_end(&mut idle).await, "");
     assert_eq!(read_to_end(&mut watcher).await, "", "the watch is aborted");
-    assert_eq!(running.task.await.unwrap(), Exit::Stopped { lines: Vec::new() });
+    assert_eq!(running.task.await.unwrap(), Exit::Stopped(StopCause::Requested));
 }
 
 #[tokio::test(start_paused = true)]

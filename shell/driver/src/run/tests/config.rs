@@ -8,7 +8,7 @@ use quorate_core::{Config, Node};
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 
 use crate::platform::Platform as _;
-use crate::run::driver::NodeDriver;
+use crate::run::Driver;
 use crate::testing::{DisklessNode, MemoryPlatform, Network};
 
 #[tokio::test(start_paused = true)]
@@ -23,7 +23,7 @@ async fn driver_follows_the_settings_that_are_not_in_its_options() {
     let platform = MemoryPlatform::new(Network::default());
     let config = Config::validate(settings, platform.entropy()).unwrap();
     let node = DisklessNode(Node::new(config.clone(), platform.entropy(), platform.now()));
-    let driver = NodeDriver::from_config(platform.clone(), node, &config, identity);
+    let driver = Driver::from_config(platform.clone(), node, &config, identity);
     assert_eq!(driver.peer_links.read_timeout, Duration::from_secs(9));
     assert_eq!(driver.monitoring.slow_apply, Duration::from_secs(7));
 

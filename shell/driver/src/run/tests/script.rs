@@ -10,11 +10,13 @@ use quorate_core::base::member::Member;
 use quorate_core::base::time::{Instant, Now, WallTime};
 use quorate_core::base::timer::Timer;
 use quorate_core::base::url::Url;
-use quorate_core::config::Resources;
+use quorate_core::config::{Config, Resources, Settings};
 use quorate_core::interface::v3::{
     LeaseTtl, NodeRequest, NodeResponse, WriteOutcome, WriteRequest,
 };
-use quorate_core::interface::{Exit, IndexStamp, Input, Output, Peer, Request, Response, View};
+use quorate_core::interface::{
+    Exit, IndexStamp, Input, Output, Peer, PeerMessage, Request, Response, StopCause, View,
+};
 use quorate_core::proto::log::{Proposal, RequestHeader};
 use quorate_core::raft::{Body, Message};
 use quorate_core::state::cluster::Cluster;
@@ -29,6 +31,9 @@ use crate::run::{Driver, DriverOptions, StateMachine, Stopper};
 use crate::testing::{MemoryPlatform, Network};
 
 pub(super) const REQUEST_TIMEOUT: Duration = Duration::from_secs(7);
+
+/// No peer listens at this port.
+const DEAD_PORT: u16 = 9;
 
 /// The node's recorded inputs, one line each.
 #[derive(Clone, Default)]
@@ -108,7 +113,9 @@ pub(super) fn start(network: &Network, script: Script) -> RunningNode {
     let platform = MemoryPlatform::new(network.clone());
     let machine = ScriptedNode::new(script, inputs.clone());
     let options = DriverOptions { request_timeout: REQUEST_TIMEOUT, ..DriverOptions::default() };
-    let driver = Driver::new(platform.clone(), machine, options).with_resources(resources);
+    let config = Config::validate(Settings::new(), [0; 32]).unwrap();
+    let driver = Driver::from_config(platform.clone(), machine, &config, |_| options)
+        .with_resources(resources);
     let stopper = driver.stopper();
     RunningNode { inputs, platform, stopper, task: tokio::spawn(driver.run()) }
 }
@@ -183,14 +190,19 @@ impl ScriptedNode {
             peer: vec![url(peer_port(self.script.member_id))],
             client: vec![url(client_port(self.script.member_id))],
         });
-        let peers = self.script.peers.iter().map(|number| Peer {
-            id: MemberId(u64::from(*number)),
-            urls: vec![url(9), url(peer_port(*number))],
-        });
-        out.push(Output::Peers(peers.collect()));
+        out.push(self.peers(&[DEAD_PORT]));
         for number in &self.script.peers {
             self.send_messages(*number, self.script.initial_messages, out);
         }
+    }
+
+    /// Lists each peer at the `dead` ports, and then at its own.
+    fn peers(&self, dead: &[u16]) -> Output {
+        let peers = self.script.peers.iter().map(|number| Peer {
+            id: MemberId(u64::from(*number)),
+            urls: dead.iter().copied().chain([peer_port(*number)]).map(url).collect(),
+        });
+        Output::Peers(peers.collect())
     }
 
     /// A write completes after a disk sync, a watch starts at once, and `/1/never` never completes.
@@ -297,7 +309,7 @@ impl ScriptedNode {
             };
             let append = Body::Append { prev: LogId::default(), entries: vec![], commit: term };
             for body in [other, append] {
-                out.push(Output::Send(Message { from, to, term, body }));
+                out.push(Output::Send(PeerMessage::Raft(Message { from, to, term, body })));
             }
         }
     }
@@ -332,22 +344,26 @@ impl StateMachine for ScriptedNode {
                 };
                 self.inputs.record(format!("{kind} {} from {}", message.term, message.from));
                 if self.script.echo {
-                    out.push(Output::Send(Message {
+                    out.push(Output::Send(PeerMessage::Raft(Message {
                         from: message.to,
                         to: message.from,
                         ..message
-                    }));
+                    })));
                 }
             }
             Input::Link { peer, event } => {
                 self.inputs.record(format!("link {peer} {event:?}"));
+            }
+            // The driver never changes the URL by itself.
+            Input::UrlTried { url: tried, works: false } if tried == url(DEAD_PORT) => {
+                out.push(self.peers(&[]));
             }
             Input::Listening { result } => self.inputs.record(format!("listening {result:?}")),
             Input::Stop => {
                 let response = Box::new(Response::WatchEnded);
                 let ended = |id| Output::Reply { id, response: response.clone(), last: true };
                 out.extend(self.watches.drain(..).map(ended));
-                out.push(Output::Halt(Exit::Stopped { lines: Vec::new() }));
+                out.push(Output::Halt(Exit::Stopped(StopCause::Requested)));
             }
             other => self.inputs.record(format!("{other:?}")),
         }

@@ -2,8 +2,7 @@
 
 use bytes::Bytes;
 use quorate_core::base::error::Refusal;
-use quorate_core::interface::Peer;
-use quorate_core::internal::{Exit, Input, Output, StopCause};
+use quorate_core::interface::{Exit, Input, Output, Peer, PeerMessage, StopCause};
 use quorate_core::peer::snapshot::encode_snapshot_body;
 use quorate_core::raft::Body;
 
@@ -87,7 +86,9 @@ impl World {
                 EtcdOutput::Send { message, database } if !database.is_empty() => {
                     snapshots.push((message, Attachment { database, transfer: None }));
                 }
-                EtcdOutput::Send { message, .. } => outputs.push(Output::Send(message)),
+                EtcdOutput::Send { message, .. } => {
+                    outputs.push(Output::Send(PeerMessage::Raft(message)));
+                }
                 EtcdOutput::Http { call, request } => outputs.push(Output::Http { call, request }),
                 EtcdOutput::Disk(op) => outputs.push(Output::Disk(op)),
                 EtcdOutput::Note(note) => outputs.push(Output::Note(note)),

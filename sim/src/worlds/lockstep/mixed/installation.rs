@@ -1,10 +1,11 @@
 //! Installs members of either implementation on hosts, and removes them.
 
 use quorate_core::Config;
+use quorate_core::base::failure::FailureKind;
 use quorate_core::base::id::{ClusterId, LogOwner, MemberId};
 use quorate_core::base::member::Member;
 use quorate_core::base::time::Duration;
-use quorate_core::internal::{Exit, FailureKind};
+use quorate_core::interface::Exit;
 use quorate_core::raft::RaftSettings;
 use quorate_core::storage::disk_state::LOCK;
 

@@ -4,8 +4,7 @@
 use std::collections::VecDeque;
 
 use bytes::{Buf as _, Bytes};
-use quorate_core::interface::{LinkEvent, Request, Response};
-use quorate_core::internal::Input;
+use quorate_core::interface::{Input, LinkEvent, Request, Response};
 use quorate_core::peer::etcd_transfer::OutgoingSnapshot;
 use quorate_core::peer::etcd_transfer::TransferRequest;
 use quorate_core::peer::message::{PeerFrame, decode_message, encode_message};

@@ -5,8 +5,7 @@
 //! renewal that waits for the slow disks must not lose that time from its TTL.
 
 use quorate_core::interface::v3::{NodeRequest, NodeResponse, WriteRequest};
-use quorate_core::interface::{Request, RequestFailure, Response};
-use quorate_core::internal::Input;
+use quorate_core::interface::{Input, Request, RequestFailure, Response};
 use quorate_core::proto::lease::LeaseGrantRequest;
 use quorate_core::proto::log::Proposal;
 use quorate_core::state::v2::store::Verb;

@@ -2,8 +2,7 @@
 
 use quorate_core::base::id::ClientId;
 use quorate_core::interface::v3::{NodeRequest, WriteRequest};
-use quorate_core::interface::{Request, Response};
-use quorate_core::internal::Input;
+use quorate_core::interface::{Input, Request, Response};
 use quorate_core::proto::kv::{CompactionRequest, DeleteRangeRequest, PutRequest};
 use quorate_core::proto::log::Proposal;
 use quorate_core::state::v2::store::{Command, Expiry, Verb};

@@ -7,8 +7,7 @@ use quorate_core::api::v3::renewals::SessionRenewals;
 use quorate_core::api::v3::{Caller, GrpcCode, RpcRequest, RpcResponse, Status, V3Settings};
 use quorate_core::base::id::ClientId;
 use quorate_core::interface::v3::NodeRequest;
-use quorate_core::interface::{Request, Response};
-use quorate_core::internal::Input;
+use quorate_core::interface::{Input, Request, Response};
 
 use super::{Event, MS, Outcome, V3Event, World};
 use crate::worlds::lockstep::Process;

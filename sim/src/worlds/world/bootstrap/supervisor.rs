@@ -5,12 +5,14 @@ use std::sync::{Arc, Mutex, PoisonError};
 
 use quorate_core::base::error::Refusal;
 use quorate_core::base::time::{Instant, Now};
+use quorate_core::base::timer::Timer;
 use quorate_core::config::arguments::{self, Arguments};
 use quorate_core::config::{Settings, flags};
-use quorate_core::internal::{AfterExit, Exit, Input, Output, StopCause, Succession, Timer};
+use quorate_core::interface::{Exit, Input, Output, StopCause};
+use quorate_core::internal::{AfterExit, Succession};
 use quorate_core::storage::disk_state::{IDENTITY, WAL};
 use quorate_core::{Config, Node};
-use quorate_shell::internal::{Machine, NodeDriver};
+use quorate_shell::{Driver, StateMachine};
 
 use super::super::host::LiveProcess;
 use super::super::platform::SimPlatform;
@@ -76,14 +78,14 @@ impl World {
             ..SimPlatform::new(self.clone(), process, spawner.clone())
         };
         let observed = SupervisedNode { world: self.clone(), process, node: Arc::clone(&node) };
-        let driver = NodeDriver::from_config(platform, observed, &config, identity);
+        let driver = Driver::from_config(platform, observed, &config, identity);
         let reasons = ExitReasons::new(&state.host_states[host], &machine.files);
         machine.running =
             Some(LiveProcess::new(node, driver.stopper(), driver.damage_reporter(), reasons));
         let (world, effective) = (self.clone(), driver.effective_config());
         drop(spawner.spawn(async move {
             let exit = driver.run().await;
-            world.lock().on_supervised_exit(process, exit, effective.get().unwrap_or(config));
+            world.lock().on_supervised_exit(process, exit, effective.get());
         }));
     }
 }
@@ -265,20 +267,20 @@ struct SupervisedNode {
     node: Arc<Mutex<Node>>,
 }
 
-impl Machine for SupervisedNode {
-    fn step(&mut self, now: Now, input: Input, out: &mut Vec<Output>) {
+impl StateMachine for SupervisedNode {
+    fn handle(&mut self, now: Now, input: Input, out: &mut Vec<Output>) {
         let before = out.len();
         if !matches!(input, Input::Wake) {
             self.world.lock().on_supervised_input(self.process, &input);
         }
         let mut node = self.node.lock().unwrap_or_else(PoisonError::into_inner);
-        node.step(now, input, out);
+        node.handle(now, input, out);
         if out.len() > before {
             self.world.lock().on_supervised_outputs(self.process, &node, &out[before..]);
         }
     }
 
-    fn next_timer(&self) -> Option<(Instant, Timer)> {
-        self.node.lock().unwrap_or_else(PoisonError::into_inner).next_timer()
+    fn deadline(&self) -> Option<(Instant, Timer)> {
+        self.node.lock().unwrap_or_else(PoisonError::into_inner).deadline()
     }
 }

@@ -6,8 +6,10 @@ use std::sync::atomic::Ordering::Relaxed;
 
 use quorate_core::Node;
 use quorate_core::base::time::{Instant, Now};
-use quorate_core::internal::{Input, Output, Timer, unsaved_value_bytes};
-use quorate_shell::internal::Machine;
+use quorate_core::base::timer::Timer;
+use quorate_core::interface::{Input, Output};
+use quorate_core::internal::unsaved_value_bytes;
+use quorate_shell::StateMachine;
 
 /// A count visits every record, so it is repeated only after the store has grown by this much.
 const COUNT_INTERVAL_BYTES: u64 = 128 << 10;
@@ -36,9 +38,9 @@ impl MeteredNode {
     }
 }
 
-impl Machine for MeteredNode {
-    fn step(&mut self, now: Now, input: Input, out: &mut Vec<Output>) {
-        self.node.step(now, input, out);
+impl StateMachine for MeteredNode {
+    fn handle(&mut self, now: Now, input: Input, out: &mut Vec<Output>) {
+        self.node.handle(now, input, out);
         if let Some(peak) = &self.peak
             && let Some(member) = self.node.inspect()
             && member.keys.bytes() >= self.store_bytes + COUNT_INTERVAL_BYTES
@@ -48,7 +50,7 @@ impl Machine for MeteredNode {
         }
     }
 
-    fn next_timer(&self) -> Option<(Instant, Timer)> {
-        self.node.next_timer()
+    fn deadline(&self) -> Option<(Instant, Timer)> {
+        self.node.deadline()
     }
 }

@@ -5,8 +5,7 @@ use std::sync::Arc;
 
 use quorate_core::api::v3::{RpcError, RpcRequest};
 use quorate_core::interface::v3::{NodeRequest, NodeResponse, WriteRequest};
-use quorate_core::interface::{Request, Response};
-use quorate_core::internal::{Input, Output};
+use quorate_core::interface::{Input, Output, Request, Response};
 use quorate_core::proto::kv::{PutRequest, RangeRequest};
 use quorate_core::proto::log::Proposal;
 use quorate_shell::QueueSizes;

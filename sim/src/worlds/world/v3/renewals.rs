@@ -1,9 +1,8 @@
 //! Reports the lease renewals among a node's inputs and outputs to the `renewals` oracle.
 
 use quorate_core::Node;
-use quorate_core::interface::Request;
 use quorate_core::interface::v3::NodeRequest;
-use quorate_core::internal::{Input, Output};
+use quorate_core::interface::{Input, Output, Request};
 
 use super::super::WorldState;
 use crate::environment::machine::Machine as _;

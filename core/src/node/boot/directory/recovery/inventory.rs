@@ -10,7 +10,7 @@ use crate::base::error::Refusal;
 use crate::base::id::{CallId, LogId, LogOwner};
 use crate::base::repair::{EntryCopies, StoredRecords};
 use crate::config::Config;
-use crate::internal::Effects;
+use crate::interface::Effects;
 use crate::node::boot::{list_dir, read_file, refusals};
 use crate::state::v3::keyspace::segment::SegmentId;
 use crate::storage::checkpoint::{

@@ -15,7 +15,7 @@ use crate::base::member::Member;
 use crate::base::repair::RepairEvent;
 use crate::base::retry::Retry;
 use crate::base::time::{Duration, Instant};
-use crate::internal::Effects;
+use crate::interface::Effects;
 use crate::node::boot::directory::restore::RebuiltSegments;
 use crate::node::repair_calls::{QuorumPoll, RETRY_INTERVAL, RecordFetch, copy_request};
 use crate::peer::members::report::{ClusterInfo, ConfirmedBy};

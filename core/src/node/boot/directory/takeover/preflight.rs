@@ -20,7 +20,7 @@ use crate::base::time::Duration;
 use crate::base::tls::TlsRole;
 use crate::base::units::format_bytes;
 use crate::config::{Bootstrap, ClusterState, Config, MemberSource, RuntimeFlags};
-use crate::internal::Effects;
+use crate::interface::Effects;
 use crate::node::boot::{name_or_id, refusals};
 use crate::node::join_versions::server_version;
 use crate::peer::hash::HashRequest;

@@ -9,7 +9,7 @@ use crate::base::disk::mock::{MockDisk, TestRng};
 use crate::base::disk::{DiskError, DiskErrorKind, FileId};
 use crate::base::time::{Instant, Now, WallTime};
 use crate::config::Settings;
-use crate::internal::{Exit, Input, Output};
+use crate::interface::{Exit, Input, Output};
 use crate::node::Node;
 use crate::raft::Entry;
 use crate::storage::disk_state::ROOT;
@@ -66,7 +66,7 @@ fn boot_with(
     for _ in 0..max_ops {
         while let Some(input) = inputs.pop_front() {
             let mut outputs = Vec::new();
-            node.step(now, input, &mut outputs);
+            node.handle(now, input, &mut outputs);
             for output in outputs {
                 match output {
                     Output::Disk(op) => ops.push_back(op),

@@ -6,7 +6,7 @@ use prost::Message as _;
 use super::*;
 use crate::base::disk::DiskOps;
 use crate::base::dns::{DnsQuery, DnsRecords};
-use crate::internal::Output;
+use crate::interface::Output;
 use crate::proto::auth::{AuthenticateRequest, AuthenticateResponse};
 use crate::proto::call::{self, GrpcCall, GrpcFailure};
 use crate::proto::cluster::{Member, MemberAddRequest, MembersResponse};

@@ -12,7 +12,7 @@ use crate::base::retry::Retry;
 use crate::base::time::{Duration, Instant};
 use crate::base::url::Url;
 use crate::config::{Config, MemberSource};
-use crate::internal::Effects;
+use crate::interface::Effects;
 
 /// The delay between the end of one round and the next.
 const LOOKUP_INTERVAL: Duration = Duration::from_secs(5);

@@ -17,7 +17,7 @@ use crate::base::retry::Retry;
 use crate::base::time::{Duration, Instant};
 use crate::base::url::Url;
 use crate::config::SrvDiscovery;
-use crate::internal::Effects;
+use crate::interface::Effects;
 use crate::state::cluster::list::InitialCluster;
 
 /// The delay between the end of one search and the next.

@@ -12,7 +12,7 @@ use serde::{Deserialize, Serialize};
 use crate::base::dns::{DnsError, DnsQuery, DnsRecords, DnsResult, SrvRecord};
 use crate::base::id::CallId;
 use crate::base::url::{Scheme, Url};
-use crate::internal::Effects;
+use crate::interface::Effects;
 
 /// A round in progress.
 #[derive(Clone, Debug, Serialize, Deserialize)]

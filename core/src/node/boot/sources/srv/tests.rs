@@ -10,7 +10,7 @@ use crate::base::disk::DiskOps;
 use crate::base::dns::{DnsError, DnsQuery, DnsRecords, SrvRecord};
 use crate::base::url::Scheme;
 use crate::config::ClusterState;
-use crate::internal::Output;
+use crate::interface::Output;
 
 const SSL: &str = "_etcd-server-ssl._tcp.example.com";
 const PLAIN: &str = "_etcd-server._tcp.example.com";

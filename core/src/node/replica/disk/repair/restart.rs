@@ -10,17 +10,18 @@ use alloc::vec::Vec;
 
 use serde::{Deserialize, Serialize};
 
+use crate::base::damage::DamagedValue;
 use crate::base::disk::{OpOutput, OpResult, Ticket};
 use crate::base::fitness::Impairment;
 use crate::base::http::CallResponse;
 use crate::base::id::CallId;
+use crate::base::note::{Note, RestartCause};
 use crate::base::owner::Owner;
 use crate::base::time::{Duration, Instant};
-use crate::internal::{Effects, Output, RestartCause};
+use crate::interface::Effects;
 use crate::node::repair_calls::{QuorumPoll, RETRY_INTERVAL};
 use crate::node::replica::context::Context;
 use crate::peer::members::report::ConfirmedBy;
-use crate::state::v3::keyspace::damage::DamagedValue;
 use crate::storage::disk_state::{DIVERGED, IDENTITY, ROOT, find_file};
 use crate::storage::roster;
 
@@ -112,7 +113,7 @@ impl RestartCheck {
             let cause = self
                 .blocking_value
                 .map_or(RestartCause::PeersCanRestore, RestartCause::DamagedValue);
-            fx.out.push(Output::Restart(cause));
+            fx.log(Note::Restart(cause));
         }
     }
 }

@@ -13,7 +13,7 @@ use crate::base::disk::{DiskErrorKind, OpOutput, OpResult, Ticket};
 use crate::base::id::CallId;
 use crate::base::owner::Owner;
 use crate::base::time::{Duration, Instant};
-use crate::internal::Effects;
+use crate::interface::Effects;
 use crate::node::replica::context::{Context, TIMER_SLACK};
 use crate::storage::checkpoint::{SEGMENT_DIR, StoredFile, TaskKind};
 use crate::storage::disk_state::{SNAP, WAL};

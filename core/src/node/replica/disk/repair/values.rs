@@ -17,7 +17,7 @@ use crate::base::repair::RepairEvent;
 use crate::base::retry::Retry;
 use crate::base::thresholds::{Threshold, Thresholds};
 use crate::base::time::Instant;
-use crate::internal::Effects;
+use crate::interface::Effects;
 use crate::node::repair_calls::{REPORT_INTERVAL, RETRY_INTERVAL, RecordFetch};
 use crate::node::replica::context::Context;
 use crate::node::replica::disk::snapshots::Snapshots;

@@ -16,7 +16,7 @@ use super::{Installed, SavedSnapshot, SnapshotJob, Snapshots};
 use crate::base::disk::{DiskError, Op, OpOutput, Ticket};
 use crate::base::error::Refusal;
 use crate::base::id::{CallId, LogId};
-use crate::internal::{Effects, Exit};
+use crate::interface::{Effects, Exit};
 use crate::node::replica::context::Context;
 use crate::node::replica::disk::durable_log::DurableLog;
 use crate::raft::Snapshot;

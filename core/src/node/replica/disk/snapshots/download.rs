@@ -19,7 +19,7 @@ use crate::base::note::Note;
 use crate::base::time::{Duration, Instant};
 use crate::base::transfer::{TransferDirection, TransferStatus};
 use crate::base::url_choice::UrlChoice;
-use crate::internal::Effects;
+use crate::interface::Effects;
 use crate::peer::transfer::{APPLIED_BYTES_HEADER, CheckpointOffer, TransferReport, chunk_request};
 use crate::raft::Snapshot;
 use crate::state::cluster::identity::Incarnation;

@@ -13,7 +13,7 @@ use crate::base::id::{LogId, MemberId};
 use crate::base::note::Note;
 use crate::base::time::{Duration, Instant};
 use crate::base::transfer::{EtcdSnapshotOrder, TransferDirection, TransferStatus};
-use crate::internal::Effects;
+use crate::interface::Effects;
 use crate::node::replica::context::Context;
 use crate::raft::ConfState;
 

@@ -11,8 +11,7 @@ use crate::base::error::Refusal;
 use crate::base::http::CallResponse;
 use crate::base::id::{CallId, LogId, MemberId};
 use crate::base::note::Note;
-use crate::interface::Task;
-use crate::internal::{Effects, Exit, NodeTask};
+use crate::interface::{Effects, Exit, Task};
 use crate::node::replica::context::Context;
 use crate::node::replica::disk::durable_log::DurableLog;
 use crate::peer::transfer::CheckpointOffer;
@@ -47,7 +46,7 @@ impl Snapshots {
         } else if CheckpointOffer::is_offer(&snapshot.data) {
             self.begin_download(cx, log, snapshot, incarnation, fx);
         } else {
-            let call = fx.run(NodeTask::Pure(Task::Decode(snapshot.data.clone())));
+            let call = fx.run(Task::Decode(snapshot.data.clone()));
             self.job = SnapshotJob::Decoding { call, snapshot: Box::new(snapshot) };
         }
     }

@@ -20,8 +20,7 @@ use crate::base::id::{CallId, LogId};
 use crate::base::note::Note;
 use crate::base::retry::Retry;
 use crate::base::time::Instant;
-use crate::interface::Task;
-use crate::internal::{Effects, NodeTask};
+use crate::interface::{Effects, Task};
 use crate::node::replica::context::Context;
 use crate::node::replica::disk::durable_log::DurableLog;
 use crate::raft::{Entry, Raft, Snapshot};
@@ -266,7 +265,7 @@ impl Snapshots {
         let save = save && !(sends_whole && is_large);
         let draft = self.new_draft(saved);
         if sends_whole || !is_large {
-            let call = fx.run(NodeTask::Pure(Task::Encode(state)));
+            let call = fx.run(Task::Encode(state));
             self.job = SnapshotJob::Encoding { call, last, conf, draft: save.then_some(draft) };
         } else if self.uses_segments(cx) {
             self.write_segments(cx, state, draft, fx);
@@ -490,7 +489,7 @@ impl Snapshots {
         let grown = self.applied_bytes - draft.applied_bytes;
         let bytes = chunk_bytes(sizes, draft.size, grown, is_urgent(&cx.raft));
         let bytes = usize::try_from(bytes).unwrap_or(usize::MAX);
-        let call = fx.run(NodeTask::Pure(Task::EncodePiece { rest, bytes }));
+        let call = fx.run(Task::EncodePiece { rest, bytes });
         self.job = SnapshotJob::EncodingChunk { call, saver, draft };
     }
 

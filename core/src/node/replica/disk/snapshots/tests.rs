@@ -19,7 +19,7 @@ use crate::base::disk::mock::TestRng;
 use crate::base::id::LogId;
 use crate::base::time::Duration;
 use crate::config::Settings;
-use crate::internal::Exit;
+use crate::interface::Exit;
 use crate::peer::etcd_transfer::TransferRequest;
 use crate::proto::kv::{CompactionRequest, DeleteRangeRequest, PutRequest};
 use crate::proto::lease::LeaseGrantRequest;

@@ -21,7 +21,7 @@ use crate::base::note::Note;
 use crate::base::time::Instant;
 use crate::base::tls::TlsRole;
 use crate::base::transfer::{TransferDirection, TransferStatus};
-use crate::internal::Effects;
+use crate::interface::Effects;
 use crate::node::replica::context::Context;
 use crate::node::replica::membership::peers::KnownPeers;
 use crate::peer::stream::MAX_FRAME_LEN;

@@ -15,7 +15,7 @@ use crate::base::time::{Duration, Now, WallTime};
 use crate::base::url::Url;
 use crate::config::{Config, Settings};
 use crate::interface::request::ClientToken;
-use crate::internal::{Effects, Output};
+use crate::interface::{Effects, Output};
 use crate::node::replica::context::InternalRequest as _;
 use crate::node::replica::membership::peers::KnownPeers;
 use crate::node::replica::membership::promote;

@@ -20,7 +20,7 @@ use crate::base::retry::Retry;
 use crate::base::time::{Duration, Instant};
 use crate::base::tls::TlsRole;
 use crate::base::url::Url;
-use crate::internal::Effects;
+use crate::interface::Effects;
 use crate::node::replica::context::Context;
 use crate::peer::members::report::MembersReport;
 use crate::peer::poll::PeerPoll;

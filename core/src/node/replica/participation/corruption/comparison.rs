@@ -21,7 +21,7 @@ use crate::base::migration::Implementation;
 use crate::base::note::Note;
 use crate::base::time::{Duration, Instant, Now};
 use crate::base::url_choice::UrlChoice;
-use crate::internal::Effects;
+use crate::interface::Effects;
 use crate::state::cluster::Cluster;
 use crate::state::v3::keyspace::KeyspaceImage;
 use round::{References, Round};

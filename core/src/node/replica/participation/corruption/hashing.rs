@@ -5,7 +5,7 @@ use serde::{Deserialize, Serialize};
 use crate::base::id::CallId;
 use crate::base::owner::Owner;
 use crate::base::time::{Duration, Instant};
-use crate::internal::Effects;
+use crate::interface::Effects;
 use crate::node::replica::context::Context;
 use crate::state::digest::{StateDigest, StateHasher};
 use crate::state::entry::check::CheckEntry;

@@ -10,7 +10,7 @@ use crate::base::note::Note;
 use crate::base::retry::Retry;
 use crate::base::time::Instant;
 use crate::config::Config;
-use crate::internal::Effects;
+use crate::interface::Effects;
 use crate::node::replica::context::Context;
 use crate::node::replica::membership::promote::promotion_request;
 use crate::raft::EntryKind;

@@ -4,7 +4,7 @@ use alloc::vec::Vec;
 
 use crate::base::note::Note;
 use crate::base::url::Url;
-use crate::internal::Effects;
+use crate::interface::Effects;
 use crate::node::replica::context::Context;
 
 /// Warns if the cluster spans several machines, but only local clients can reach this member.

@@ -15,7 +15,7 @@ use serde::{Deserialize, Serialize};
 use crate::base::error::Refusal;
 use crate::base::root_password::RootPassword;
 use crate::base::time::Instant;
-use crate::internal::Exit;
+use crate::interface::Exit;
 use crate::node::replica::context::Context;
 use crate::proto::auth::{
     EmptyRequest, RoleAddRequest, RoleRequest, UserAddRequest, UserGrantRoleRequest, UserRequest,

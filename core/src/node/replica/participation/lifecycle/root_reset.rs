@@ -10,7 +10,7 @@ use crate::base::disk::{DiskErrorKind, DiskOps, Op, OpOutput, OpResult};
 use crate::base::note::Note;
 use crate::base::owner::Owner;
 use crate::base::time::Instant;
-use crate::internal::Effects;
+use crate::interface::Effects;
 use crate::node::replica::context::Context;
 use crate::state::v2::auth::{self, ROOT_NAME, new_root};
 use crate::state::v2::store::{Command, Verb};

@@ -14,7 +14,7 @@ use crate::base::member::Member;
 use crate::base::note::{Note, PeerUrlMismatch};
 use crate::base::url::Url;
 use crate::config::Config;
-use crate::internal::{Effects, Output};
+use crate::interface::{Effects, Output};
 use crate::node::replica::context::Context;
 use crate::state::cluster::Cluster;
 use crate::state::cluster::list::{InitialCluster, ResolvedHosts};

@@ -7,8 +7,7 @@ use crate::base::note::Note;
 use crate::base::phase::{OutageEvidence, Phase, StallTimer};
 use crate::base::time::Instant;
 use crate::config::Config;
-use crate::interface::View;
-use crate::internal::Effects;
+use crate::interface::{Effects, View};
 use crate::node::replica::context::Context;
 
 #[derive(Clone, Debug, Serialize, Deserialize)]

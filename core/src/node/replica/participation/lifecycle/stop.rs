@@ -12,7 +12,7 @@
 use serde::{Deserialize, Serialize};
 
 use crate::base::time::{Duration, Instant};
-use crate::internal::{Exit, StopCause};
+use crate::interface::{Exit, StopCause};
 use crate::node::replica::context::Context;
 
 /// How long a removed member keeps running at least, so that its peers can learn of the commit.
@@ -28,7 +28,7 @@ pub(crate) struct StopState {
     led_term: Option<u64>,
     is_handing_over: bool,
     is_port_closing: bool,
-    /// Whether calls may still reach the node. A driver of the released interface never says so.
+    /// Whether calls may still reach the node. A minimal driver never says so.
     pub(crate) is_port_open: bool,
 }
 

@@ -12,9 +12,10 @@ use alloc::string::String;
 
 use crate::base::command_line::quote;
 use crate::base::error::Refusal;
+use crate::base::failure::FailureKind;
 use crate::base::id::MemberId;
 use crate::config::Config;
-use crate::internal::{Exit, FailureKind};
+use crate::interface::Exit;
 use crate::node::boot::{changed_peer_urls, member_flags};
 use crate::node::replica::context::Context;
 use crate::state::cluster::Cluster;

@@ -16,8 +16,7 @@ use crate::base::owner::Owner;
 use crate::base::time::{Instant, Now};
 use crate::base::tls::TlsRole;
 use crate::interface::request::ClientToken;
-use crate::interface::{MembersFailure, MembersRequest, RequestFailure, Response};
-use crate::internal::Effects;
+use crate::interface::{Effects, MembersFailure, MembersRequest, RequestFailure, Response};
 use crate::node::replica::context::Context;
 use crate::peer::members::{PROMOTE_PREFIX, UNKNOWN_MEMBER};
 

@@ -22,7 +22,7 @@ use crate::base::owner::Owner;
 use crate::base::retry::Retry;
 use crate::base::time::{Duration, Instant};
 use crate::base::tls::TlsRole;
-use crate::internal::Effects;
+use crate::interface::Effects;
 use crate::node::replica::context::Context;
 use crate::peer::members::CONFIRM_QUERY;
 use crate::peer::members::report::{ConfirmedBy, MembersReport};

@@ -7,8 +7,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::base::id::ClientId;
 use crate::base::redact::Redact as _;
-use crate::interface::{RequestFailure, Response};
-use crate::internal::Output;
+use crate::interface::{Output, RequestFailure, Response};
 use crate::node::replica::context::Context;
 use crate::state::entry::redactor::Redactor;
 use crate::state::v2::store::{StoreChange, StoreEvent, Watch, WatchHub, WatchStart};

@@ -15,7 +15,7 @@ use serde::{Deserialize, Serialize};
 use crate::base::note::Note;
 use crate::base::time::{Duration, Instant};
 use crate::config::store_memory_limit;
-use crate::internal::{Notice, Output};
+use crate::interface::Output;
 use crate::proto::log::Proposal;
 use crate::state::machine::{has_put, may_grow};
 use crate::state::v2::store::{Command, StoreImage, Verb};
@@ -245,7 +245,7 @@ impl Quota {
                     self.limits(bytes).min_by_key(|(_, usage)| free(usage))?;
                 Some(match kind {
                     LimitKind::Quota => Output::Note(Note::StoreFull { bytes, limit }),
-                    LimitKind::Memory => Output::Notice(Notice::MemoryFull { bytes, limit }),
+                    LimitKind::Memory => Output::Note(Note::MemoryFull { bytes, limit }),
                 })
             }
             // The margin of 10 % avoids a log event each time a key is deleted and written again.
@@ -427,7 +427,7 @@ mod tests {
             assert_eq!(quota.fullest_limit(total), Some((LimitKind::Memory, usage)));
             assert!(matches!(
                 quota.take_event(total),
-                Some(Output::Notice(Notice::MemoryFull { bytes: 40_000, limit: 40_000 }))
+                Some(Output::Note(Note::MemoryFull { bytes: 40_000, limit: 40_000 }))
             ));
 
             quota.observe_heap(36_000, 0, memory);

@@ -20,9 +20,8 @@ use crate::base::http::CallResponse;
 use crate::base::id::{CallId, ClientId};
 use crate::base::owner::Owner;
 use crate::base::time::Instant;
-use crate::interface::Response;
 use crate::interface::v3::{NodeError, NodeRequest, NodeResponse};
-use crate::internal::Effects;
+use crate::interface::{Effects, Response};
 use crate::node::replica::context::Context;
 use crate::node::replica::serving::clients::reads::{LeaseRequest, ReadKind, ReadQueue};
 

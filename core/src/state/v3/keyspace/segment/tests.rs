@@ -89,7 +89,7 @@ fn older_image_reads_from_the_segment_after_relocation() {
 }
 
 #[test]
-#[should_panic(expected = "a stored value has a wrong checksum in quorate/segments/")]
+#[should_panic(expected = "a stored value has a wrong checksum in segments/")]
 fn value_is_not_served_when_it_is_damaged_after_verification() {
     let mut keys = Keyspace::new();
     put(&mut keys, "a", &[1; 500], 0);

@@ -8,8 +8,7 @@ use super::*;
 use crate::base::disk::DiskOps;
 use crate::base::disk::mock::MockDisk;
 use crate::base::id::{ClusterId, LogId};
-use crate::internal::NodeTaskResult;
-use crate::internal::Output;
+use crate::interface::{Output, TaskResult};
 use crate::proto::kv::PutRequest;
 use crate::raft::ConfState;
 use crate::state::v3::keyspace::Keyspace;
@@ -97,7 +96,7 @@ fn settle(
         }
         for output in mem::take(fx.out) {
             if let Output::Compute { call, task } = output
-                && let NodeTaskResult::Storage(result) = task.run_without_files()
+                && let TaskResult::Storage(result) = task.run()
             {
                 download.handle(Completion::Work(call, &result.0), files, fx)?;
             }

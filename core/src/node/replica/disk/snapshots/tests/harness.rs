@@ -16,8 +16,7 @@ use crate::base::note::Note;
 use crate::base::time::{Duration, Instant, Now, WallTime};
 use crate::base::transfer::EtcdSnapshotOrder;
 use crate::config::{Config, Settings};
-use crate::interface::{Request, Response, View};
-use crate::internal::{Exit, Input, NodeTask, Output};
+use crate::interface::{Exit, Input, Output, PeerMessage, Request, Response, Task, View};
 use crate::node::Node;
 use crate::peer::etcd_transfer::{OutgoingSnapshot, TransferRequest};
 use crate::peer::members::{STATE_FORMING, STATE_HEADER};
@@ -133,7 +132,7 @@ impl Member {
         while idle_wakes < 2 {
             let mut outputs = Vec::new();
             for input in mem::take(&mut self.inputs).into_iter().chain([Input::Wake]) {
-                self.node.step(self.now, input, &mut outputs);
+                self.node.handle(self.now, input, &mut outputs);
             }
             let is_idle = outputs.is_empty();
             outputs.into_iter().for_each(|output| self.execute(output));
@@ -151,10 +150,10 @@ impl Member {
             Output::Compute { call, task } if self.loses_scrubbed_segment => self.scrub(call, task),
             Output::Compute { call, task } => {
                 let paused = match task {
-                    NodeTask::Apply(_) => self.paused_applies.as_mut(),
+                    Task::Apply(_) => self.paused_applies.as_mut(),
                     _ => self.paused_results.as_mut(),
                 };
-                let result = task.run_without_files();
+                let result = task.run();
                 paused.unwrap_or(&mut self.inputs).push(Input::Computed { call, result });
             }
             Output::Listen { .. } => self.inputs.push(Input::Listening { result: Ok(()) }),
@@ -178,8 +177,8 @@ impl Member {
                     views.push(earlier);
                 }
             }
-            Output::SendSnapshot(snapshot) => self.snapshots.push(*snapshot),
-            Output::Send(message) => self.sent.push(message),
+            Output::Send(PeerMessage::EtcdSnapshot(snapshot)) => self.snapshots.push(*snapshot),
+            Output::Send(PeerMessage::Raft(message)) => self.sent.push(message),
             Output::Reply { id, response, .. } => self.responses.push((id, *response)),
             Output::Note(Note::PeerRefused { .. }) => self.refusals += 1,
             Output::Halt(exit) => self.exit = Some(exit),
@@ -187,8 +186,8 @@ impl Member {
         }
     }
 
-    fn scrub(&mut self, call: CallId, task: NodeTask) {
-        let result = task.run(|path, _| {
+    fn scrub(&mut self, call: CallId, task: Task) {
+        let result = task.run_with_files(|path, _| {
             if !path.starts_with(SEGMENT_DIR) {
                 // This error says nothing about a file.
                 return Err(DiskError { kind: DiskErrorKind::NoFiles, message: String::new() });

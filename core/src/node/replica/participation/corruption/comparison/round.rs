@@ -14,8 +14,7 @@ use crate::base::id::{CallId, ClusterId, MemberId};
 use crate::base::owner::Owner;
 use crate::base::time::{Duration, Instant};
 use crate::base::url::Url;
-use crate::interface::Task;
-use crate::internal::{Effects, NodeTask};
+use crate::interface::{Effects, Task};
 use crate::peer::hash::HashRequest;
 use crate::state::v3::keyspace::KeyspaceImage;
 
@@ -74,10 +73,7 @@ impl Round {
         fx: &mut Effects<'_>,
     ) -> Self {
         let revision = keys.revision();
-        let call = fx.run_for(
-            Owner::Comparison,
-            NodeTask::Pure(Task::HashKeys { keys: keys.clone(), revision }),
-        );
+        let call = fx.run_for(Owner::Comparison, Task::HashKeys { keys: keys.clone(), revision });
         Self {
             cluster,
             revision,

@@ -7,8 +7,7 @@ use crate::base::disk::DiskOps;
 use crate::base::id::ClusterId;
 use crate::base::time::WallTime;
 use crate::base::url::Url;
-use crate::interface::TaskResult;
-use crate::internal::{NodeTaskResult, Output};
+use crate::interface::{Output, TaskResult};
 use crate::proto::kv::{CompactionRequest, DeleteRangeRequest, PutRequest};
 use crate::state::cluster::version::Version;
 use crate::state::v3::keyspace::Keyspace;
@@ -92,9 +91,7 @@ impl Harness {
             for output in out {
                 match output {
                     Output::Compute { call, task } => {
-                        let NodeTaskResult::Pure(TaskResult::HashedKeys(Ok(hash))) =
-                            task.run_without_files()
-                        else {
+                        let TaskResult::HashedKeys(Ok(hash)) = task.run() else {
                             panic!("no hash")
                         };
                         self.comparison.handle_local_hash(call, hash.hash);

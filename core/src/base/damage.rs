@@ -14,11 +14,7 @@ use bytes::Bytes;
 use once_cell::race::OnceBox;
 use serde::{Deserialize, Serialize};
 
-/// The prefix of the panic message when a value read from disk is corrupt.
-///
-/// The panic leaves an image unchanged, so a driver may catch it, fail that read, and pass
-/// `Input::for_damaged_value` to the node. After a panic in the node itself, the node must restart.
-pub const DAMAGED_VALUE: &str = "a stored value has a wrong checksum";
+const DESCRIPTION: &str = "a stored value has a wrong checksum";
 
 static LOST_PAGES: AtomicU64 = AtomicU64::new(0);
 static HANDLER: OnceBox<fn(DamagedValue) -> !> = OnceBox::new();
@@ -39,6 +35,7 @@ pub struct DamagedValue {
 /// argument as the payload. Only the first call has an effect.
 ///
 /// Without `std`, a panic can carry only a text. So the core needs this help to raise a typed one.
+/// In a process without a handler, such a panic counts as a bug.
 pub fn set_damage_handler(handler: fn(DamagedValue) -> !) {
     HANDLER.get_or_init(|| Box::new(handler));
 }
@@ -64,7 +61,7 @@ pub fn lost_pages() -> u64 {
     LOST_PAGES.load(Ordering::SeqCst)
 }
 
-pub(super) fn find_copy(mapped: Bytes, crc: u32) -> Option<Bytes> {
+pub(crate) fn find_copy(mapped: Bytes, crc: u32) -> Option<Bytes> {
     COPY_SOURCE.get()?(mapped, crc)
 }
 
@@ -74,15 +71,15 @@ impl DamagedValue {
 
     /// The damaged value that has caused a panic with this payload, if any.
     pub fn in_panic(payload: &(dyn Any + Send)) -> Option<Self> {
-        payload.downcast_ref().copied().or_else(|| Self::in_released_panic(payload))
+        payload.downcast_ref().copied()
     }
 
     /// Aborts the read.
     #[cold]
-    pub(super) fn raise(self) -> ! {
+    pub(crate) fn raise(self) -> ! {
         match HANDLER.get() {
             Some(handler) => handler(self),
-            None => self.raise_released_panic(),
+            None => panic!("{self}"),
         }
     }
 }
@@ -91,8 +88,8 @@ impl DamagedValue {
 impl fmt::Display for DamagedValue {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self.segment {
-            Some(id) => write!(f, "{DAMAGED_VALUE} in segments/{id:016x}.seg"),
-            None => write!(f, "{DAMAGED_VALUE} in a snapshot file"),
+            Some(id) => write!(f, "{DESCRIPTION} in segments/{id:016x}.seg"),
+            None => write!(f, "{DESCRIPTION} in a snapshot file"),
         }
     }
 }

@@ -22,8 +22,8 @@ pub enum StopCause {
     Requested,
     /// The member was removed from its cluster.
     Removed,
-    /// The [successor](crate::Node::successor_after) of a removed or damaged member has found no
-    /// place. It has changed nothing.
+    /// The successor of a removed or damaged member has found no place.
+    /// It has changed nothing.
     NotReadmitted,
 }
 

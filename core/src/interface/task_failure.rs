@@ -5,8 +5,8 @@ use core::any::Any;
 
 use serde::{Deserialize, Serialize};
 
+use crate::base::damage::DamagedValue;
 use crate::base::time::Duration;
-use crate::state::v3::keyspace::damage::DamagedValue;
 
 /// How long a task waits for the repair of a value before it tries again.
 const RETRY_DELAY: Duration = Duration::from_secs(1);

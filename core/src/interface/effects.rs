@@ -3,10 +3,10 @@
 use alloc::boxed::Box;
 use alloc::vec::Vec;
 
-use super::decision_event::DecisionEvent;
 use super::output::Output;
-use super::task::NodeTask;
+use super::task::Task;
 use crate::base::corruption::CheckEvent;
+use crate::base::decision_event::DecisionEvent;
 use crate::base::disk::DiskOps;
 use crate::base::dns::DnsQuery;
 use crate::base::http::Call;
@@ -55,7 +55,7 @@ impl<'a> Effects<'a> {
     }
 
     pub(crate) fn report(&mut self, decision: DecisionEvent) {
-        self.out.push(Output::Decision(decision));
+        self.log(Note::Decision(decision));
     }
 
     pub(crate) fn log_repair(&mut self, event: RepairEvent) {
@@ -81,7 +81,7 @@ impl<'a> Effects<'a> {
     }
 
     /// Starts a task, and returns the ID that its result will carry.
-    pub(crate) fn run(&mut self, task: NodeTask) -> CallId {
+    pub(crate) fn run(&mut self, task: Task) -> CallId {
         let call = self.begin_call();
         self.out.push(Output::Compute { call, task });
         call
@@ -93,7 +93,7 @@ impl<'a> Effects<'a> {
     }
 
     /// Like [`run`](Self::run), for one part of a replica.
-    pub(crate) fn run_for(&mut self, owner: Owner, task: NodeTask) -> CallId {
+    pub(crate) fn run_for(&mut self, owner: Owner, task: Task) -> CallId {
         self.with_owner(owner, |fx| fx.run(task))
     }
 
@@ -123,6 +123,6 @@ impl CheckpointIo for Effects<'_> {
     }
 
     fn compute(&mut self, work: TaskKind) -> CallId {
-        self.run(NodeTask::Storage(StorageTask(Box::new(work))))
+        self.run(Task::Storage(StorageTask(Box::new(work))))
     }
 }

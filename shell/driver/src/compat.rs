@@ -1,3 +1,0 @@
-//! The released driver, as an adapter around the internal one.
-
-pub(crate) mod driver;
