@@ -50,10 +50,10 @@ fn is_learner(view: &View) -> bool {
 
 /// Returns whether the local member is a learner that sends clients to the voters.
 fn refuses_as_learner(view: &View) -> bool {
-    is_learner(view) && !view.status().is_some_and(|status| status.learner_serves)
+    is_learner(view) && !view.status.learner_serves
 }
 
 /// Returns whether the local member knows no leader, and its election is overdue.
 fn lacks_leader(view: &View) -> bool {
-    view.leader.is_none() && !view.status().is_some_and(|status| status.is_electing)
+    view.leader.is_none() && !view.status.is_electing
 }

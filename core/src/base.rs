@@ -42,7 +42,7 @@ pub(crate) mod scan;
 pub mod secret;
 pub mod server_url;
 pub(crate) mod sparse;
-pub(crate) mod status;
+pub mod status;
 pub(crate) mod thresholds;
 pub mod time;
 pub mod timer;

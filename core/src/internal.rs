@@ -31,7 +31,6 @@ pub use crate::api::v3::pull::{
 pub use crate::api::v3::unapplied::{is_unapplied_call, mark_unapplied};
 pub use crate::api::v3::write_reads::WriteReads;
 pub use crate::base::command_line::quote as shell_quote;
-pub use crate::base::dns::settings::ResolverSettings;
 pub use crate::base::escape::escape_controls;
 pub use crate::base::http::call_error::{CallError, CallErrorKind};
 pub use crate::base::http::prefer::PREFER_NO_WAIT;

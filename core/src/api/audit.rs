@@ -158,7 +158,7 @@ impl<'a> AuditedRequest<'a> {
 /// A line for each lease whose keys were deleted since the last view. Only the leader writes these,
 /// because an expiry has no client.
 pub fn lease_lines(view: &View, now: WallTime) -> impl Iterator<Item = Vec<u8>> {
-    let applied = view.applied_entries().filter(|_| view.ready && view.leader == view.member);
+    let applied = (view.ready && view.leader == view.member).then_some(&view.status.applied);
     applied.into_iter().flat_map(|it| &it.deleted_leases).map(move |&(lease, revision)| {
         let mut changes = view.keys.changes(revision).take_while(|it| it.revision() == revision);
         line(now, |out| {
@@ -182,7 +182,7 @@ pub fn lease_lines(view: &View, now: WallTime) -> impl Iterator<Item = Vec<u8>> 
 /// these. It writes none while it starts, because it then applies its old entries again.
 #[doc(hidden)]
 pub fn access_lines(before: &View, view: &View, now: WallTime) -> Vec<Vec<u8>> {
-    let applied = view.applied_entries().filter(|_| before.ready);
+    let applied = before.ready.then_some(&view.status.applied);
     let entries = applied.into_iter().flat_map(|it| &it.access_changes);
     entries.filter_map(|entry| access_line(entry, before, now)).collect()
 }

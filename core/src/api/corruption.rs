@@ -15,7 +15,7 @@ pub(super) const VARIABLE: &str = "quorate.corruption";
 
 /// The message for clients, if this member is out of service.
 pub(super) fn out_of_service(view: &View) -> Option<String> {
-    let cause = view.corruption().out_of_service.as_ref()?;
+    let cause = view.status.corruption.out_of_service.as_ref()?;
     Some(format!("etcdserver: this member is out of service: {cause}; use another member"))
 }
 
@@ -43,7 +43,7 @@ pub(super) struct ReportedMismatch {
 impl CorruptionReport {
     /// Returns `None` if there is nothing to report.
     pub(super) fn of(view: &View) -> Option<Self> {
-        let status = view.corruption();
+        let status = &view.status.corruption;
         let mismatch = |&(member, verdict): &(MemberId, Verdict)| ReportedMismatch {
             member: member.to_string(),
             index: verdict.index,

@@ -66,7 +66,7 @@ impl HealthQuery {
             return self.read_error.map(|error| format!("RANGE ERROR:{error}"));
         };
         let reason = problem.name().replace('_', " ").to_ascii_uppercase();
-        Some(match (problem, &view.corruption().out_of_service) {
+        Some(match (problem, &view.status.corruption.out_of_service) {
             (HealthProblem::OutOfService, Some(cause)) => format!("{reason}: {cause}"),
             (HealthProblem::NoLeader, _) => format!("RAFT {reason}"),
             _ => reason,
@@ -150,7 +150,7 @@ impl ProbeCheck {
     /// Returns why the check fails, if it does.
     fn failure<'a>(self, view: &'a View, read_error: Option<&'a str>) -> Option<&'a str> {
         let verdict = HealthVerdict::of(view);
-        let out_of_service = view.corruption().out_of_service.as_deref();
+        let out_of_service = view.status.corruption.out_of_service.as_deref();
         let (fails, reason) = match self {
             Self::DataCorruption if out_of_service.is_some() => return out_of_service,
             Self::SerializableRead if out_of_service.is_some() => {
@@ -333,7 +333,7 @@ mod tests {
             (Impairment::DirectoryLost, "DIRECTORY LOST"),
         ] {
             let mut view = view();
-            view.status_mut().fitness = Fitness::default().with(cause, true);
+            view.status.fitness = Fitness::default().with(cause, true);
             assert_eq!(HealthQuery::new("").failure(&view).as_deref(), Some(reason));
             assert_eq!(HealthQuery::new("serializable=true").failure(&view), None);
             let status = |path: &str| Probe::find(path.as_bytes(), "").unwrap().reply(&view).status;

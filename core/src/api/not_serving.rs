@@ -23,7 +23,7 @@ pub fn not_serving_cause(view: &View) -> String {
     if view.is_out_of_service() {
         return "this member is out of service; see its log".into();
     }
-    if let Some(cause) = view.status().and_then(|status| status.raise_wait.clone()) {
+    if let Some(cause) = view.status.raise_wait.clone() {
         return cause;
     }
     if view.store.safeguards().is_raise_pending && view.leader.is_some() {
@@ -61,7 +61,7 @@ pub fn not_serving_cause(view: &View) -> String {
 
 /// What a member without a cluster waits for, and the remedy, as in its log.
 pub(crate) fn boot_wait(view: &View) -> Option<&WaitReport> {
-    view.status()?.boot_wait.as_ref()
+    view.status.boot_wait.as_ref()
 }
 
 /// Adds the headers of such a refusal to its HTTP reply. Closing the connection lets a load balancer

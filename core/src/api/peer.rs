@@ -101,14 +101,14 @@ pub fn members(view: &View) -> Reply {
         let mut reply =
             reply::text_error(503, "this member has damaged files, and waits for a repair\n");
         reply.headers.push(("X-Quorate-State", STATE_REPAIRING.into()));
-        if let Some(offer) = view.status().and_then(|status| status.offered_entries.as_ref()) {
+        if let Some(offer) = view.status.offered_entries.as_ref() {
             let summary = LogSummary { last: offer.last, ..LogSummary::default() };
             reply.headers.extend(serde_json::to_string(&summary).map(|it| ("X-Quorate-Log", it)));
             reply.headers.push((NONCE, offer.nonce.clone()));
         }
         return reply;
     }
-    if let Some(owner) = view.status().and_then(|status| status.forcing) {
+    if let Some(owner) = view.status.forcing {
         let message = "this member is starting with -force-new-cluster\n";
         let mut reply = reply::with_cluster(reply::text_error(503, message), Some(owner.cluster));
         reply.headers.push(("X-Quorate-State", headers::STATE_FORCING.into()));
@@ -128,10 +128,10 @@ pub fn members(view: &View) -> Reply {
     if !view.unlisted.is_empty() {
         reply.headers.push(("X-Quorate-Unlisted", headers::encode_unlisted(&view.unlisted)));
     }
-    if view.status().is_some_and(|status| status.is_listening) {
+    if view.status.is_listening {
         reply.headers.push(("X-Quorate-Listening", "true".into()));
     }
-    let lone_start = view.status().and_then(|status| status.lone_start.as_ref());
+    let lone_start = view.status.lone_start.as_ref();
     // Until a member is ready, its view may lack keys that its log has.
     let is_empty = || view.ready && !has_keys(&view.keys, &view.store);
     if lone_start.map_or_else(is_empty, |it| !it.has_keys) {
@@ -144,7 +144,7 @@ pub fn members(view: &View) -> Reply {
         reply.headers.push(("X-Quorate-Known", headers::encode_known(known)));
         reply.headers.push(("X-Quorate-Revision", view.keys.revision().to_string()));
     }
-    if view.fitness().has_lost_vote() {
+    if view.status.fitness.has_lost_vote() {
         reply.headers.push(("X-Quorate-Votes", "false".into()));
     }
     if let Some(linked) = view.links().and_then(|links| links.linked.as_ref()) {
@@ -154,9 +154,7 @@ pub fn members(view: &View) -> Reply {
     if let Some(Ok(summary)) = view.log_summary().map(serde_json::to_string) {
         reply.headers.push(("X-Quorate-Log", summary));
     }
-    if let Some(Ok(report)) =
-        view.status().and_then(|it| it.peer_secret.report.as_ref()).map(serde_json::to_string)
-    {
+    if let Some(Ok(report)) = view.status.peer_secret.report.as_ref().map(serde_json::to_string) {
         reply.headers.push(("X-Quorate-Secret-Report", report));
     }
     // The headers of this member's introduction: its incarnation and the cluster's nonce.
@@ -181,19 +179,19 @@ fn version_with(view: &View, cluster: Option<Version>) -> Reply {
     });
     let mut reply = reply::json(200, body.finish());
     reply.headers.extend(candidacy(view).into_iter().flat_map(Candidacy::headers));
-    let confirmed = view.corruption().confirmed_revision;
+    let confirmed = view.status.corruption.confirmed_revision;
     reply.headers.extend(confirmed.map(|revision| (HASH_MATCHED_HEADER, revision.to_string())));
     reply
 }
 
 /// `None` until the member runs.
 fn candidacy(view: &View) -> Option<Candidacy> {
-    let priority = view.status()?.leader_priority?;
+    let priority = view.status.leader_priority?;
     let linked = view.links().and_then(|links| links.linked.as_ref());
     let peers = view.cluster.iter().map(|it| it.id).filter(|id| Some(*id) != view.member);
     Some(Candidacy {
         priority: Some(priority),
-        is_fit: view.ready && view.fitness() == Fitness::default(),
+        is_fit: view.ready && view.status.fitness == Fitness::default(),
         unreached: peers.filter(|peer| !is_linked(linked, *peer)).collect(),
     })
 }

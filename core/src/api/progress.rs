@@ -83,7 +83,7 @@ fn write_member(
     } else if needs_manual_promotion(&view.store, member.id) {
         fields.plain_string("waitsFor", "a client must promote it: it was added as a learner");
     }
-    if let Some(transfer) = view.transfers().outgoing(member.id) {
+    if let Some(transfer) = view.status.transfers.outgoing(member.id) {
         fields.value("transfer", |w| w.object(|fields| write_transfer(fields, transfer)));
     }
 }
@@ -171,7 +171,7 @@ mod tests {
         let transfer = TransferStatus { index: 7, received: 20, total: 50, failure };
         let mut view = view();
         let outgoing = vec![(OTHER, transfer.clone())];
-        view.status_mut().transfers = Transfers { outgoing, ..Transfers::default() };
+        view.status.transfers = Transfers { outgoing, ..Transfers::default() };
         let reply = reply(&progress(None), &view, &MemberStats::new(Now::default()));
         let body: serde_json::Value = serde_json::from_slice(&reply.body).unwrap();
         let transfer_at = |index: usize| body["members"][index]["transfer"].clone();

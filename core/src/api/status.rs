@@ -107,7 +107,7 @@ pub(crate) struct LogReport {
 impl LogReport {
     /// `None` while the member has no log.
     fn of(view: &View) -> Option<Self> {
-        let last = view.status()?.last_entry?;
+        let last = view.status.last_entry?;
         let learners = view.cluster.iter().filter(|member| member.learner);
         Some(Self {
             last,
@@ -115,7 +115,7 @@ impl LogReport {
             nonce: view.said.nonce.map(|nonce| nonce.to_string()).unwrap_or_default(),
             revision: view.keys.revision(),
             summary: view.log_summary().cloned(),
-            has_force_flag: view.status()?.has_force_flag,
+            has_force_flag: view.status.has_force_flag,
         })
     }
 }

@@ -107,13 +107,6 @@ pub struct HashMatch {
 }
 
 impl CorruptionStatus {
-    pub(crate) const NONE: &Self = &Self {
-        out_of_service: None,
-        mismatches: Vec::new(),
-        matched_at: None,
-        confirmed_revision: None,
-    };
-
     /// Whether the member knows of a mismatch that is not resolved.
     pub const fn has_mismatch(&self) -> bool {
         self.out_of_service.is_some() || !self.mismatches.is_empty()

@@ -3,7 +3,6 @@
 //! A name that does not exist differs from a failed lookup: only the former is a definitive result.
 
 pub mod resolv_conf;
-pub(crate) mod settings;
 
 use alloc::string::{String, ToString as _};
 use alloc::sync::Arc;

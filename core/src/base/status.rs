@@ -3,6 +3,7 @@
 use alloc::string::String;
 use alloc::sync::Arc;
 use alloc::vec::Vec;
+use core::fmt;
 
 use serde::{Deserialize, Serialize};
 
@@ -27,9 +28,10 @@ pub(crate) struct LoneStart {
     pub(crate) has_keys: bool,
 }
 
-/// What a member reports about itself. `View` has an accessor for each field.
+/// What a member reports about itself.
 #[derive(Clone, Default)]
-pub(crate) struct MemberStatus {
+pub struct MemberStatus {
+    /// The entries that were applied since the previous view.
     pub(crate) applied: AppliedEntries,
     /// The end of the log; `None` until that is loaded. An append causes no new view, but the loss
     /// of the leader does. So this is exact whenever the member has no leader.
@@ -59,12 +61,16 @@ pub(crate) struct MemberStatus {
     pub(crate) stray_flags: Option<String>,
     pub(crate) extended_quota: Option<u64>,
     pub(crate) nearer_limit: Option<u64>,
-    pub(crate) transfers: Transfers,
-    pub(crate) activity: Activity,
+    /// The checkpoint transfers from and to this member.
+    pub transfers: Transfers,
+    /// The events and the background work of this member.
+    pub activity: Activity,
+    /// What this member may not do, and why.
     pub(crate) fitness: Fitness,
     /// Whether this data directory takes, or took, part in a migration from etcd.
     pub(crate) has_migrated: bool,
-    pub(crate) corruption: Arc<CorruptionStatus>,
+    /// The results of corruption checks.
+    pub corruption: Arc<CorruptionStatus>,
     /// `None` unless the cluster is migrating.
     pub(crate) migration: Option<MigrationStatus>,
     /// Whether the member serves backups, although it has reached no quorum since its start.
@@ -84,6 +90,13 @@ pub(crate) struct MemberStatus {
     pub(crate) is_listening: bool,
     /// What a member without a cluster waits for, and the remedy.
     pub(crate) boot_wait: Option<WaitReport>,
+}
+
+/// Omits the fields, because they include the peer secret and the data of log entries.
+impl fmt::Debug for MemberStatus {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("MemberStatus").finish_non_exhaustive()
+    }
 }
 
 /// The wait of a member without a cluster. `/debug/vars` has it as `quorate.wait`.

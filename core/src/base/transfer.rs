@@ -78,14 +78,6 @@ pub struct Transfers {
 }
 
 impl Transfers {
-    pub(crate) const NONE: &Self = &Self {
-        incoming: None,
-        damaged: None,
-        outgoing: Vec::new(),
-        offered: None,
-        applied_bytes: 0,
-    };
-
     /// The transfer from the leader to this member. A failed one is kept until the next starts.
     pub const fn incoming(&self) -> Option<&TransferStatus> {
         self.incoming.as_ref()

@@ -1,6 +1,6 @@
 //! Internal limits on a member's memory, and on its work per loop iteration. No flag sets them.
 //!
-//! These structs are released, so they cannot gain a field. Newer limits are in `base/thresholds.rs`.
+//! The sizes that only select a code path are in `base/thresholds.rs`.
 
 use serde::{Deserialize, Serialize};
 

@@ -6,5 +6,5 @@ use crate::base::url::Url;
 /// The current one of a peer's `urls`, which its streams, messages and snapshots use. `None` if there is
 /// none.
 pub fn current_url<'a>(view: &View, urls: &'a [Url]) -> Option<&'a Url> {
-    view.status().map_or_else(|| urls.first(), |status| status.url_choice.current(urls))
+    view.status.url_choice.current(urls)
 }

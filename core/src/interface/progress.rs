@@ -34,6 +34,8 @@ pub enum PromotionBlocker {
     Mixed,
     /// The learner was added, but has not started.
     NotStarted,
+    /// The learner has caught up, but lacks links to the other members.
+    Unlinked,
     /// The learner has not caught up.
     Lags(LagReason),
     /// Another membership change comes first.
@@ -45,7 +47,7 @@ impl PromotionBlocker {
     pub const fn description(self) -> &'static str {
         match self {
             Self::Mixed => "the leader must confirm that all members run Quorate",
-            Self::NotStarted => {
+            Self::NotStarted | Self::Unlinked => {
                 "it must be started, and reachable at its peer URLs, whose names must resolve before it is healthy"
             }
             Self::Lags(LagReason::Silent) => "it must be reachable from the leader",

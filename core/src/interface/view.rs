@@ -9,10 +9,7 @@ use alloc::sync::Arc;
 
 use super::IndexStamp;
 use super::v3::ApplyCounters;
-use crate::base::activity::Activity;
-use crate::base::applied::AppliedEntries;
-use crate::base::corruption::CorruptionStatus;
-use crate::base::fitness::{Fitness, Impairment};
+use crate::base::fitness::Impairment;
 use crate::base::id::{ClusterId, MemberId};
 use crate::base::links::LinkStatus;
 use crate::base::log_summary::LogSummary;
@@ -22,7 +19,7 @@ use crate::base::phase::Phase;
 use crate::base::repair::StoredRecords;
 use crate::base::status::MemberStatus;
 use crate::base::time::ExpiryClock;
-use crate::base::transfer::{EtcdSnapshotOrder, Transfers};
+use crate::base::transfer::EtcdSnapshotOrder;
 use crate::peer::etcd_transfer::OutgoingSnapshot;
 use crate::peer::headers::LocalMember;
 use crate::state::cluster::Cluster;
@@ -86,6 +83,8 @@ pub struct View {
     pub term: u64,
     /// The leader, if it is known.
     pub leader: Option<MemberId>,
+    /// What this member reports about itself.
+    pub status: MemberStatus,
 }
 
 impl View {
@@ -103,7 +102,7 @@ impl View {
     /// Whether this member serves a backup of its own state. After a restart, it first waits for a
     /// quorum for as long as an election may take, because the others may have newer data.
     pub fn serves_local_backup(&self) -> bool {
-        self.ready || self.status().is_some_and(|it| it.is_survivor) && !self.is_out_of_service()
+        self.ready || self.status.is_survivor && !self.is_out_of_service()
     }
 
     /// The mode of the cluster, according to the applied state.
@@ -111,85 +110,41 @@ impl View {
         ClusterMode::of(&self.cluster, &self.store, self.has_v3)
     }
 
-    pub(crate) fn status(&self) -> Option<&MemberStatus> {
-        self.keys.view_status.as_deref()
-    }
-
-    pub(crate) fn with_status(mut self, status: MemberStatus) -> Self {
-        self.keys.view_status = Some(Arc::new(status));
-        self
-    }
-
-    pub(crate) fn status_mut(&mut self) -> &mut MemberStatus {
-        Arc::make_mut(self.keys.view_status.get_or_insert_default())
-    }
-
-    /// The entries that were applied since the previous view.
-    pub(crate) fn applied_entries(&self) -> Option<&AppliedEntries> {
-        self.status().map(|status| &status.applied)
-    }
-
-    /// The checkpoint transfers from and to this member.
-    pub fn transfers(&self) -> &Transfers {
-        self.status().map_or(Transfers::NONE, |status| &status.transfers)
-    }
-
     /// The snapshot for an `order` at the applied index of this view.
     pub(crate) fn snapshot_for_etcd(&self, order: EtcdSnapshotOrder) -> OutgoingSnapshot {
         OutgoingSnapshot { order, store: self.store.clone(), database: self.database() }
     }
 
-    /// The events and the background work of this member.
-    pub fn activity(&self) -> Activity {
-        self.status().map(|status| status.activity).unwrap_or_default()
-    }
-
-    /// What this member may not do, and why.
-    pub(crate) fn fitness(&self) -> Fitness {
-        self.status().map(|status| status.fitness).unwrap_or_default()
-    }
-
     /// Whether this member is starting, serving or draining.
-    #[doc(hidden)]
     pub fn phase(&self) -> Phase {
         // The verdict in a view omits this cause, because the view has a field for it.
         let is_catching_up = !self.ready && !self.is_out_of_service();
-        self.fitness().with(Impairment::CatchingUp, is_catching_up).phase()
+        self.status.fitness.with(Impairment::CatchingUp, is_catching_up).phase()
     }
 
     /// The links to the peers, once this member runs.
     pub(crate) fn links(&self) -> Option<&LinkStatus> {
-        self.status()?.links.as_deref()
+        self.status.links.as_deref()
     }
 
     /// The outline of the log, once that is loaded.
     pub(crate) fn log_summary(&self) -> Option<&LogSummary> {
-        self.status()?.log.as_ref()
-    }
-
-    /// Whether this data directory takes, or took, part in a migration from etcd.
-    pub(crate) fn has_migrated(&self) -> bool {
-        self.status().is_some_and(|status| status.has_migrated)
+        self.status.log.as_ref()
     }
 
     /// The files of a member that cannot start, and waits for a repair.
     pub(crate) fn stored_records(&self) -> Option<&StoredRecords> {
-        self.status()?.stored_records.as_deref()
-    }
-
-    /// The results of corruption checks.
-    pub fn corruption(&self) -> &CorruptionStatus {
-        self.status().map_or(CorruptionStatus::NONE, |status| &status.corruption)
+        self.status.stored_records.as_deref()
     }
 
     /// The state of the migration from etcd. `None` unless the cluster is migrating.
     pub fn migration(&self) -> Option<&MigrationStatus> {
-        self.status()?.migration.as_ref()
+        self.status.migration.as_ref()
     }
 
     /// Whether this member serves no data, because its state differs from that of the majority.
     pub fn is_out_of_service(&self) -> bool {
-        self.corruption().out_of_service.is_some()
+        self.status.corruption.out_of_service.is_some()
     }
 
     /// This member as the peer protocol sees it. `None` before the boot decision.
@@ -212,13 +167,13 @@ impl View {
     /// The quota in effect. It is the `configured` one, unless that is the default and the store
     /// exceeded it when the member started.
     pub fn quota(&self, configured: Option<u64>) -> Option<u64> {
-        self.status().and_then(|status| status.extended_quota).or(configured)
+        self.status.extended_quota.or(configured)
     }
 
     /// The [size](Self::bytes) at which the store is full: the [quota](Self::quota), or less if the
     /// memory or the disk runs out first. Tools for etcd know only this one limit.
     pub fn size_limit(&self, configured: Option<u64>) -> Option<u64> {
-        self.status().and_then(|status| status.nearer_limit).or_else(|| self.quota(configured))
+        self.status.nearer_limit.or_else(|| self.quota(configured))
     }
 
     /// The replicated state, for a backup.
@@ -267,6 +222,7 @@ impl View {
             applied: 0,
             term: 0,
             leader: None,
+            status: MemberStatus::default(),
         }
     }
 }

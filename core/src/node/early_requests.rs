@@ -157,19 +157,19 @@ fn view_before_start(boot: &BootSequence, fitness: Fitness) -> View {
         formed: boot.has_cluster(),
         unlisted: boot.unlisted_contacts(),
         users: Users::new().image().with_provisional(is_provisional),
+        status: MemberStatus {
+            stored_records: boot.stored_records(),
+            offered_entries: boot.offered_entries(),
+            peer_secret: boot.secret.status(),
+            forcing: boot.forcing(),
+            lone_start: boot.lone_member().map(|lone| lone.start.clone()),
+            is_listening: boot.is_listening(),
+            boot_wait: boot.wait().map(BootWait::report),
+            fitness,
+            ..MemberStatus::default()
+        },
         ..View::new(boot.members())
     }
-    .with_status(MemberStatus {
-        stored_records: boot.stored_records(),
-        offered_entries: boot.offered_entries(),
-        peer_secret: boot.secret.status(),
-        forcing: boot.forcing(),
-        lone_start: boot.lone_member().map(|lone| lone.start.clone()),
-        is_listening: boot.is_listening(),
-        boot_wait: boot.wait().map(BootWait::report),
-        fitness,
-        ..MemberStatus::default()
-    })
 }
 
 /// Fails a request, because no member will start to handle it.

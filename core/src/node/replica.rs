@@ -609,8 +609,9 @@ impl Replica {
             applied: cx.raft.applied_index(),
             term: cx.raft.term(),
             leader: cx.raft.leader(),
+            status,
         };
-        let view = Arc::new(view.with_status(status));
+        let view = Arc::new(view);
         fx.out.push(Output::Publish(Arc::clone(&view)));
         for order in self.snapshots.etcd_uploads.take_orders() {
             // A snapshot has the state of the view, so any other order times out and is repeated.

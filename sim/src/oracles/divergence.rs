@@ -150,7 +150,7 @@ impl Divergence {
         let fail = |detail: String| Err(Violation::safety(NAME, node, detail));
         self.copies.extend(view.member.filter(|_| node != self.host && self.damage.is_in(view)));
         let is_diverged = |member| member == self.member || self.copies.contains(&member);
-        for &(member, verdict) in &view.corruption().mismatches {
+        for &(member, verdict) in &view.status.corruption.mismatches {
             let may_be_outvoted = self.has_majority && is_diverged(member);
             if verdict.is_outvoted() && !may_be_outvoted || !self.damage.is_named_by(verdict) {
                 return fail(format!("{self:?}, but the verdict on {member} is {verdict:?}"));
@@ -196,7 +196,7 @@ impl Divergence {
         }
         let lacks_witnesses = unconfirmed > 0 && views.len() - 1 - unconfirmed < 2;
         (lacks_witnesses || !self.copies.is_empty())
-            && views.iter().all(|(_, view)| view.corruption().has_mismatch())
+            && views.iter().all(|(_, view)| view.status.corruption.has_mismatch())
     }
 
     /// Describes what the reachable members, given by their views, have yet to do.
@@ -213,7 +213,7 @@ impl Divergence {
             return Some(format!("the member differs: {differs}; it is ready: {}", own.ready));
         }
         views.iter().find_map(|(host, view)| {
-            let mismatches = &view.corruption().mismatches;
+            let mismatches = &view.status.corruption.mismatches;
             let verdict = mismatches.iter().find(|(member, _)| *member == self.member);
             if verdict.map(|(_, verdict)| verdict.is_outvoted()) != differs.then_some(is_out) {
                 return Some(format!("node {host} knows of the mismatches {mismatches:?}"));

@@ -98,8 +98,9 @@ impl LostDirectories {
     }
 
     pub(super) fn on_publish(&mut self, node: usize, view: &View) -> Result<(), Violation> {
-        self.processes[node].has_reported = view.activity().is_directory_lost;
-        if view.activity().is_directory_lost && !self.is_lost(node) && !self.has_noticed(node) {
+        self.processes[node].has_reported = view.status.activity.is_directory_lost;
+        if view.status.activity.is_directory_lost && !self.is_lost(node) && !self.has_noticed(node)
+        {
             let detail = "reports a lost directory, but has it".to_owned();
             return Err(Violation::safety(NAME, node, detail));
         }

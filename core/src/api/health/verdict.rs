@@ -133,7 +133,7 @@ impl HealthVerdict {
     /// The problems that a view shows: all but those of clocks and certificates, which a
     /// [`HealthReport`] adds.
     pub fn of(view: &View) -> Self {
-        let has = |cause| view.fitness().has(cause);
+        let has = |cause| view.status.fitness.has(cause);
         let is_disk_stalled = has(Impairment::DiskStalled);
         plant!(HealthyWhileStalled, let is_disk_stalled = false);
         // A member that is still booting has no verdict on its files yet.
@@ -264,21 +264,21 @@ impl HealthReport {
         let clock_offsets_ms = clocks.map(|(peer, offset)| (peer.to_string(), *offset)).collect();
         let links = view.links().into_iter().flat_map(|links| &links.settled);
         let links = links.map(|(peer, state)| (peer.to_string(), *state)).collect();
-        let rejected_by = view.status().into_iter().flat_map(|status| &status.rejected_by);
+        let rejected_by = view.status.rejected_by.iter();
         Self {
             problems,
             clock_offsets_ms,
-            repairs: view.activity().repairs,
-            leader_priority: view.status().and_then(|status| status.leader_priority),
+            repairs: view.status.activity.repairs,
+            leader_priority: view.status.leader_priority,
             round_trips_us: BTreeMap::new(),
             links,
             rejected_by: rejected_by.map(MemberId::to_string).collect(),
-            refusals: view.status().and_then(|status| status.refusals.clone()),
-            stray_flags: view.status().and_then(|status| status.stray_flags.clone()),
-            secret_obstacle: view.status().and_then(|status| status.peer_secret.obstacle.clone()),
-            raise_wait: view.status().and_then(|status| status.raise_wait.clone()),
-            election_timeout_ms: view.status().map_or(0, |status| status.election_timeout_ms),
-            is_serving_learner: view.status().is_some_and(|status| status.learner_serves)
+            refusals: view.status.refusals.clone(),
+            stray_flags: view.status.stray_flags.clone(),
+            secret_obstacle: view.status.peer_secret.obstacle.clone(),
+            raise_wait: view.status.raise_wait.clone(),
+            election_timeout_ms: view.status.election_timeout_ms,
+            is_serving_learner: view.status.learner_serves
                 && view.member.is_some_and(|id| needs_manual_promotion(&view.store, id)),
         }
     }

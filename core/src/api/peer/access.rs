@@ -102,7 +102,8 @@ impl PeerAccess {
         certificate: Option<&Certificate>,
         view: &View,
     ) -> Result<(), Reply> {
-        let has_leader = view.leader.is_some() && !view.fitness().has(Impairment::LeaderSilent);
+        let has_leader =
+            view.leader.is_some() && !view.status.fitness.has(Impairment::LeaderSilent);
         if !has_leader || view.cluster.removed.contains(&from) {
             return Ok(());
         }
@@ -111,7 +112,7 @@ impl PeerAccess {
 
     /// The warning for the status, if the certificate of a client is a way around auth.
     pub fn opening(self, view: &View) -> Option<OpenAccess> {
-        let is_guarded = view.status().is_some_and(|status| status.peer_secret.required.is_some());
+        let is_guarded = view.status.peer_secret.required.is_some();
         (self.may_admit_clients(view) && !is_guarded).then(|| OpenAccess {
             what: "has auth on, but its peer port accepts the certificates of clients".into(),
             remedy: "set -peer-cert-allowed-cn or -peer-cert-allowed-hostname on all members, or \
@@ -189,7 +190,7 @@ mod tests {
         assert!(accepts("peer-skip-client-san-verification=true", client, &led));
         assert!(accepts("", client, &View { leader: None, ..led.clone() }));
         let mut silent = led.clone();
-        silent.status_mut().fitness = Fitness::default().with(Impairment::LeaderSilent, true);
+        silent.status.fitness = Fitness::default().with(Impairment::LeaderSilent, true);
         assert!(accepts("", client, &silent));
         assert!(accepts("", client, &with_cluster(&led, |it| _ = it.removed.insert(stranger))));
     }

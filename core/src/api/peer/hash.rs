@@ -53,7 +53,7 @@ impl HashQuery {
 
     /// Limits the query to the revisions that a comparison has confirmed.
     fn confirmed(self, view: &View) -> Result<Self, Reply> {
-        let Some(current) = view.corruption().confirmed_revision else {
+        let Some(current) = view.status.corruption.confirmed_revision else {
             return Err(reply::text_error(503, "no comparison has confirmed this member's hash\n"));
         };
         let revision = if self.revision == 0 { current } else { self.revision };
@@ -161,7 +161,7 @@ mod tests {
         let status = CorruptionStatus { confirmed_revision, ..CorruptionStatus::default() };
         let mut view = View { keys: keys.image(), store: store.image(), ..View::new([]) };
         view.cluster_id = Some(ClusterId(0xc1));
-        view.status_mut().corruption = Arc::new(status);
+        view.status.corruption = Arc::new(status);
         view
     }
 

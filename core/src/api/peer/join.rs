@@ -279,7 +279,7 @@ impl JoinAdmission {
             return Err(format!("member {} has this name, and still responds", old.id));
         }
         plant!(ReplaceBeforeListening, return Ok(Some(old)));
-        if view.status().is_some_and(|it| it.is_new_leader) {
+        if view.status.is_new_leader {
             return Err(format!("it has just been elected, and member {} may yet respond", old.id));
         }
         Ok(Some(old))

@@ -32,6 +32,6 @@ pub fn check_release(head: &RequestHead, from: MemberId, view: &View) -> Result<
 pub(super) fn version_after_migration(head: &RequestHead, view: &View) -> Option<Version> {
     // Every other HTTP client names itself.
     let is_from_quorate = head.header("user-agent").is_none();
-    let has_finished = view.has_migrated() && view.cluster.nonce.is_some();
+    let has_finished = view.status.has_migrated && view.cluster.nonce.is_some();
     (is_from_quorate && has_finished).then_some(VersionProfile::V3_5.cluster)
 }

@@ -25,12 +25,12 @@ const REMEDY: &str = "A member gets the secret when another one reaches it at it
 
 /// The secret that this member holds.
 pub fn held(view: &View) -> Option<PeerSecret> {
-    view.status()?.peer_secret.held
+    view.status.peer_secret.held
 }
 
 /// The hash of the secret that this member requires of its callers.
 pub fn required(view: &View) -> Option<SecretHash> {
-    view.status()?.peer_secret.required
+    view.status.peer_secret.required
 }
 
 /// The secret that a caller has shown.
@@ -87,7 +87,7 @@ pub fn check(
             Err(reply::text_error(401, format!("{MISSING}. {REMEDY}\n")))
         }
         None if head.path == RECORDS_PATH
-            && view.status().is_some_and(|status| status.peer_secret.withholds_records)
+            && view.status.peer_secret.withholds_records
             && !access.proves_membership(certificate) =>
         {
             Err(reply::text_error(503, "this member has not met its cluster yet\n"))
@@ -136,7 +136,7 @@ mod tests {
 
     fn view_with_secret() -> View {
         let (mut view, secret) = (view(), PeerSecret::new([1; 32]));
-        let status = &mut view.status_mut().peer_secret;
+        let status = &mut view.status.peer_secret;
         (status.held, status.required) = (Some(secret), Some(secret.hash()));
         view
     }

@@ -18,8 +18,8 @@ use crate::storage::snap::SnapshotEncoder;
 pub(super) fn status(view: &View) -> Reply {
     let report = TransferReport {
         member: view.member.unwrap_or_default(),
-        status: view.transfers().incoming.clone().unwrap_or_default(),
-        damaged: view.transfers().damaged.clone(),
+        status: view.status.transfers.incoming.clone().unwrap_or_default(),
+        damaged: view.status.transfers.damaged.clone(),
     };
     reply::json(200, serde_json::to_vec(&report).unwrap_or_default().into())
 }
@@ -44,7 +44,7 @@ fn state(view: &View) -> Option<Reply> {
 }
 
 fn entries(view: &View, indexes: &RangeInclusive<u64>) -> Option<Reply> {
-    let offer = view.status()?.offered_entries.as_ref()?;
+    let offer = view.status.offered_entries.as_ref()?;
     let mut reply = records::entries_reply(&offer.copies, indexes, view.keys.thresholds());
     reply.headers.push((NONCE, offer.nonce.clone()));
     Some(reply)
@@ -69,7 +69,7 @@ pub(super) fn chunk(head: &RequestHead, name: &str, view: &View) -> Result<Reply
             None => records::reply(view.keys.copies(query), view.keys.thresholds()),
         });
     }
-    let transfers = view.transfers();
+    let transfers = &view.status.transfers;
     if transfers.outgoing(from).is_none() || view.is_out_of_service() {
         return Err(not_offered());
     }
@@ -102,7 +102,7 @@ mod tests {
         let mut view = view();
         let offered = Some(Arc::new(BTreeMap::from([("a".into(), "content".into())])));
         let outgoing = vec![(follower, TransferStatus::default())];
-        view.status_mut().transfers = Transfers { outgoing, offered, ..Default::default() };
+        view.status.transfers = Transfers { outgoing, offered, ..Default::default() };
         let call =
             chunk_request("", name, 0..0, requester, Incarnation::new(&[1; 32]), Duration::ZERO);
         let headers = call.headers.into_iter().map(|(name, value)| (name.to_lowercase(), value));

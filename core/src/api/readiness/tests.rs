@@ -14,7 +14,7 @@ use crate::state::cluster::identity::Nonce;
 fn view(causes: &[Impairment]) -> View {
     let mut view = with_cluster(&fixture::view(), |it| it.nonce = Some(Nonce::new(&[1; 32])));
     view.ready = !causes.contains(&CatchingUp);
-    let status = view.status_mut();
+    let status = &mut view.status;
     status.fitness = causes.iter().fold(status.fitness, |all, cause| all.with(*cause, true));
     view
 }
@@ -58,7 +58,7 @@ fn call_that_requires_a_leader_waits_until_the_election_is_overdue() {
     let watch = CallNeeds::v3(RpcMethod::Watch, false, true);
     let mut view = View { leader: None, ..view(&[]) };
     assert!(watch.are_met(&view));
-    view.status_mut().is_electing = true;
+    view.status.is_electing = true;
     assert_eq!([watch.are_met(&view), put().are_met(&view)], [false, true]);
 }
 

@@ -8,6 +8,7 @@ use alloc::vec;
 use crate::base::http::{Method, Reply, RequestHead};
 use crate::base::id::{ClusterId, MemberId};
 use crate::base::member::Member;
+use crate::base::status::MemberStatus;
 use crate::base::time::ExpiryClock;
 use crate::base::url::Url;
 use crate::interface::{IndexStamp, View};
@@ -52,6 +53,7 @@ pub(crate) fn view() -> View {
         applied: 4,
         term: 2,
         leader: Some(MEMBER),
+        status: MemberStatus::default(),
     }
 }
 

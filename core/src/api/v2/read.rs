@@ -103,9 +103,9 @@ mod tests {
             "{}",
             message(&view)
         );
-        view.status_mut().boot_wait.get_or_insert_default().is_joining = true;
+        view.status.boot_wait.get_or_insert_default().is_joining = true;
         assert!(message(&view).contains("waiting to join a cluster"), "{}", message(&view));
-        view.status_mut().boot_wait = None;
+        view.status.boot_wait = None;
         view.ready = true;
         assert!(message(&view).contains(r#""cause":"etcdserver: request timed out","#));
     }

@@ -8,5 +8,5 @@ use crate::interface::View;
 /// A member frees compacted history by itself, a moment later. etcd's procedure for a full store relies
 /// on the size having fallen once `defrag` returns.
 pub fn is_defragmented(view: &View, compacted: i64) -> bool {
-    !view.keys.has_changes_before(compacted) || view.fitness().has(Impairment::DirectoryLost)
+    !view.keys.has_changes_before(compacted) || view.status.fitness.has(Impairment::DirectoryLost)
 }

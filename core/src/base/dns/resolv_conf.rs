@@ -33,6 +33,11 @@ pub struct ResolvConf {
     pub timeout: Option<Duration>,
     /// The number of attempts, if the file sets one.
     pub attempts: Option<usize>,
+    /// `options use-vc`
+    pub is_tcp_only: bool,
+    /// Whether a directive is indented or ends in CRLF. Go reads such a line and glibc does not, so
+    /// etcd may find an address that the system's resolver misses.
+    pub is_misread_by_glibc: bool,
 }
 
 /// A name server.
@@ -49,12 +54,16 @@ impl ResolvConf {
     /// `host_name`, the machine's name, is the default search domain.
     pub fn read(text: &str, host_name: &str) -> Self {
         let domain = host_name.split_once('.').and_then(|(_, domain)| parse_domain(domain));
+        let is_untidy = |line: &&str| line.starts_with([' ', '\t']) || line.ends_with('\r');
         let mut conf = Self {
             servers: Vec::new(),
             search: Vec::from_iter(domain),
             dots: 1,
             timeout: None,
             attempts: None,
+            is_tcp_only: false,
+            is_misread_by_glibc: text.split('\n').filter(is_untidy).flat_map(directives).count()
+                > 0,
         };
         for (keyword, mut values) in directives(text) {
             match keyword {
@@ -83,6 +92,7 @@ impl ResolvConf {
                     let seconds = (seconds as u64).clamp(1, MAX_TIMEOUT_SECS);
                     self.timeout = Some(Duration::from_secs(seconds));
                 }
+                ("use-vc", _) => self.is_tcp_only = true,
                 ("attempts", Ok(count)) => self.attempts = Some(count.clamp(1, MAX_ATTEMPTS)),
                 _ => {}
             }
@@ -105,7 +115,7 @@ impl ResolvConf {
 }
 
 /// Returns the keyword and the values of each line, without comments.
-pub(super) fn directives(text: &str) -> impl Iterator<Item = (&str, SplitAsciiWhitespace<'_>)> {
+fn directives(text: &str) -> impl Iterator<Item = (&str, SplitAsciiWhitespace<'_>)> {
     text.lines().filter_map(|line| {
         let (keyword, values) =
             line.split(['#', ';']).next()?.trim_start().split_once([' ', '\t'])?;
@@ -191,5 +201,18 @@ mod tests {
         assert_eq!(names(search, "db.example."), ["db.example."]);
         let long = "a.".repeat(125) + "b";
         assert_eq!(names(search, &long).len(), 1, "names that are too long for DNS are skipped");
+    }
+
+    #[test]
+    fn tcp_and_untidy_lines_are_recognized_outside_comments() {
+        for (text, expected) in [
+            ("options edns0 use-vc\n", (true, false)),
+            ("options edns0 # use-vc\n  # indented\r\n \nsearch use-vc", (false, false)),
+            ("options use-vc\r\n", (true, true)),
+            ("\tnameserver 10.0.0.1\n", (false, true)),
+        ] {
+            let conf = ResolvConf::read(text, "");
+            assert_eq!((conf.is_tcp_only, conf.is_misread_by_glibc), expected, "{text:?}");
+        }
     }
 }

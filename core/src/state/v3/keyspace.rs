@@ -71,7 +71,6 @@ use alloc::sync::Arc;
 use alloc::vec::Vec;
 use core::fmt;
 
-use crate::base::status::MemberStatus;
 use crate::base::thresholds::Thresholds;
 use crate::state::tree::Tree;
 use compaction::Residue;
@@ -164,9 +163,6 @@ impl Default for Keyspace {
 #[derive(Clone)]
 pub struct KeyspaceImage {
     state: Arc<KeyspaceState>,
-    /// Belongs to `View`, and no other code may use it. `View` cannot gain a field, because programs
-    /// build it with a struct literal.
-    pub(crate) view_status: Option<Arc<MemberStatus>>,
 }
 
 #[derive(Clone)]
@@ -192,8 +188,7 @@ struct KeyspaceState {
     residue: Residue,
     /// Set only in the copy of a reader that may wait for the disk.
     prefetch: Option<Prefetch>,
-    /// Those of this process. They are here because every reader has an image, and released functions
-    /// cannot take another argument.
+    /// Those of this process. Reads and writes both depend on them, and each has an image.
     thresholds: Thresholds,
 }
 
@@ -273,7 +268,7 @@ impl KeyspaceImage {
         assert!(state.compacted <= state.revision, "the compacted revision is in the future");
         state.residue = Residue::of(&state);
         state.purged_revision = state.revision;
-        Self { state: Arc::new(state), view_status: None }
+        Self { state: Arc::new(state) }
     }
 
     fn state(&self) -> &KeyspaceState {
@@ -291,10 +286,7 @@ impl KeyspaceImage {
 
     /// Returns a copy that requests mapped values before it reads them.
     pub(crate) fn with_prefetch(&self, prefetch: Option<Prefetch>) -> Self {
-        Self {
-            state: Arc::new(KeyspaceState { prefetch, ..self.state().clone() }),
-            view_status: None,
-        }
+        Self { state: Arc::new(KeyspaceState { prefetch, ..self.state().clone() }) }
     }
 
     /// Returns the revision of the latest change, or 1 before the first change.

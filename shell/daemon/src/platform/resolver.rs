@@ -17,8 +17,8 @@ use std::{env, fs};
 use hickory_resolver::Hosts;
 use hickory_resolver::proto::op::Query;
 use hickory_resolver::proto::rr::{Name, RecordType};
+use quorate_core::base::dns::resolv_conf::ResolvConf;
 use quorate_core::base::dns::{DnsError, DnsQuery, DnsRecords, DnsResult};
-use quorate_core::internal::ResolverSettings;
 
 use search::DomainSearch;
 use system::SystemResolver;
@@ -103,14 +103,14 @@ impl DnsResolver {
 }
 
 /// Reads resolv.conf and the environment's overrides. A missing file counts as empty.
-fn system_settings() -> ResolverSettings {
+fn system_settings() -> ResolvConf {
     let mut text = String::from_utf8_lossy(&fs::read(RESOLV_CONF).unwrap_or_default()).into_owned();
     for (variable, keyword) in [("LOCALDOMAIN", "search"), ("RES_OPTIONS", "options")] {
         if let Ok(value) = env::var(variable) {
             text.push_str(&format!("\n{keyword} {}", value.replace('\n', " ")));
         }
     }
-    ResolverSettings::read(&text, fs::read_to_string(HOSTNAME_FILE).unwrap_or_default().trim())
+    ResolvConf::read(&text, fs::read_to_string(HOSTNAME_FILE).unwrap_or_default().trim())
 }
 
 /// Returns the addresses that need no name server: those in the hosts file, or those of localhost.

@@ -30,7 +30,7 @@ impl CorruptionGauges {
     }
 
     pub(super) fn update(&self, view: &View) {
-        let status = view.corruption();
+        let status = &view.status.corruption;
         self.has_mismatch.set(status.has_mismatch().into());
         self.confirmed_revision.set(status.confirmed_revision.unwrap_or(0));
         self.matched_at.set(status.matched_at.map_or(0, |at| at.unix_nanos() / 1_000_000_000));

@@ -159,7 +159,7 @@ impl ServerGauges {
     }
 
     pub(super) fn update(&self, view: &View) {
-        let activity = view.activity();
+        let activity = view.status.activity;
         set_counter(&self.late_heartbeats, activity.late_heartbeats);
         set_counter(&self.repairs, activity.repairs);
         set_counter(&self.slow_read_indexes, activity.slow_read_indexes);

@@ -23,7 +23,8 @@ impl TransferMetrics {
 
     pub(super) fn update(&self, view: &View) {
         // A failed transfer stays in the view, even if the member then catches up from the log.
-        let transfer = view.transfers().incoming().filter(|status| status.index > view.applied);
+        let transfer =
+            view.status.transfers.incoming().filter(|status| status.index > view.applied);
         self.is_pending.set(transfer.is_some().into());
         self.received.set(transfer.map_or(0, |status| status.received.cast_signed()));
         self.total.set(transfer.map_or(0, |status| status.total.cast_signed()));

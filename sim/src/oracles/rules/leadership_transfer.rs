@@ -124,7 +124,7 @@ impl LeadershipTransfer {
                     raft.follower_status(*id).is_some_and(|status| status.heard && status.counts)
                 };
                 let is_healthy =
-                    process.view.as_ref().is_some_and(|it| !it.corruption().has_mismatch());
+                    process.view.as_ref().is_some_and(|it| !it.status.corruption.has_mismatch());
                 let can_hand_over =
                     hands_over && is_healthy && raft.conf().voters.iter().any(can_lead);
                 let fails_clients = process.view.as_ref().is_some_and(|it| it.ready)

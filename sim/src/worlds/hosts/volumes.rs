@@ -40,7 +40,7 @@ pub(super) fn schedule_snapshots(world: &mut impl Hosts) {
 pub(super) fn take_snapshot(world: &mut impl Hosts, host: usize) {
     let files = world.files(host).durable_copy();
     let has_files =
-        world.view(host).is_some_and(|view| view.ready && !view.activity().is_directory_lost);
+        world.view(host).is_some_and(|view| view.ready && !view.status.activity.is_directory_lost);
     let WorldParts { host_states, oracles, .. } = world.parts();
     let (log, index) = (oracles.committed_log(), host_states[host].applied.last);
     if let Some(entry) = log.get(index).filter(|_| has_files && host_states.is_intact(host)) {

@@ -177,6 +177,6 @@ impl World {
     }
 
     fn knows_mismatch(&self, host: usize) -> bool {
-        self.hosts[host].view().is_some_and(|view| view.corruption().has_mismatch())
+        self.hosts[host].view().is_some_and(|view| view.status.corruption.has_mismatch())
     }
 }

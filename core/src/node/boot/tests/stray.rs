@@ -20,7 +20,7 @@ fn is_stray(disk: &mut MockDisk, flags: &[&str]) -> bool {
     };
     let view = run_among(settings(flags), DirLayout::Member, disk, None, no_query).view.unwrap();
     assert!(view.ready, "{flags:?}");
-    view.status().unwrap().stray_flags.is_some()
+    view.status.stray_flags.is_some()
 }
 
 #[test]

@@ -129,8 +129,7 @@ fn promotion_blocker(cx: &Context, learner: &Member) -> Option<PromotionBlocker>
         Some(None) if cx.awaits_hash_match(learner) => {
             Some(PromotionBlocker::Lags(LagReason::Unmatched))
         }
-        // The released type has no variant for this, but the description of this one names the URLs.
-        Some(None) if lacks_links => Some(PromotionBlocker::NotStarted),
+        Some(None) if lacks_links => Some(PromotionBlocker::Unlinked),
         Some(None) if cx.raft.change_is_pending() => Some(PromotionBlocker::AnotherChange),
         Some(lag) => lag.map(PromotionBlocker::Lags),
         None => Some(PromotionBlocker::Lags(LagReason::Silent)),

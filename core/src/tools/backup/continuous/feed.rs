@@ -119,7 +119,8 @@ impl ChangeFeed {
     pub fn record(&mut self, view: &View, now: Now) {
         let is_followed = self.last_read.is_some_and(|at| now.mono.since(at) < IDLE_TIME);
         let limit = self.limits.max_bytes / if is_followed { 1 } else { IDLE_DIVISOR };
-        if let Some(applied) = view.applied_entries().filter(|it| !it.entries.is_empty()) {
+        let applied = &view.status.applied;
+        if !applied.entries.is_empty() {
             self.skip_to(applied.after);
             self.last_time = now.wall.unix_nanos();
             for entry in &applied.entries {

@@ -5,7 +5,6 @@ use std::net::{IpAddr, SocketAddr};
 use hickory_resolver::proto::rr::{RData, RecordType};
 use quorate_core::base::dns::resolv_conf::ResolvConf;
 use quorate_core::base::dns::{DnsError, SrvRecord};
-use quorate_core::internal::ResolverSettings;
 
 use super::servers::NameServers;
 
@@ -21,8 +20,8 @@ impl DomainSearch {
         Self { conf: ResolvConf::read("", ""), servers: NameServers::only(server) }
     }
 
-    pub(super) fn of(settings: ResolverSettings) -> Self {
-        Self { servers: NameServers::of(&settings), conf: settings.conf }
+    pub(super) fn of(conf: ResolvConf) -> Self {
+        Self { servers: NameServers::of(&conf), conf }
     }
 
     /// Returns the addresses of the first name that has any.

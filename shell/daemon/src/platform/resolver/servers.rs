@@ -15,8 +15,7 @@ use hickory_resolver::net::{DnsHandle as _, NetError};
 use hickory_resolver::proto::op::{DnsRequestOptions, Message, Query, ResponseCode};
 use hickory_resolver::proto::rr::{Name, RData, RecordType};
 use quorate_core::base::dns::DnsError;
-use quorate_core::base::dns::resolv_conf::NameServer;
-use quorate_core::internal::ResolverSettings;
+use quorate_core::base::dns::resolv_conf::{NameServer, ResolvConf};
 
 use super::udp::{ConnectedUdpRuntime, TRUNCATED};
 
@@ -43,12 +42,12 @@ impl NameServers {
         Self { addresses: vec![server], timeout: None, attempts: ATTEMPTS, is_tcp_only: false }
     }
 
-    pub(super) fn of(settings: &ResolverSettings) -> Self {
+    pub(super) fn of(conf: &ResolvConf) -> Self {
         Self {
-            addresses: settings.conf.servers.iter().filter_map(address).collect(),
-            timeout: settings.conf.timeout,
-            attempts: settings.conf.attempts.unwrap_or(ATTEMPTS),
-            is_tcp_only: settings.is_tcp_only,
+            addresses: conf.servers.iter().filter_map(address).collect(),
+            timeout: conf.timeout,
+            attempts: conf.attempts.unwrap_or(ATTEMPTS),
+            is_tcp_only: conf.is_tcp_only,
         }
     }
 
@@ -163,7 +162,7 @@ mod tests {
     #[test]
     fn server_address_gets_its_configured_zone() {
         let text = "nameserver fe80::1%1\nnameserver fe80::1%none\nnameserver 0.0.0.0";
-        let servers = NameServers::of(&ResolverSettings::read(text, ""));
+        let servers = NameServers::of(&ResolvConf::read(text, ""));
         let expected = ["[fe80::1%1]:53", "127.0.0.1:53"];
         assert_eq!(servers.addresses, expected.map(|it| it.parse::<SocketAddr>().unwrap()));
     }

@@ -7,6 +7,7 @@ use bytes::Bytes;
 use quorate_core::base::disk::{Op, Ticket};
 use quorate_core::base::id::{ClientId, ClusterId, LogId, MemberId};
 use quorate_core::base::member::Member;
+use quorate_core::base::status::MemberStatus;
 use quorate_core::base::time::{Instant, Now, WallTime};
 use quorate_core::base::timer::Timer;
 use quorate_core::base::url::Url;
@@ -181,6 +182,7 @@ impl ScriptedNode {
             applied: 4,
             term: 2,
             leader: self.leader_until.map(|_| MemberId(1)),
+            status: MemberStatus::default(),
         }
     }
 

@@ -46,7 +46,7 @@ impl TestServer {
         self.view.applied = self.state.index;
         self.view.has_v3 = true;
         let status = || MigrationStatus::new(Version::new(3, 5, 0), BTreeMap::new());
-        self.view.status_mut().migration = state.is_migrating().then(status);
+        self.view.status.migration = state.is_migrating().then(status);
         self.view = fixture::with_cluster(&self.view, |it| it.nonce = state.cluster.nonce);
     }
 

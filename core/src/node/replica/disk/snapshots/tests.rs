@@ -137,7 +137,8 @@ fn incomplete_or_damaged_body_is_refused_with_its_cause() {
         assert_fails(member.receive(body), cause);
         member.assert_untouched();
     }
-    let failure = |member: &Member| member.view.transfers().incoming().unwrap().failure.clone();
+    let failure =
+        |member: &Member| member.view.status.transfers.incoming().unwrap().failure.clone();
     member.begin(1, &body).unwrap();
     member.request(TransferRequest::Abort { id: 1, cause: "reset".into() }).unwrap();
     assert_eq!(failure(&member).unwrap(), "the body is incomplete: reset");
@@ -245,7 +246,7 @@ fn leader_keeps_its_log_through_a_long_transfer() {
         reject_appends(&mut member);
         member.pass(SECOND);
     }
-    let status = member.view.transfers().outgoing(member.peer()).unwrap();
+    let status = member.view.status.transfers.outgoing(member.peer()).unwrap();
     assert_eq!((status.index, status.received, status.total), (index, 99, 100));
     assert!(member.view.applied > index + 90 && member.raft().log().base().index <= index);
     member.request(TransferRequest::Sent { id, result: Ok(()) }).unwrap();
@@ -254,7 +255,7 @@ fn leader_keeps_its_log_through_a_long_transfer() {
         matches!(&sent.body, Body::Append { prev, entries, .. } if prev.index == index && entries.len() > 90)
     }));
     assert!(member.snapshots.is_empty() && !has_sent_snapshot_message(&member));
-    assert_eq!(member.view.transfers().outgoing(member.peer()), None);
+    assert_eq!(member.view.status.transfers.outgoing(member.peer()), None);
 }
 
 #[test]
@@ -263,7 +264,7 @@ fn failed_or_ignored_transfer_is_retried_with_backoff() {
     reject_appends(&mut member);
     let id = member.snapshots.pop().unwrap().id();
     member.request(TransferRequest::Sent { id, result: Err("reset".into()) }).unwrap();
-    let status = member.view.transfers().outgoing(member.peer()).unwrap();
+    let status = member.view.status.transfers.outgoing(member.peer()).unwrap();
     assert_eq!(status.failure.as_deref(), Some("reset"));
     assert_fails(member.request(TransferRequest::Progress { id, sent: 0, total: 0 }), "no longer");
     for _ in 0..200 {
@@ -282,7 +283,7 @@ fn migrating_leader_never_sends_its_state_in_one_message() {
     for _ in 0..10 {
         reject_appends(&mut member);
     }
-    let status = member.view.transfers().outgoing(member.peer()).unwrap();
+    let status = member.view.status.transfers.outgoing(member.peer()).unwrap();
     assert!(status.failure.as_ref().unwrap().contains("upgrade it"), "{status:?}");
     assert!(member.snapshots.is_empty() && !has_sent_snapshot_message(&member));
 }

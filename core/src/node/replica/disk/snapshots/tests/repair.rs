@@ -6,7 +6,7 @@ use super::*;
 fn late_verdict_of_the_scrubber_starts_no_second_repair() {
     let repairs_after_a_minute = |member: &mut Member| {
         (0..60).for_each(|_| member.pass(SECOND));
-        member.view.activity().repairs
+        member.view.status.activity.repairs
     };
     let mut member = Member::start(settings().flag("corrupt-check-time", "10s"));
     member.receive(&member.etcd_body(&keys(1))).unwrap();
