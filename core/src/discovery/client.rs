@@ -21,6 +21,7 @@ use super::v2::V2Session;
 use super::v3::V3Session;
 use super::{DiscoveryStatus, DiscoveryToken, Registration, TokenListing};
 use crate::base::error::Refusal;
+use crate::base::http::call_error::CallError;
 use crate::base::http::{Call, CallResponse, HttpProxy};
 use crate::base::id::CallId;
 use crate::base::note::Note;
@@ -220,7 +221,7 @@ impl DiscoveryClient {
         &mut self,
         now: Instant,
         call: CallId,
-        result: Result<CallResponse, String>,
+        result: Result<CallResponse, CallError>,
     ) -> Result<DiscoveryStatus, Refusal> {
         if self.call != Some(call) {
             return Ok(DiscoveryStatus::Wait);
@@ -252,7 +253,7 @@ impl DiscoveryClient {
     fn handle_response(
         &mut self,
         now: Instant,
-        result: Result<CallResponse, String>,
+        result: Result<CallResponse, CallError>,
     ) -> Result<DiscoveryStatus, Refusal> {
         let Some(query) = self.step.query(self.local.as_ref()) else {
             return Ok(DiscoveryStatus::Wait);

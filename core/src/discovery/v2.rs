@@ -9,6 +9,7 @@ use super::query::{Query, QueryOutcome, WATCH_TIMEOUT, parse_size};
 use super::response::{ServiceError, ServiceResponse};
 use super::{DiscoveryToken, Registration, TokenListing, refusals};
 use crate::base::error::Refusal;
+use crate::base::http::call_error::CallError;
 use crate::base::http::{Call, CallResponse, HttpProxy, Method};
 use crate::base::server_url::ServerUrl;
 use crate::base::time::Duration;
@@ -79,13 +80,13 @@ impl V2Session {
         &mut self,
         token: &DiscoveryToken,
         query: Query<'_>,
-        result: Result<CallResponse, String>,
+        result: Result<CallResponse, CallError>,
     ) -> Result<QueryOutcome, Refusal> {
         let url = self.call(token, query).url;
         let redirects = self.redirected.take().map_or(0, |(_, redirects)| redirects);
         let response = match result {
             Ok(response) => response,
-            Err(cause) => return Ok(QueryOutcome::Failed(cause)),
+            Err(error) => return Ok(QueryOutcome::Failed(error.message)),
         };
         if let Some(target) = redirect_target(&url, &response).filter(|_| redirects < MAX_REDIRECTS)
         {

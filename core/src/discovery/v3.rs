@@ -17,6 +17,7 @@ use super::query::{Query, QueryOutcome, parse_size};
 use super::token::V3Options;
 use super::{DiscoveryEntry, DiscoveryToken, TokenListing, refusals};
 use crate::base::error::Refusal;
+use crate::base::http::call_error::CallError;
 use crate::base::http::{Call, CallResponse};
 use crate::base::id::ClusterId;
 use crate::base::secret::Secret;
@@ -84,11 +85,11 @@ impl V3Session {
         token: &DiscoveryToken,
         server: &ServerUrl,
         query: Query<'_>,
-        result: Result<CallResponse, String>,
+        result: Result<CallResponse, CallError>,
     ) -> Result<QueryOutcome, Refusal> {
         let response = match result {
             Ok(response) => response,
-            Err(cause) => return Ok(QueryOutcome::Failed(cause)),
+            Err(error) => return Ok(QueryOutcome::Failed(error.message)),
         };
         let message = match call::decode_result(&response) {
             Some(Ok(message)) => message,

@@ -17,6 +17,7 @@ use serde::Deserialize;
 
 use crate::base::error::Refusal;
 use crate::base::failure::{Failure, FailureKind};
+use crate::base::http::call_error::CallError;
 use crate::base::http::{Call, CallResponse};
 use crate::base::id::CallId;
 use crate::base::member::Member;
@@ -107,10 +108,11 @@ impl VersionCheck {
         &mut self,
         now: Instant,
         call: CallId,
-        result: Result<CallResponse, String>,
+        result: Result<CallResponse, CallError>,
     ) -> Result<VersionStatus, Failure> {
         let Some((peer, url)) = self.poll.finish(call) else { return Ok(VersionStatus::Waiting) };
-        let versions = result.and_then(|response| parse_versions(&response));
+        let versions =
+            result.map_err(|error| error.message).and_then(|response| parse_versions(&response));
         if versions.is_ok() {
             self.poll.abandon(&peer, |_| true);
         }

@@ -8,6 +8,7 @@ use alloc::vec::Vec;
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
+use crate::base::http::call_error::CallError;
 use crate::base::http::{Call, CallResponse};
 use crate::base::id::{CallId, LogOwner, MemberId};
 use crate::base::member::Member;
@@ -87,7 +88,7 @@ impl RecordFetch {
     pub(crate) fn handle_response(
         &mut self,
         call: CallId,
-        result: &Result<CallResponse, String>,
+        result: &Result<CallResponse, CallError>,
         fx: &mut Effects<'_>,
     ) -> Option<Bytes> {
         self.call.take_if(|pending| *pending == call)?;
@@ -171,7 +172,7 @@ impl QuorumPoll {
     pub(crate) fn handle_response(
         &mut self,
         call: CallId,
-        result: &Result<CallResponse, String>,
+        result: &Result<CallResponse, CallError>,
     ) -> Option<ClusterInfo> {
         let (url, ()) = self.poll.finish(call)?;
         self.confirmed.remove(&url);

@@ -239,9 +239,7 @@ fn handle_proxying(
     match input {
         Input::Wake => proxy.wake(now, fx),
         Input::Disk(done) => proxy.handle_disk(now, done, fx),
-        Input::Http { call, result } => {
-            proxy.handle_http(now, call, result.map_err(|error| error.message), fx);
-        }
+        Input::Http { call, result } => proxy.handle_http(now, call, result, fx),
         Input::Dns { call, answer } => proxy.handle_dns(now, call, answer, fx),
         Input::EndpointFailed { endpoint } => proxy.handle_failure(now, &endpoint, fx),
         Input::Client { id, .. } => early_requests::reject(id, fx),

@@ -5,6 +5,7 @@ use alloc::string::{String, ToString as _};
 
 use serde::Deserialize;
 
+use crate::base::http::call_error::CallError;
 use crate::base::http::{Call, CallResponse};
 use crate::base::id::ClusterId;
 use crate::base::time::Duration;
@@ -54,7 +55,7 @@ impl HashRequest {
     }
 
     /// Returns the peer's hash, if it covers the same records as this member's.
-    pub(crate) fn parse(self, result: &Result<CallResponse, String>) -> Result<u32, NoHash> {
+    pub(crate) fn parse(self, result: &Result<CallResponse, CallError>) -> Result<u32, NoHash> {
         #[derive(Default, Deserialize)]
         #[serde(default)]
         struct Header {
@@ -69,7 +70,7 @@ impl HashRequest {
             compact_revision: i64,
         }
         let no_hash = |cause: String, is_transient| NoHash { cause, is_transient };
-        let response = result.as_ref().map_err(|cause| no_hash(cause.clone(), false))?;
+        let response = result.as_ref().map_err(|error| no_hash(error.message.clone(), false))?;
         if response.status != 200 {
             let is_transient = is_future_revision(response) || response.status == 503;
             return Err(no_hash(response.summary(), is_transient));

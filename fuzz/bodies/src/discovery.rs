@@ -8,6 +8,7 @@ use quorate_core::base::server_url::ServerUrl;
 use quorate_core::base::time::Instant;
 use quorate_core::config::{Config, MemberSource, Settings};
 use quorate_core::discovery::{DiscoveryClient, DiscoveryStatus, DiscoveryToken};
+use quorate_core::internal::CallError;
 use quorate_core::proto::call::{GrpcFailure, encode_result};
 use quorate_core::state::cluster::list::InitialCluster;
 
@@ -54,7 +55,7 @@ fn run_v3(mut input: &[u8]) {
         let text = String::from_utf8_lossy(message).into_owned();
         Some(match code {
             0 => Ok(encode_result(Ok(Bytes::copy_from_slice(message)))),
-            255 => Err(text),
+            255 => Err(text.into()),
             _ => Ok(encode_result(Err(GrpcFailure::new(code.into(), text)))),
         })
     });
@@ -65,7 +66,7 @@ fn run_client(
     token: DiscoveryToken,
     self_entry: &str,
     input_len: usize,
-    responses: impl Iterator<Item = Result<CallResponse, String>>,
+    responses: impl Iterator<Item = Result<CallResponse, CallError>>,
 ) {
     let rng = Rng::new([0; 32], RngStream::Boot);
     let client = DiscoveryClient::new(token, None, "data".into(), rng, Instant::default());
@@ -80,7 +81,7 @@ fn run_client(
 fn drive_client(
     mut client: DiscoveryClient,
     self_entry: &str,
-    responses: impl Iterator<Item = Result<CallResponse, String>>,
+    responses: impl Iterator<Item = Result<CallResponse, CallError>>,
 ) {
     let mut last = None;
     for (response, id) in responses.zip(1..) {

@@ -146,7 +146,7 @@ fn existing_key_is_a_conflict_unless_a_response_was_lost() {
     // The response to the first attempt is lost.
     let mut client = about_to_register();
     next_call(&mut client);
-    let lost = client.answered(Instant::default(), CallId(1), Err("reset".to_owned()));
+    let lost = client.answered(Instant::default(), CallId(1), Err("reset".into()));
     assert_eq!(lost, Ok(DiscoveryStatus::Wait));
     assert_eq!(next_call(&mut client).0, Method::Put);
     assert_eq!(respond(&mut client, 412, EXISTS), Ok(DiscoveryStatus::Wait));
@@ -185,7 +185,7 @@ fn failures_are_reported_and_retried_with_backoff() {
         for min_secs in min_delays_secs {
             let now = client.deadline().unwrap();
             let call = client.ask(now, || CallId(1)).unwrap().0;
-            let status = client.answered(now, call, Err("connection refused".to_owned()));
+            let status = client.answered(now, call, Err("connection refused".into()));
             assert_eq!(status, Ok(DiscoveryStatus::Wait));
             let pause = client.deadline().unwrap().since(now).as_millis();
             assert!((min_secs * 1000..=min_secs * 1500).contains(&pause), "{pause} {min_secs}");
@@ -206,7 +206,7 @@ fn failures_are_reported_and_retried_with_backoff() {
             headers: Vec::new(),
             body: Bytes::copy_from_slice(body.as_bytes()),
         };
-        client.answered(now, call, result.map(response).map_err(str::to_owned)).unwrap();
+        client.answered(now, call, result.map(response).map_err(Into::into)).unwrap();
         client.deadline().unwrap().since(now)
     };
     assert_eq!(delay_after(&mut client, Ok(SIZE)), Duration::ZERO);

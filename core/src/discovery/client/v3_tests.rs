@@ -16,7 +16,7 @@ use crate::proto::kv::{
 };
 use crate::proto::watch::{WatchRequest, WatchRequestUnion, WatchResponse};
 
-type Reply = Result<CallResponse, String>;
+type Reply = Result<CallResponse, CallError>;
 
 const LOCAL: &str = "a=http://a:1";
 const MEMBERS: &str = "/_etcd/registry/t/members";

@@ -13,6 +13,7 @@ use super::survey::{BootSurvey, Role, SurveySettings};
 use crate::base::decision::Decision;
 use crate::base::disk::DiskOps;
 use crate::base::error::Refusal;
+use crate::base::http::call_error::CallError;
 use crate::base::http::{Call, CallResponse};
 use crate::base::id::{CallId, ClusterId, LogOwner, MemberId};
 use crate::base::member::Member;
@@ -143,13 +144,12 @@ impl ClusterFormation {
         &mut self,
         now: Instant,
         call: CallId,
-        result: Result<CallResponse, String>,
+        result: Result<CallResponse, CallError>,
     ) -> FormDecision {
         if !self.survey.has_sent(call) {
             return FormDecision::Wait;
         }
-        let report = result
-            .map_or_else(|it| MembersReport::Silent(it.into()), |it| MembersReport::parse(&it));
+        let report = result.map_or_else(MembersReport::Silent, |it| MembersReport::parse(&it));
         // A response to a founder has no effects.
         let (mut ops, mut last_call, mut out) = (DiskOps::default(), 0, Vec::new());
         self.survey.handle_report(

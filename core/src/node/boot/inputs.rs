@@ -464,18 +464,16 @@ impl BootSequence {
         &mut self,
         now: Instant,
         call: CallId,
-        outcome: Result<CallResponse, CallError>,
+        result: Result<CallResponse, CallError>,
         fx: &mut Effects<'_>,
     ) -> Result<(), Failure> {
         if let Some(survey) = self.survey.as_mut().filter(|survey| survey.has_sent(call)) {
-            survey.handle_report(now, call, MembersReport::of(&outcome), fx);
+            survey.handle_report(now, call, MembersReport::of(&result), fx);
             return Ok(());
         }
-        // Only a takeover depends on the kind of an error. The other stages print its message.
-        let result = outcome.clone().map_err(|error| error.message);
         match core::mem::replace(&mut self.stage, BootStage::Finished) {
             BootStage::CheckingTakeover(mut preflight) => {
-                preflight.handle_response(call, outcome);
+                preflight.handle_response(call, result);
                 self.advance_preflight(now, preflight, fx)?;
             }
             BootStage::Loading(mut recovery) => {

@@ -15,6 +15,7 @@ use super::{reasons, record};
 use crate::base::disk::{AtomicWrite, DiskError, OpOutput, OpResult, Ticket};
 use crate::base::dns;
 use crate::base::failure::Failure;
+use crate::base::http::call_error::CallError;
 use crate::base::http::{Call, CallResponse};
 use crate::base::id::CallId;
 use crate::base::member::Member;
@@ -258,7 +259,7 @@ impl Proxy {
         &mut self,
         now: Instant,
         call: CallId,
-        result: Result<CallResponse, String>,
+        result: Result<CallResponse, CallError>,
         fx: &mut Effects<'_>,
     ) {
         if let Some((_, urls)) = self.health_check.take_if(|(id, _)| *id == call) {
@@ -288,7 +289,11 @@ impl Proxy {
                 self.usurped.remove(&peer);
             }
             let Some(poller) = &mut self.poller else { return };
-            let polled = poller.handle_response(now, call, refusal.map_or(result, Err));
+            let polled = poller.handle_response(
+                now,
+                call,
+                refusal.map_or(result, |cause| Err(cause.into())),
+            );
             if let PollResult::Members(list) = &polled {
                 let members = poller.peers().to_vec();
                 self.record_cluster(cluster, list, &members, fx);

@@ -6,6 +6,7 @@ use alloc::format;
 use alloc::string::String;
 use alloc::vec::Vec;
 
+use crate::base::http::call_error::CallError;
 use crate::base::http::{Call, CallResponse};
 use crate::base::id::CallId;
 use crate::base::member::Member;
@@ -143,10 +144,10 @@ impl MemberPoller {
         &mut self,
         now: Instant,
         call: CallId,
-        result: Result<CallResponse, String>,
+        result: Result<CallResponse, CallError>,
     ) -> PollResult {
         let Some(peer) = self.calls.remove(&call) else { return PollResult::Pending };
-        match result.and_then(|response| parse_members(&response)) {
+        match result.map_err(|error| error.message).and_then(|response| parse_members(&response)) {
             Ok(members) => {
                 self.calls.clear();
                 self.errors.clear();
@@ -227,8 +228,8 @@ mod tests {
         CallResponse { status: 200, headers: vec![], body }
     }
 
-    fn refused() -> Result<CallResponse, String> {
-        Err("connection refused".to_owned())
+    fn refused() -> Result<CallResponse, CallError> {
+        Err("connection refused".into())
     }
 
     /// Advances to the next poll. Returns its time, and the host and ID of each request.

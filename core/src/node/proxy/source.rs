@@ -3,12 +3,12 @@
 use alloc::boxed::Box;
 use alloc::collections::BTreeSet;
 use alloc::format;
-use alloc::string::String;
 use alloc::vec::Vec;
 
 use crate::base::dns;
 use crate::base::error::Refusal;
 use crate::base::failure::{Failure, FailureKind};
+use crate::base::http::call_error::CallError;
 use crate::base::http::{Call, CallResponse};
 use crate::base::id::CallId;
 use crate::base::note::Note;
@@ -151,7 +151,7 @@ impl PeerSource {
         &mut self,
         now: Instant,
         call: CallId,
-        result: Result<CallResponse, String>,
+        result: Result<CallResponse, CallError>,
         notes: &mut Vec<Note>,
     ) -> PeerSearch {
         let Self::Discovery(_, slot) = self else { return PeerSearch::Pending };

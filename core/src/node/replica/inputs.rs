@@ -1,6 +1,5 @@
 //! Routes each input of a running member to the parts that it concerns.
 
-use alloc::string::String;
 use alloc::vec::Vec;
 
 use super::Replica;
@@ -13,6 +12,7 @@ use super::serving::clients::conf_changes::admit_forwarded;
 use crate::base::damage::DamagedValue;
 use crate::base::disk::OpResult;
 use crate::base::http::CallResponse;
+use crate::base::http::call_error::CallError;
 use crate::base::id::{CallId, ClientId, MemberId};
 use crate::base::owner::Owner;
 use crate::base::time::{Instant, Now};
@@ -86,7 +86,7 @@ impl Replica {
                 self.log_comparison.handle_response(cx, call, &result);
             }
             Input::Http { call, result } => {
-                self.handle_response(owner, call, result.map_err(|error| error.message), fx);
+                self.handle_response(owner, call, result, fx);
             }
             Input::Computed { call, result } => self.handle_task_result(owner, call, result, fx),
             Input::TaskFailed { call, cause, remedy } => {
@@ -355,7 +355,7 @@ impl Replica {
         &mut self,
         owner: Option<Owner>,
         call: CallId,
-        result: Result<CallResponse, String>,
+        result: Result<CallResponse, CallError>,
         fx: &mut Effects<'_>,
     ) {
         let cx = &mut self.cx;

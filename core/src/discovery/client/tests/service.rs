@@ -11,6 +11,7 @@ use bytes::Bytes;
 
 use super::TOKEN;
 use crate::base::disk::mock::TestRng;
+use crate::base::http::call_error::CallError;
 use crate::base::http::{Call, CallResponse, Method};
 use crate::discovery::DiscoveryEntry;
 
@@ -43,9 +44,13 @@ impl MockService {
         Self { size, members: Vec::new(), index: 3 }
     }
 
-    pub(super) fn handle(&mut self, call: &Call, fault: CallFault) -> Result<CallResponse, String> {
+    pub(super) fn handle(
+        &mut self,
+        call: &Call,
+        fault: CallFault,
+    ) -> Result<CallResponse, CallError> {
         match fault {
-            CallFault::RequestLost => return Err("connection refused".to_owned()),
+            CallFault::RequestLost => return Err("connection refused".into()),
             CallFault::Unavailable => return Ok(self.response(503, "")),
             CallFault::Forgotten if call.method == Method::Put => {
                 return Ok(self.response(201, r#"{"action":"create","node":{"createdIndex":9}}"#));
@@ -53,11 +58,7 @@ impl MockService {
             CallFault::None | CallFault::ResponseLost | CallFault::Forgotten => {}
         }
         let response = self.execute(call);
-        if matches!(fault, CallFault::ResponseLost) {
-            Err("reset".to_owned())
-        } else {
-            Ok(response)
-        }
+        if matches!(fault, CallFault::ResponseLost) { Err("reset".into()) } else { Ok(response) }
     }
 
     fn response(&self, status: u16, body: &str) -> CallResponse {

@@ -17,7 +17,7 @@ mod rewrite;
 
 use alloc::boxed::Box;
 use alloc::format;
-use alloc::string::{String, ToString as _};
+use alloc::string::ToString as _;
 use alloc::sync::Arc;
 use alloc::vec::Vec;
 use core::mem;
@@ -27,6 +27,7 @@ use super::stored_member::{StateDivergence, StoredMember};
 use crate::base::disk::{DiskErrorKind, OpResult};
 use crate::base::failure::{Failure, Text};
 use crate::base::http::CallResponse;
+use crate::base::http::call_error::CallError;
 use crate::base::id::{CallId, LogId, LogOwner};
 use crate::base::member::Member;
 use crate::base::repair::{EntryCopies, OfferedEntries, RepairEvent, StoredRecords};
@@ -520,7 +521,7 @@ impl Recovery {
         &mut self,
         now: Instant,
         call: CallId,
-        result: &Result<CallResponse, String>,
+        result: &Result<CallResponse, CallError>,
         fx: &mut Effects<'_>,
     ) {
         let RecoveryStep::Deciding(repair) = &mut self.step else { return };

@@ -5,13 +5,13 @@
 //! the pending registration. Then the member registers and waits for its peers.
 
 use alloc::boxed::Box;
-use alloc::string::String;
 
 use super::new_cluster::{ClusterParams, NewCluster};
 use crate::base::disk::{AtomicWrite, Op, OpResult, Ticket};
 use crate::base::error::Refusal;
 use crate::base::failure::{Failure, FailureKind};
 use crate::base::http::CallResponse;
+use crate::base::http::call_error::CallError;
 use crate::base::id::CallId;
 use crate::base::note::Note;
 use crate::base::rng::Rng;
@@ -144,7 +144,7 @@ impl DiscoveryBoot {
         config: &Config,
         now: Instant,
         call: CallId,
-        result: Result<CallResponse, String>,
+        result: Result<CallResponse, CallError>,
         fx: &mut Effects<'_>,
     ) -> Result<DiscoveryDecision, Failure> {
         let DiscoveryStep::Querying(client) = &mut self.step else {

@@ -30,6 +30,7 @@ use crate::base::command_line::quote;
 use crate::base::dns::DnsResult;
 use crate::base::error::Refusal;
 use crate::base::failure::{Failure, FailureKind};
+use crate::base::http::call_error::CallError;
 use crate::base::http::{Call, CallResponse};
 use crate::base::id::CallId;
 use crate::base::secret::redact;
@@ -168,7 +169,7 @@ impl Enrollment {
         &mut self,
         now: Instant,
         call: CallId,
-        result: Result<CallResponse, String>,
+        result: Result<CallResponse, CallError>,
         fx: &mut Effects<'_>,
     ) -> Result<Option<InitialCluster>, Failure> {
         if call != self.call {
@@ -177,7 +178,7 @@ impl Enrollment {
         match core::mem::replace(&mut self.step, EnrollStep::Listing) {
             EnrollStep::AskingVersion => match result {
                 Ok(response) => self.handle_version(api::server_version(&response), fx)?,
-                Err(cause) => self.try_next_endpoint(&cause, fx)?,
+                Err(error) => self.try_next_endpoint(&error.message, fx)?,
             },
             EnrollStep::LoggingIn => match self.api.handle_login(result) {
                 Ok(()) => self.call = fx.http(self.api.list(&self.endpoint)),
@@ -208,7 +209,7 @@ impl Enrollment {
                     return Err(self.still_connected(&old));
                 }
                 Ok(_) => self.remove(old, fx),
-                Err(cause) => self.try_next_endpoint(&cause, fx)?,
+                Err(error) => self.try_next_endpoint(&error.message, fx)?,
             },
             EnrollStep::Removing(old) => match self.api.body(result, 204) {
                 Ok(_) | Err(ApiError::Rejected(EnrollRejection::NotFound, _)) => {
@@ -258,7 +259,7 @@ impl Enrollment {
     }
 
     /// Whether a v2 list names the member that is being replaced as a permanent learner.
-    fn replaces_permanent_learner(&self, list: &Result<CallResponse, String>) -> bool {
+    fn replaces_permanent_learner(&self, list: &Result<CallResponse, CallError>) -> bool {
         let Ok(Some(ids)) = list.as_ref().map(|it| it.header("x-quorate-permanent-learners"))
         else {
             return false;

@@ -23,7 +23,6 @@ mod spool;
 mod upload;
 
 use alloc::boxed::Box;
-use alloc::string::String;
 use alloc::sync::Arc;
 use alloc::vec::Vec;
 
@@ -32,6 +31,7 @@ use serde::{Deserialize, Serialize};
 use super::durable_log::DurableLog;
 use crate::base::disk::{DiskErrorKind, OpResult, Ticket};
 use crate::base::http::CallResponse;
+use crate::base::http::call_error::CallError;
 use crate::base::id::{CallId, LogId, MemberId};
 use crate::base::note::Note;
 use crate::base::time::Instant;
@@ -385,7 +385,7 @@ impl Snapshots {
         cx: &mut Context,
         log: &mut DurableLog,
         call: CallId,
-        result: &Result<CallResponse, String>,
+        result: &Result<CallResponse, CallError>,
         fx: &mut Effects<'_>,
     ) {
         self.handle_report(cx, call, result, fx);

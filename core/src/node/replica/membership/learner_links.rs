@@ -2,10 +2,10 @@
 
 use alloc::collections::BTreeSet;
 use alloc::format;
-use alloc::string::String;
 
 use serde::{Deserialize, Serialize};
 
+use crate::base::http::call_error::CallError;
 use crate::base::http::{Call, CallResponse};
 use crate::base::id::{CallId, MemberId};
 use crate::base::links::{has_linked_majority, is_linked};
@@ -67,7 +67,7 @@ impl LearnerLinks {
         &mut self,
         cx: &Context,
         call: CallId,
-        result: &Result<CallResponse, String>,
+        result: &Result<CallResponse, CallError>,
     ) {
         let Some((key @ (learner, _), ())) = self.poll.finish(call) else { return };
         let report = MembersReport::of(result);

@@ -22,6 +22,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::base::disk::{DiskOps, OpResult};
 use crate::base::failure::FailureKind;
+use crate::base::http::call_error::CallError;
 use crate::base::http::{Call, CallResponse};
 use crate::base::id::{CallId, MemberId};
 use crate::base::owner::Owner;
@@ -115,7 +116,7 @@ impl OriginCheck {
         &mut self,
         cx: &mut Context,
         call: CallId,
-        result: &Result<CallResponse, String>,
+        result: &Result<CallResponse, CallError>,
     ) -> Option<(MemberId, String)> {
         let (sender, retry) = self.calls.get_mut(&call)?;
         retry.schedule(cx.now);

@@ -94,7 +94,6 @@ impl Replica {
                 self.repair.restart.handle_listing(&self.cx, &done);
             }
             Input::Http { call, result } if owner == Some(Owner::RestartCheck) => {
-                let result = result.map_err(|error| error.message);
                 self.repair.restart.handle_response(call, &result, fx);
             }
             Input::Stream { peer, direction, is_open } => {

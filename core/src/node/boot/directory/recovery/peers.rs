@@ -9,6 +9,7 @@ use bytes::Bytes;
 use super::decision::{Evidence, Stall};
 use super::inventory::Inventory;
 use crate::base::http::CallResponse;
+use crate::base::http::call_error::CallError;
 use crate::base::id::{CallId, LogId, LogOwner, MemberId};
 use crate::base::log_summary::LogSummary;
 use crate::base::member::Member;
@@ -86,7 +87,7 @@ impl PeerRepair {
     pub(super) fn take_state(
         &mut self,
         call: CallId,
-        result: &Result<CallResponse, String>,
+        result: &Result<CallResponse, CallError>,
     ) -> Option<(usize, Snapshot)> {
         let peer = self.state_calls.remove(&call)?;
         let body = self.body_of(result)?;
@@ -98,7 +99,7 @@ impl PeerRepair {
             .then_some((peer, state))
     }
 
-    fn body_of<'a>(&self, result: &'a Result<CallResponse, String>) -> Option<&'a Bytes> {
+    fn body_of<'a>(&self, result: &'a Result<CallResponse, CallError>) -> Option<&'a Bytes> {
         let response = result.as_ref().ok()?;
         (!self.poll.as_ref()?.is_foreign(response)).then_some(&response.body)
     }
@@ -287,7 +288,7 @@ impl PeerRepair {
         &mut self,
         now: Instant,
         call: CallId,
-        result: &Result<CallResponse, String>,
+        result: &Result<CallResponse, CallError>,
         fx: &mut Effects<'_>,
     ) -> Option<ClusterInfo> {
         let has_attempts_left = self.has_fetches_left();

@@ -10,6 +10,7 @@ use bytes::Bytes;
 use prost::Message;
 use serde::Deserialize;
 
+use crate::base::http::call_error::CallError;
 use crate::base::http::{Call, CallResponse, Method};
 use crate::base::id::MemberId;
 use crate::base::links::LinkState;
@@ -129,7 +130,7 @@ impl MembersApi {
 
     pub(super) fn handle_login(
         &mut self,
-        result: Result<CallResponse, String>,
+        result: Result<CallResponse, CallError>,
     ) -> Result<(), ApiError> {
         let token = match self.body(result, 200) {
             Ok(body) => AuthenticateResponse::decode(body).ok().map(|response| response.token),
@@ -144,7 +145,7 @@ impl MembersApi {
 
     pub(super) fn members(
         &self,
-        result: Result<CallResponse, String>,
+        result: Result<CallResponse, CallError>,
     ) -> Result<Vec<ExistingMember>, ApiError> {
         #[derive(Deserialize)]
         struct Body {
@@ -180,10 +181,10 @@ impl MembersApi {
     /// Returns the body of a successful response. `v2_status` is the status of one in the v2 API.
     pub(super) fn body(
         &self,
-        result: Result<CallResponse, String>,
+        result: Result<CallResponse, CallError>,
         v2_status: u16,
     ) -> Result<Bytes, ApiError> {
-        let response = result.map_err(ApiError::Unclear)?;
+        let response = result.map_err(|error| ApiError::Unclear(error.message))?;
         let unclear = || ApiError::Unclear(format!("unexpected response: {}", response.summary()));
         if let Self::V3(_) = self {
             return call::decode_result(&response).ok_or_else(unclear)?.map_err(ApiError::from);

@@ -85,7 +85,7 @@ impl Harness {
 
     fn handle(
         mut self,
-        result: Result<CallResponse, String>,
+        result: Result<CallResponse, CallError>,
     ) -> Result<Result<Self, String>, Refusal> {
         let mut ops = DiskOps::default();
         let mut fx = Effects::new(&mut ops, &mut self.calls, &mut self.out);

@@ -5,7 +5,6 @@
 //! majority of the voters must first confirm that it runs.
 
 use alloc::boxed::Box;
-use alloc::string::String;
 use alloc::vec::Vec;
 
 use serde::{Deserialize, Serialize};
@@ -14,6 +13,7 @@ use crate::base::damage::DamagedValue;
 use crate::base::disk::{OpOutput, OpResult, Ticket};
 use crate::base::fitness::Impairment;
 use crate::base::http::CallResponse;
+use crate::base::http::call_error::CallError;
 use crate::base::id::CallId;
 use crate::base::note::{Note, RestartCause};
 use crate::base::owner::Owner;
@@ -100,7 +100,7 @@ impl RestartCheck {
     pub(crate) fn handle_response(
         &mut self,
         call: CallId,
-        result: &Result<CallResponse, String>,
+        result: &Result<CallResponse, CallError>,
         fx: &mut Effects<'_>,
     ) {
         let RestartStep::Polling(poll) = &mut self.step else { return };

@@ -4,13 +4,13 @@
 //! value that is compacted meanwhile needs no copy.
 
 use alloc::collections::BTreeSet;
-use alloc::string::String;
 use alloc::string::ToString as _;
 use alloc::vec::Vec;
 
 use serde::{Deserialize, Serialize};
 
 use crate::base::http::CallResponse;
+use crate::base::http::call_error::CallError;
 use crate::base::id::CallId;
 use crate::base::owner::Owner;
 use crate::base::repair::RepairEvent;
@@ -132,7 +132,7 @@ impl ValueRepair {
         &mut self,
         cx: &Context,
         call: CallId,
-        result: &Result<CallResponse, String>,
+        result: &Result<CallResponse, CallError>,
         fx: &mut Effects<'_>,
     ) {
         if let Some(page) = self.fetch.as_mut().and_then(|it| it.handle_response(call, result, fx))

@@ -14,6 +14,7 @@ use bytes::Bytes;
 use super::pacer::Pacer;
 use crate::base::disk::{DiskError, Op, OpOutput, OpResult, Ticket};
 use crate::base::http::CallResponse;
+use crate::base::http::call_error::CallError;
 use crate::base::id::{CallId, LogOwner, MemberId};
 use crate::base::note::Note;
 use crate::base::time::{Duration, Instant};
@@ -195,7 +196,7 @@ impl Download {
         &mut self,
         now: Instant,
         call: CallId,
-        result: &Result<CallResponse, String>,
+        result: &Result<CallResponse, CallError>,
         fx: &mut Effects<'_>,
     ) -> Result<(), DownloadError> {
         let Some(request) = self.request.take_if(|request| request.call == call) else {
@@ -211,7 +212,7 @@ impl Download {
                 self.handle_chunk(now, request, response);
                 None
             }
-            Err(cause) => Some(cause.clone()),
+            Err(error) => Some(error.to_string()),
         };
         if failure.is_some() {
             self.pacer.record_failure(now);

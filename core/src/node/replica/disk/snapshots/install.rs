@@ -9,6 +9,7 @@ use super::download::{Download, DownloadError, DownloadSource};
 use super::{Installed, SnapshotJob, Snapshots};
 use crate::base::error::Refusal;
 use crate::base::http::CallResponse;
+use crate::base::http::call_error::CallError;
 use crate::base::id::{CallId, LogId, MemberId};
 use crate::base::note::Note;
 use crate::interface::{Effects, Exit, Task};
@@ -119,7 +120,7 @@ impl Snapshots {
         cx: &mut Context,
         log: &mut DurableLog,
         call: CallId,
-        result: &Result<CallResponse, String>,
+        result: &Result<CallResponse, CallError>,
         fx: &mut Effects<'_>,
     ) {
         let SnapshotJob::Downloading(download) = &mut self.job else { return };

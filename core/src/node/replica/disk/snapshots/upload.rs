@@ -15,6 +15,7 @@ use bytes::Bytes;
 use super::download::NOTE_INTERVAL;
 use super::{SavedSnapshot, Snapshots};
 use crate::base::disk::{DiskErrorKind, Op, OpOutput, OpResult, Ticket};
+use crate::base::http::call_error::CallError;
 use crate::base::http::{Call, CallResponse};
 use crate::base::id::{CallId, MemberId};
 use crate::base::note::Note;
@@ -292,7 +293,7 @@ impl Snapshots {
         &mut self,
         cx: &mut Context,
         call: CallId,
-        result: &Result<CallResponse, String>,
+        result: &Result<CallResponse, CallError>,
         fx: &mut Effects<'_>,
     ) {
         let followers = &mut self.uploads.followers;
@@ -501,9 +502,9 @@ fn stored_file(saved: &SavedSnapshot, segment: Option<SegmentId>) -> StoredFile 
 /// Parses the report of member `id`. Returns `None` if its release has no such endpoint.
 fn parse_report(
     id: MemberId,
-    result: &Result<CallResponse, String>,
+    result: &Result<CallResponse, CallError>,
 ) -> Result<Option<TransferReport>, String> {
-    let response = result.as_ref()?;
+    let response = result.as_ref().map_err(CallError::to_string)?;
     match response.status {
         200 => match serde_json::from_slice::<TransferReport>(&response.body) {
             Ok(report) if report.member == id => Ok(Some(report)),

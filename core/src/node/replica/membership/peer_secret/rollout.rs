@@ -6,11 +6,11 @@
 //! while all others are down.
 
 use alloc::format;
-use alloc::string::String;
 use alloc::vec::Vec;
 
 use serde::{Deserialize, Serialize};
 
+use crate::base::http::call_error::CallError;
 use crate::base::http::{Call, CallResponse};
 use crate::base::id::{CallId, MemberId};
 use crate::base::member::Member;
@@ -103,7 +103,7 @@ impl Rollout {
         &mut self,
         cx: &Context,
         call: CallId,
-        result: &Result<CallResponse, String>,
+        result: &Result<CallResponse, CallError>,
     ) {
         let Some(Step { poll, .. }) = &mut self.0 else { return };
         let Some((key, ())) = poll.finish(call) else { return };

@@ -8,13 +8,13 @@ mod round;
 mod tests;
 
 use alloc::collections::{BTreeMap, BTreeSet};
-use alloc::string::String;
 use alloc::vec::Vec;
 
 use serde::{Deserialize, Serialize};
 
 use crate::base::corruption::{CheckEvent, HashMatch};
 use crate::base::http::CallResponse;
+use crate::base::http::call_error::CallError;
 use crate::base::id::{CallId, LogOwner, MemberId};
 use crate::base::member::Member;
 use crate::base::migration::Implementation;
@@ -146,7 +146,7 @@ impl HashComparison {
         &mut self,
         now: Instant,
         call: CallId,
-        result: &Result<CallResponse, String>,
+        result: &Result<CallResponse, CallError>,
     ) {
         if let Some(round) = &mut self.round {
             round.handle_response(now, call, result);

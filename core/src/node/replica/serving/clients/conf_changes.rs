@@ -15,6 +15,7 @@ use serde::{Deserialize, Serialize};
 use super::quorum_probe::{QuorumProbe, encode_voters};
 use crate::base::fitness::Impairment;
 use crate::base::http::CallResponse;
+use crate::base::http::call_error::CallError;
 use crate::base::id::{CallId, ClientId, MemberId};
 use crate::base::member::Member;
 use crate::base::note::Note;
@@ -173,7 +174,7 @@ impl ConfChanges {
         &mut self,
         cx: &Context,
         call: CallId,
-        result: &Result<CallResponse, String>,
+        result: &Result<CallResponse, CallError>,
     ) {
         let probe = self.queue.front_mut().and_then(|first| first.probe.as_mut());
         if let (Some(probe), Ok(response)) = (probe, result) {

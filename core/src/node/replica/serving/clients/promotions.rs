@@ -4,12 +4,12 @@
 //! with the client's token. So a Quorate leader does too.
 
 use alloc::format;
-use alloc::string::String;
 use alloc::vec::Vec;
 
 use serde::{Deserialize, Serialize};
 
 use super::conf_changes::ConfChanges;
+use crate::base::http::call_error::CallError;
 use crate::base::http::{Call, CallResponse, Method};
 use crate::base::id::{CallId, ClientId, MemberId};
 use crate::base::owner::Owner;
@@ -126,7 +126,7 @@ impl Promotions {
         &mut self,
         cx: &mut Context,
         call: CallId,
-        result: &Result<CallResponse, String>,
+        result: &Result<CallResponse, CallError>,
     ) {
         let is_sent = |promotion: &Promotion| promotion.stage == PromotionStage::Sent(call);
         let Some(at) = self.waiting.iter().position(is_sent) else { return };

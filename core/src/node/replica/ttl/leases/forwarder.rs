@@ -9,13 +9,13 @@ mod tests;
 
 use alloc::collections::BTreeMap;
 use alloc::format;
-use alloc::string::String;
 use alloc::vec::Vec;
 use core::mem;
 
 use prost::Message as _;
 use serde::{Deserialize, Serialize};
 
+use crate::base::http::call_error::CallError;
 use crate::base::http::{Call, CallResponse, Method};
 use crate::base::id::{CallId, ClientId};
 use crate::base::retry::Retry;
@@ -167,7 +167,7 @@ impl Forwarder {
     pub(super) fn handle_response(
         &mut self,
         call: CallId,
-        result: &Result<CallResponse, String>,
+        result: &Result<CallResponse, CallError>,
         retry_at: Instant,
         queued: &mut Vec<LeaseRequest>,
     ) -> Vec<(ClientId, Option<LeaseTtl>)> {

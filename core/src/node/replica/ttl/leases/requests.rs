@@ -7,7 +7,6 @@
 //! one that a later leader revokes. A recent round of heartbeats is no substitute: its age is
 //! unknown, because the monotonic clock stops while the machine is suspended.
 
-use alloc::string::String;
 use alloc::vec::Vec;
 use core::mem;
 
@@ -17,6 +16,7 @@ use super::forwarder::Forwarder;
 use super::{Leases, seconds};
 use crate::base::fitness::Impairment;
 use crate::base::http::CallResponse;
+use crate::base::http::call_error::CallError;
 use crate::base::id::{CallId, ClientId};
 use crate::base::owner::Owner;
 use crate::base::time::Instant;
@@ -176,7 +176,7 @@ impl Leases {
         &mut self,
         cx: &mut Context,
         call: CallId,
-        result: &Result<CallResponse, String>,
+        result: &Result<CallResponse, CallError>,
     ) {
         let LeaseRequests { queued, forwarder, .. } = &mut self.requests;
         let retry_at = cx.now + cx.config.heartbeat_interval;

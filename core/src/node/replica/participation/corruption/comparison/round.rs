@@ -10,6 +10,7 @@ use alloc::vec::Vec;
 use serde::{Deserialize, Serialize};
 
 use crate::base::http::CallResponse;
+use crate::base::http::call_error::CallError;
 use crate::base::id::{CallId, ClusterId, MemberId};
 use crate::base::owner::Owner;
 use crate::base::time::{Duration, Instant};
@@ -121,7 +122,7 @@ impl Round {
         &mut self,
         now: Instant,
         call: CallId,
-        result: &Result<CallResponse, String>,
+        result: &Result<CallResponse, CallError>,
     ) {
         let sent_at = match self.request {
             Some(HashCall::Sent { call: sent, at }) if sent == call => at,

@@ -117,7 +117,7 @@ impl Harness {
         }
     }
 
-    fn respond(&self, peer: Peer, is_retry: bool) -> Result<CallResponse, String> {
+    fn respond(&self, peer: Peer, is_retry: bool) -> Result<CallResponse, CallError> {
         let local = self.keys.as_image().hash_kv(0).unwrap();
         let hash = |hash: u32, compacted: i64| {
             let header = format!(r#""header":{{"revision":{}}}"#, local.revision);

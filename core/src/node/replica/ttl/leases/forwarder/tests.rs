@@ -1,6 +1,7 @@
 //! Tests how a follower groups lease requests into calls, and handles their results.
 
 use alloc::borrow::ToOwned as _;
+use alloc::string::String;
 use core::ops::Range;
 
 use super::*;
