@@ -3,8 +3,8 @@
 //! [`Settings`] holds the flags as they were given. [`Config::validate`] fills in the defaults and
 //! refuses invalid settings, so that all later code can rely on a [`Config`].
 //!
-//! Programs build a [`Config`] by its fields, so it cannot gain one. Newer flags therefore stay in
-//! [`Config::first_start`], which parses them once into the private `ParsedFlags`.
+//! Each topic has a file with its struct, and a `read` that parses its flags. [`Config`] has a field
+//! for each of those structs, and running code never asks for a flag by its name.
 
 pub mod arguments;
 mod auto_join;
@@ -25,6 +25,7 @@ pub mod gateway;
 pub mod grammar;
 pub mod grpc_proxy;
 pub(crate) mod host;
+mod host_facts;
 pub(crate) mod image_volume;
 mod limits;
 mod log_rotation;
@@ -32,7 +33,6 @@ pub mod logging;
 mod monitoring;
 mod network;
 mod notices;
-mod parsed;
 pub mod passwords;
 mod peer_links;
 mod proxy;
@@ -40,8 +40,8 @@ mod refusals;
 mod resources;
 mod restrictions;
 pub(crate) mod resume;
+mod role;
 pub(crate) mod root_password;
-mod runtime;
 mod sanitize;
 pub mod security;
 mod settings;
@@ -73,7 +73,7 @@ pub use proxy::{ProxyConfig, ProxyMode};
 pub use refusals::not_supported;
 pub(crate) use resources::store_memory_limit;
 pub use resources::{Keepalive, Resources};
-pub(crate) use runtime::RuntimeFlags;
+pub use role::RoleConfig;
 pub use sanitize::sanitize_value;
 pub use security::Security;
 pub use settings::{GivenValue, Settings, ValueSource, variable_name};
@@ -88,7 +88,6 @@ use core::net::SocketAddr;
 
 use serde::{Deserialize, Serialize};
 
-use crate::base::error::Refusal;
 use crate::base::http::gate::OriginPolicy;
 use crate::base::thresholds::Thresholds;
 use crate::base::time::Duration;
@@ -96,8 +95,10 @@ use crate::base::url::Url;
 use crate::storage::layout::DirLayout;
 use crate::storage::wal;
 use environment_proxy::EnvironmentProxy;
+use first_start::BootstrapFlags;
+use host_facts::HostFacts;
 
-/// The validated, complete configuration of a member, plus its raw bootstrap flags.
+/// The validated, complete configuration of a member.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct Config {
     /// `-name`
@@ -112,10 +113,10 @@ pub struct Config {
     pub listen_metrics_urls: Vec<Url>,
     /// `-advertise-client-urls`
     pub advertise_client_urls: Vec<Url>,
-    /// Flags that are kept as they were given, despite the name not only for the first start. A
-    /// member with data ignores the bootstrap flags, so only [`Config::bootstrap`] reports an
-    /// error in them. The others apply at every start.
-    pub first_start: Settings,
+    /// A member with data ignores these, so only [`Config::bootstrap`] reports an error in them.
+    pub(crate) bootstrap_flags: BootstrapFlags,
+    /// How this member leads, learns and migrates.
+    pub role: RoleConfig,
     /// The client URLs of the cluster that a new member adds itself to; see [`Config::joining`].
     pub endpoints: Vec<Url>,
     /// Whether this member replaces an earlier member that has lost its data.
@@ -143,6 +144,19 @@ pub struct Config {
     pub gate: OriginPolicy,
     /// The limits for clients.
     pub limits: ClientLimits,
+    /// The memory, streams and time that clients may use.
+    pub resources: Resources,
+    /// The APIs that the client port serves, and to which clients.
+    pub exposure: Exposure,
+    /// How the member listens and connects.
+    pub network: NetworkConfig,
+    /// The connections between members.
+    pub peer_links: PeerLinkConfig,
+    /// How requests and the store are observed.
+    pub monitoring: Monitoring,
+    pub(crate) corruption_checks: CorruptionChecks,
+    /// The name under which `-audit-log` was given, for a refusal.
+    audit_log_setting: Option<String>,
     /// The retention limits and the quota.
     pub storage: StorageConfig,
     /// The settings of the v3 API.
@@ -152,6 +166,11 @@ pub struct Config {
     pub signed_tokens: Option<JwtConfig>,
     /// Internal limits that no flag sets.
     pub bounds: Bounds,
+    /// The sizes that select a code path. No flag sets them either.
+    pub thresholds: Thresholds,
+    pub(crate) host: HostFacts,
+    /// Why the previous node of this process has ended, if this is its successor.
+    pub(crate) rejoin_cause: Option<RejoinCause>,
     /// `-heartbeat-interval`
     pub heartbeat_interval: Duration,
     /// `-election-timeout`
@@ -167,46 +186,6 @@ pub struct Config {
     pub entropy: [u8; 32],
 }
 
-/// The typed values of the flags in [`Config::first_start`]. Running code reads these, and never
-/// asks for a flag by its name.
-///
-/// They depend only on that field. A value that also depends on another field of [`Config`] is
-/// completed when it is read, because a program may change that field at any time.
-#[derive(Clone, Debug, PartialEq, Eq)]
-struct ParsedFlags {
-    /// An error stays here until a first start asks, so a member with data never fails on it.
-    bootstrap: Result<Bootstrap, Refusal>,
-    /// `-initial-advertise-peer-urls` as it was given, without passwords.
-    given_peer_urls: Option<String>,
-    /// `-initial-cluster` as it was given, unless it is empty.
-    given_initial_cluster: Option<String>,
-    discovery_tls: Option<DiscoveryTls>,
-    /// `-auto-join`
-    auto_joins: bool,
-    /// `-initial-cluster-token`, if it is given, or `-auto-join` uses its default.
-    stated_token: Option<String>,
-    /// `-initial-cluster-form majority`
-    forms_by_majority: bool,
-    /// `-migrate-from-etcd`
-    migrates_from_etcd: bool,
-    /// `-max-learners`
-    max_learners: usize,
-    /// `-leader-priority`
-    leader_priority: u64,
-    /// `-learner-serves`
-    learner_serves: bool,
-    /// Whether `-quota-backend-bytes` is unset.
-    has_default_quota: bool,
-    corruption_checks: CorruptionChecks,
-    resources: Resources,
-    monitoring: Monitoring,
-    peer_links: PeerLinkConfig,
-    /// Completed by [`NetworkConfig::of`].
-    network: NetworkConfig,
-    /// Completed by [`Config::exposure`].
-    exposure: Exposure,
-}
-
 /// Why a member cannot continue with its data directory.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) enum RejoinCause {
@@ -215,23 +194,19 @@ pub(crate) enum RejoinCause {
 }
 
 impl Config {
-    fn parsed(&self) -> &ParsedFlags {
-        self.first_start.parsed()
-    }
-
     /// The salt of the WAL segments that this process writes.
     pub fn wal_entropy(&self) -> u64 {
         wal::salt(&self.entropy)
     }
 
-    /// `-migrate-from-etcd`
-    pub(crate) fn migrates_from_etcd(&self) -> bool {
-        self.parsed().migrates_from_etcd
+    /// The configuration of the next node in this process.
+    pub(crate) fn successor(&self, entropy: [u8; 32], rejoin_cause: Option<RejoinCause>) -> Self {
+        Self { entropy, rejoin_cause, ..self.clone() }
     }
 
     /// The layout of the data directory; see [`Settings::layout_found`].
     pub const fn layout(&self) -> DirLayout {
-        self.first_start.host.layout
+        self.host.layout
     }
 
     /// The real path, with the data directory, for the path of a disk operation. It ignores
@@ -243,18 +218,6 @@ impl Config {
     /// Whether the path of `-wal-dir` leads through a directory with this name.
     pub(crate) fn has_wal_dir_below(&self, name: &str) -> bool {
         self.storage.wal_dir.iter().flat_map(|dir| dir.split('/')).any(|part| part == name)
-    }
-}
-
-impl Thresholds {
-    /// The thresholds of a process with this configuration.
-    pub const fn of(config: &Config) -> &Self {
-        &config.first_start.thresholds
-    }
-
-    /// Makes these the thresholds of the node and the driver that are built from `config`.
-    pub fn apply_to(self, config: &mut Config) {
-        config.first_start.thresholds = self;
     }
 }
 

@@ -1,32 +1,22 @@
-//! `-auto-join`, and the second start of a member whose data has become useless.
+//! `-auto-join`: a member without data asks the cluster for a place.
 
 use alloc::format;
 use alloc::string::String;
 
 use super::refusals::flag_error;
-use super::{Config, RejoinCause, Settings};
+use super::{Config, Settings};
 use crate::base::error::Refusal;
 
 impl Config {
     /// The cluster token, if `-auto-join` is set.
     pub(crate) fn auto_join_token(&self) -> Option<String> {
-        self.stated_token().filter(|_| self.parsed().auto_joins)
+        self.stated_token().filter(|_| self.bootstrap_flags.auto_joins)
     }
 
     /// The cluster token, unless the flags leave it open. Without `-auto-join`, a member that has joined
     /// or restarted needs none, so the default says nothing about its cluster.
     pub(crate) fn stated_token(&self) -> Option<String> {
-        self.parsed().stated_token.clone()
-    }
-
-    /// Why the previous node of this process has ended, if this is its successor.
-    pub(crate) const fn rejoin_cause(&self) -> Option<RejoinCause> {
-        self.first_start.restart.rejoin_cause
-    }
-
-    pub(crate) const fn with_rejoin_cause(mut self, cause: RejoinCause) -> Self {
-        self.first_start.restart.rejoin_cause = Some(cause);
-        self
+        self.bootstrap_flags.stated_token.clone()
     }
 }
 

@@ -114,7 +114,7 @@ mod tests {
             let [interval, after_compaction] =
                 [interval, after_compaction].map(|seconds| seconds.map(Duration::from_secs));
             let expected = CorruptionChecks { at_start, interval, after_compaction };
-            assert_eq!(config.parsed().corruption_checks, expected, "{flags}");
+            assert_eq!(config.corruption_checks, expected, "{flags}");
         }
     }
 }

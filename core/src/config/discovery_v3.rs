@@ -47,7 +47,7 @@ pub struct DiscoveryTls {
 impl Config {
     /// The TLS settings of v3 discovery, if this member uses it.
     pub fn discovery_tls(&self) -> Option<DiscoveryTls> {
-        self.parsed().discovery_tls.clone()
+        self.bootstrap_flags.discovery_tls.clone()
     }
 }
 

@@ -4,14 +4,16 @@ use alloc::format;
 use alloc::string::String;
 use alloc::vec::Vec;
 
+use serde::{Deserialize, Serialize};
+
+use super::Settings;
 use super::refusals::flag_error;
-use super::{Config, Settings};
 use crate::base::error::Refusal;
 use crate::base::url::Url;
 
 /// The APIs that the client port serves, and to which clients.
 /// [`api::exposure`](crate::api::exposure) enforces it.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Exposure {
     pub(crate) v2_keys: V2Keys,
     pub(crate) gateway: bool,
@@ -22,7 +24,7 @@ pub struct Exposure {
 }
 
 /// Whether `/v2/keys` is served.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) enum V2Keys {
     Off,
     /// No flag is set. While only v3 has auth on, the keys are served only to root.
@@ -63,16 +65,6 @@ impl Exposure {
 impl Default for Exposure {
     fn default() -> Self {
         Self::read(&Settings::new())
-    }
-}
-
-impl Config {
-    /// The APIs that the client port serves, and to which clients.
-    pub fn exposure(&self) -> Exposure {
-        Exposure {
-            proxy_address: self.first_start.flags.proxy_address.clone(),
-            ..self.parsed().exposure.clone()
-        }
     }
 }
 

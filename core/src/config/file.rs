@@ -133,7 +133,7 @@ impl Config {
     /// The file has replaced a data directory by the default, so the member would ignore the data there.
     pub(crate) fn check_first_data_dir(&self) -> Result<(), Refusal> {
         let default = &self.data_dir;
-        let dropped = self.first_start.host.dropped_dir.as_ref().filter(|(_, dir)| dir != default);
+        let dropped = self.host.dropped_dir.as_ref().filter(|(_, dir)| dir != default);
         let Some((setting, dir)) = dropped else { return Ok(()) };
         Err(Refusal::new(format!("{setting} is set, but the configuration file replaces it"))
             .hint(format!("the file lacks data-dir, so this member would start empty in {default}"))

@@ -6,12 +6,16 @@
 use alloc::format;
 use alloc::string::String;
 use alloc::vec::Vec;
+use core::fmt;
 
 use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
+use serde::{Deserialize, Serialize};
 
 use super::refusals::{check_conflict, check_value, flag_error};
-use super::settings::display_name;
-use super::{Config, GivenValue, ProxyMode, Scope, Settings, discovery_v3, flags, grammar};
+use super::settings::{GivenFlags, display_name};
+use super::{
+    Config, DiscoveryTls, GivenValue, ProxyMode, Scope, Settings, discovery_v3, flags, grammar,
+};
 use crate::base::error::Refusal;
 use crate::base::http::HttpProxy;
 use crate::base::secret::redact;
@@ -19,6 +23,68 @@ use crate::base::server_url::ServerUrl;
 use crate::base::time::Duration;
 use crate::base::url::{Scheme, Url};
 use crate::discovery::DiscoveryToken;
+use crate::state::entry::redactor::Redactor;
+
+/// The other flags on which the meaning or the default of a bootstrap flag depends.
+const RELATED_FLAGS: [&str; 4] = ["name", "auto-join", "peer-addr", "peer-cert-file"];
+
+/// The bootstrap flags of a [`Config`]. A recording has only their texts, without passwords.
+#[derive(Clone, Serialize, Deserialize)]
+#[serde(from = "GivenFlags", into = "GivenFlags")]
+pub(crate) struct BootstrapFlags {
+    /// The texts. A first start saves them, and a later one combines them with its own.
+    pub(super) given: Settings,
+    /// An error stays here until a first start asks, so a member with data never fails on it.
+    parsed: Result<Bootstrap, Refusal>,
+    /// `-initial-cluster` as it was given, unless it is empty.
+    given_initial_cluster: Option<String>,
+    pub(super) discovery_tls: Option<DiscoveryTls>,
+    /// `-auto-join`
+    pub(super) auto_joins: bool,
+    /// `-initial-cluster-token`, if it is given, or `-auto-join` uses its default.
+    pub(super) stated_token: Option<String>,
+    /// `-initial-cluster-form majority`
+    pub(crate) forms_by_majority: bool,
+}
+
+impl BootstrapFlags {
+    pub(super) fn read(settings: Settings) -> Self {
+        let is_bootstrap =
+            |flag: &str| flags::find(flag).is_some_and(|it| it.scope == Scope::FirstStart);
+        let given = settings.only(|flag| is_bootstrap(flag) || RELATED_FLAGS.contains(&flag));
+        let has_initial_cluster = given.non_empty("initial-cluster").is_some();
+        let auto_joins = given.is_on("auto-join");
+        let has_token = auto_joins || given.given("initial-cluster-token").is_some();
+        Self {
+            parsed: Bootstrap::read(&given),
+            given_initial_cluster: has_initial_cluster.then(|| given.expose("initial-cluster")),
+            discovery_tls: DiscoveryTls::read(&given),
+            auto_joins,
+            stated_token: has_token.then(|| given.value("initial-cluster-token")),
+            forms_by_majority: given.value("initial-cluster-form") == "majority",
+            given,
+        }
+    }
+}
+
+impl From<GivenFlags> for BootstrapFlags {
+    fn from(flags: GivenFlags) -> Self {
+        Self::read(Settings { flags, ..Settings::new() })
+    }
+}
+
+impl From<BootstrapFlags> for GivenFlags {
+    fn from(flags: BootstrapFlags) -> Self {
+        flags.given.flags
+    }
+}
+
+/// The parsed values include passwords, so only the redacted texts are printed.
+impl fmt::Debug for BootstrapFlags {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_map().entries(self.given.iter()).finish()
+    }
+}
 
 /// The parsed bootstrap flags: how a new member forms or joins a cluster.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -157,23 +223,40 @@ impl Config {
     /// # Errors
     /// A value is invalid, or flags are mutually exclusive. The message is etcd's.
     pub fn bootstrap(&self) -> Result<Bootstrap, Refusal> {
-        self.parsed().bootstrap.clone()
+        self.bootstrap_flags.parsed.clone()
+    }
+
+    /// Changes the given bootstrap flags, and everything that follows from them.
+    pub(super) fn change_bootstrap_flags(&mut self, change: impl FnOnce(Settings) -> Settings) {
+        let given = change(self.bootstrap_flags.given.clone());
+        self.network.choose_peer_source(&given);
+        self.bootstrap_flags = BootstrapFlags::read(given);
+    }
+
+    /// Drops all passwords, and redacts the discovery token.
+    pub(crate) fn redact(&mut self, redactor: &Redactor) {
+        self.change_bootstrap_flags(|mut given| {
+            given.redact(redactor);
+            given
+        });
+        // The endpoints may contain root's password, and only bootstrap needs them.
+        self.endpoints.clear();
     }
 
     /// `-initial-advertise-peer-urls` without passwords, if it was given. It may be malformed.
     pub(crate) fn given_peer_urls(&self) -> Option<&str> {
-        self.parsed().given_peer_urls.as_deref()
+        self.bootstrap_flags.given.text("initial-advertise-peer-urls")
     }
 
     /// Whether `-initial-cluster-state` was given.
     pub(crate) fn has_initial_cluster_state(&self) -> bool {
-        self.first_start.text("initial-cluster-state").is_some()
+        self.bootstrap_flags.given.text("initial-cluster-state").is_some()
     }
 
     /// `-initial-cluster`, if it was given and is not empty. It may be malformed, and may contain
     /// passwords, so it must never appear in a message.
     pub(crate) fn given_initial_cluster(&self) -> Option<&str> {
-        self.parsed().given_initial_cluster.as_deref()
+        self.bootstrap_flags.given_initial_cluster.as_deref()
     }
 
     /// Configures a member that adds itself to a running cluster (`quorate join`). `endpoints` is a
@@ -190,13 +273,15 @@ impl Config {
         self.endpoints = grammar::urls(endpoints)
             .map_err(|cause| flag_error(&format!("-endpoints: {cause}")).hint(remedy))?;
         // A member's usual flags lead to the founders, but only the cluster knows its members.
-        let kept = self.first_start.only(|flag| match flag {
+        let is_kept = |flag: &str| match flag {
             "initial-cluster" | "initial-cluster-form" => false,
             // It also resolves the host names of the peers.
             "discovery-srv-resolver" => true,
             _ => !flag.starts_with("discovery"),
+        };
+        self.change_bootstrap_flags(|given| {
+            given.only(is_kept).flag("initial-cluster-state", "existing")
         });
-        self.first_start = kept.flag("initial-cluster-state", "existing");
         self.replaces = replaces;
         Ok(self)
     }
@@ -230,7 +315,11 @@ impl Config {
             (ignored && self.auto_join_token().is_none()).then_some(flag.name)
         };
         let proxy = (self.proxying.mode != ProxyMode::Off).then_some("proxy");
-        self.first_start.iter().filter_map(move |(flag, _)| first_start(flag)).chain(proxy)
+        self.bootstrap_flags
+            .given
+            .iter()
+            .filter_map(move |(flag, _)| first_start(flag))
+            .chain(proxy)
     }
 }
 

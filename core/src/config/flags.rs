@@ -29,7 +29,7 @@ pub use security::SECURITY;
 pub use storage::STORAGE;
 pub use v3::V3;
 
-use super::{Flag, FlagGroup, Scope};
+use super::{Flag, FlagGroup};
 
 /// All flags of a member, by the heading under which the help lists them.
 pub const FLAGS: [(FlagGroup, &[Flag]); 11] = [
@@ -61,23 +61,4 @@ pub fn find(name: &str) -> Option<&'static Flag> {
 /// Finds a flag that the code names, and that therefore must exist.
 pub(super) fn get(name: &str) -> &'static Flag {
     find(name).unwrap_or_else(|| panic!("the flag -{name} does not exist"))
-}
-
-/// The flags that `Config::first_start` keeps besides the bootstrap flags: those that `ParsedFlags`
-/// reads. A recording contains that field, so it keeps no others.
-const KEPT_FLAGS: &str = "\
-    name auto-join peer-addr peer-cert-file max-learners migrate-from-etcd feature-gates \
-    leader-priority learner-serves corrupt-check corrupt-check-time compact-hash-check-time \
-    ca-file client-cert-auth enable-grpc-gateway enable-v2 v2-deprecation \
-    trace-requests warning-unary-request-duration warning-apply-duration \
-    listen-client-http-urls self-signed-cert-validity socket-reuse-port \
-    client-cert-file client-key-file peer-client-cert-file peer-client-key-file \
-    raft-read-timeout raft-write-timeout peer-skip-client-san-verification \
-    max-client-memory-bytes max-concurrent-streams max-watchers max-request-bytes max-body-bytes \
-    send-timeout grpc-keepalive-interval grpc-keepalive-timeout quota-backend-bytes audit-log";
-
-/// Whether `Config::first_start` must keep a flag.
-pub(super) fn is_kept(flag: &str) -> bool {
-    KEPT_FLAGS.split(' ').any(|kept| kept == flag)
-        || find(flag).is_some_and(|flag| flag.scope == Scope::FirstStart)
 }

@@ -137,7 +137,7 @@ pub fn config<'a>(
     }
     let settings = settings.flag("proxy", "on").flag("listen-client-urls", listen);
     let mut config = Config::validate(settings, entropy)?;
-    config.first_start.flags.proxy_address = given("advertise-client-url").map(String::from);
+    config.exposure.proxy_address = given("advertise-client-url").map(String::from);
     Ok(Config { endpoints, listen_peer_urls: Vec::new(), ..config })
 }
 

@@ -1,12 +1,13 @@
 //! The settings for slow requests, request statistics and the capacity report.
 
+use serde::{Deserialize, Serialize};
+
 use super::resources::store_memory_limit;
-use super::{Config, Settings, flags, grammar};
+use super::{Settings, flags, grammar};
 use crate::base::time::Duration;
 
 /// How a member observes its requests and its store.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-#[non_exhaustive]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Monitoring {
     /// `-trace-requests`: whether requests are timed and sampled.
     pub traces_requests: bool,
@@ -19,11 +20,6 @@ pub struct Monitoring {
 }
 
 impl Monitoring {
-    /// The monitoring settings of a configuration.
-    pub fn of(config: &Config) -> Self {
-        config.parsed().monitoring
-    }
-
     /// Reads the flags, whose syntax must already have been checked.
     pub(super) fn read(settings: &Settings) -> Self {
         // 0 selects the default. etcd's help shows it as the default of the unary threshold.
@@ -36,7 +32,7 @@ impl Monitoring {
             traces_requests: settings.is_on("trace-requests"),
             slow_request: threshold("warning-unary-request-duration"),
             slow_apply: threshold("warning-apply-duration"),
-            store_memory_limit: settings.memory().map(store_memory_limit),
+            store_memory_limit: settings.host.memory.map(store_memory_limit),
         }
     }
 }

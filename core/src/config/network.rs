@@ -4,7 +4,10 @@ use alloc::format;
 use alloc::vec::Vec;
 use core::net::IpAddr;
 
+use serde::{Deserialize, Serialize};
+
 use super::feature_gates::FeatureGate;
+use super::peer_links::{PeerLinkConfig, slack};
 use super::refusals::flag_error;
 use super::security::{CertSource, has_tls, incomplete_pair};
 use super::{Config, Security, Settings, grammar};
@@ -29,8 +32,7 @@ const MAX_VALIDITY_YEARS: u32 = 5000;
 const MIN_PEER_SEND_TIMEOUT: Duration = Duration::from_secs(20);
 
 /// How a member listens and connects.
-#[derive(Clone, Debug, PartialEq, Eq)]
-#[non_exhaustive]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct NetworkConfig {
     /// `-listen-client-http-urls`. If there are any, the client URLs serve only gRPC.
     pub http_urls: Vec<Url>,
@@ -38,6 +40,7 @@ pub struct NetworkConfig {
     pub reuse_port: bool,
     /// The source address of connections to peers, if the gate `SetMemberLocalAddr` sets one.
     pub peer_source: Option<IpAddr>,
+    sets_peer_source: bool,
     /// How long a connection to or from a peer may have unacknowledged data (`TCP_USER_TIMEOUT`). Behind
     /// a firewall that drops one direction, the system would otherwise keep it for a quarter of an hour.
     pub peer_send_timeout: Option<Duration>,
@@ -50,34 +53,36 @@ pub struct NetworkConfig {
 }
 
 impl NetworkConfig {
-    /// The network settings of a configuration.
-    pub fn of(config: &Config) -> Self {
-        let parsed = &config.parsed().network;
-        let shared_urls =
-            [&config.listen_client_urls, &parsed.http_urls].into_iter().flat_map(|urls| {
-                let is_shared =
-                    |url: &&Url| urls.iter().any(|other| differ_only_in_tls(url, other));
-                urls.iter().filter(|url| url.scheme() == Scheme::Https).filter(is_shared).cloned()
-            });
-        let links = config.parsed().peer_links;
-        let timeout = MIN_PEER_SEND_TIMEOUT.max(links.read_timeout).max(links.write_timeout);
-        let peer_send_timeout = Some(timeout + config.peer_slack());
-        Self { shared_urls: shared_urls.collect(), peer_send_timeout, ..parsed.clone() }
-    }
-
     /// Reads the flags, whose syntax must already have been checked.
     pub(super) fn read(settings: &Settings) -> Self {
         let years = u32::try_from(settings.number(VALIDITY)).unwrap_or(u32::MAX);
-        Self {
-            shared_urls: Vec::new(),
-            http_urls: http_urls(settings),
+        let (client_urls, http_urls) = (urls(settings, CLIENT_URLS), http_urls(settings));
+        let shared_urls = [&client_urls, &http_urls].into_iter().flat_map(|urls| {
+            let is_shared = |url: &&Url| urls.iter().any(|other| differ_only_in_tls(url, other));
+            urls.iter().filter(|url| url.scheme() == Scheme::Https).filter(is_shared).cloned()
+        });
+        let links = PeerLinkConfig::read(settings);
+        let timeout = MIN_PEER_SEND_TIMEOUT.max(links.read_timeout).max(links.write_timeout);
+        let mut network = Self {
+            shared_urls: shared_urls.collect(),
+            http_urls,
             reuse_port: settings.is_on("socket-reuse-port"),
-            peer_source: peer_source(settings),
-            peer_send_timeout: None,
+            peer_source: None,
+            sets_peer_source: settings.is_gate_on(FeatureGate::SetMemberLocalAddr),
+            peer_send_timeout: Some(timeout + slack(settings.millis("election-timeout"))),
             self_signed_validity: YEAR * years.min(MAX_VALIDITY_YEARS),
             client_certificate: client_certificate(settings, "").unwrap_or_default(),
             peer_client_certificate: client_certificate(settings, "peer-").unwrap_or_default(),
-        }
+        };
+        network.choose_peer_source(settings);
+        network
+    }
+
+    /// As in etcd, the source is the first advertised IP address that is not local to this machine.
+    pub(super) fn choose_peer_source(&mut self, settings: &Settings) {
+        let advertised = urls(settings, "initial-advertise-peer-urls");
+        let address = advertised.iter().filter(|url| !url.is_local()).find_map(Url::ip);
+        self.peer_source = address.filter(|_| self.sets_peer_source);
     }
 
     /// Whether the listener for `url`, which uses TLS, also accepts connections without it.
@@ -101,7 +106,7 @@ impl NetworkConfig {
 impl Config {
     /// The listen URLs of the client port, for gRPC and for HTTP.
     pub(crate) fn client_listeners(&self) -> Vec<Url> {
-        [&self.listen_client_urls[..], &self.parsed().network.http_urls].concat()
+        [&self.listen_client_urls[..], &self.network.http_urls].concat()
     }
 
     /// Whether a caller can connect to the peer port without a certificate.
@@ -118,7 +123,7 @@ impl Config {
             || client.revoked.is_some() && client.revoked != peer.revoked;
         client.demand
             && (self.has_open_peer_port() || refuses_some && peer.allowed == AllowedCerts::All)
-            && [&self.listen_client_urls, &self.parsed().network.http_urls]
+            && [&self.listen_client_urls, &self.network.http_urls]
                 .iter()
                 .any(|urls| has_tls(urls))
     }
@@ -129,7 +134,7 @@ impl Config {
     /// An https URL has no certificate, or a demand for certificates cannot be enforced.
     pub fn check_listeners(&self, peer: &[Url]) -> Result<(), Refusal> {
         let client = self.client_listeners();
-        let presents = self.parsed().network.client_certificate(TlsRole::Peer).is_some();
+        let presents = self.network.client_certificate(TlsRole::Peer).is_some();
         self.security.check_listeners(peer, &client)?;
         self.security.check_demands(peer, &client, presents)
     }
@@ -141,13 +146,6 @@ pub(super) fn http_urls(settings: &Settings) -> Vec<Url> {
 
 fn urls(settings: &Settings, flag: &str) -> Vec<Url> {
     grammar::urls(&settings.expose(flag)).unwrap_or_default()
-}
-
-/// As in etcd, the first advertised IP address that is not local to this machine.
-fn peer_source(settings: &Settings) -> Option<IpAddr> {
-    let advertised = urls(settings, "initial-advertise-peer-urls");
-    let address = advertised.iter().filter(|url| !url.is_local()).find_map(Url::ip);
-    address.filter(|_| settings.is_gate_on(FeatureGate::SetMemberLocalAddr))
 }
 
 fn client_certificate(settings: &Settings, prefix: &str) -> Result<CertSource, Refusal> {
@@ -246,7 +244,7 @@ mod tests {
             Settings::new().flag("advertise-client-urls", "http://a:1").flag("auto-tls", "1");
         let settings = flags.iter().fold(base, |all, (flag, value)| all.flag(flag, *value));
         let config = Config::validate(settings, [0; 32]).map_err(|refusal| refusal.message)?;
-        Ok(NetworkConfig::of(&config))
+        Ok(config.network)
     }
 
     #[test]
@@ -317,7 +315,7 @@ socket-options: {reuse-port: true, reuse-address: true}";
         let files = |a: &str, b: &str| CertSource::Files { certificate: a.into(), key: b.into() };
         assert_eq!(config.security.client.own, files("a", "b"));
         assert_eq!(config.security.peer.own, files("e", "f"));
-        let network = NetworkConfig::of(&config);
+        let network = config.network;
         assert_eq!(network.client_certificate(TlsRole::Client), Some(("c", "d")));
         assert_eq!(network.client_certificate(TlsRole::Peer), Some(("g", "h")));
         assert!(network.reuse_port);

@@ -6,7 +6,7 @@ use alloc::string::String;
 use alloc::vec::Vec;
 
 use super::settings::display_name;
-use super::{Scope, Settings, ValueSource, flags};
+use super::{Scope, Settings, V3Config, ValueSource, flags};
 
 impl Settings {
     /// The warnings to log: one for each ignored setting, one for each reason why given flags have
@@ -53,7 +53,7 @@ impl Settings {
     }
 
     fn retention_notice(&self) -> Option<String> {
-        self.has_duration_in_revision_mode().then(|| {
+        V3Config::read(self).has_duration_in_revision_mode.then(|| {
             format!(
                 "{} is the duration {}, so compaction is periodic although {} is revision",
                 self.location("auto-compaction-retention"),

@@ -1,5 +1,7 @@
 //! The settings of the connections between members.
 
+use serde::{Deserialize, Serialize};
+
 use super::{Config, Settings};
 use crate::base::time::Duration;
 
@@ -20,13 +22,16 @@ impl Config {
     /// An election timeout is five to ten round trips, and a call on a new connection takes four at
     /// most. No fixed timeout is below the default, so each then covers such a call.
     pub(crate) const fn peer_slack(&self) -> Duration {
-        self.election_timeout.saturating_sub(DEFAULT_ELECTION_TIMEOUT)
+        slack(self.election_timeout)
     }
 }
 
+pub(super) const fn slack(election_timeout: Duration) -> Duration {
+    election_timeout.saturating_sub(DEFAULT_ELECTION_TIMEOUT)
+}
+
 /// The settings of the connections between members.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-#[non_exhaustive]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct PeerLinkConfig {
     /// `-raft-read-timeout`: how long a stream from a peer may be silent before it is dialed again.
     pub read_timeout: Duration,
@@ -40,19 +45,11 @@ pub struct PeerLinkConfig {
 }
 
 impl PeerLinkConfig {
-    /// The settings of a configuration.
-    pub fn of(config: &Config) -> Self {
-        Self {
-            connect_timeout: CONNECT_TIMEOUT + config.peer_slack(),
-            ..config.parsed().peer_links
-        }
-    }
-
     pub(super) fn read(settings: &Settings) -> Self {
         Self {
             read_timeout: settings.duration("raft-read-timeout").max(MIN_TIMEOUT),
             write_timeout: settings.duration("raft-write-timeout").max(MIN_TIMEOUT),
-            connect_timeout: CONNECT_TIMEOUT,
+            connect_timeout: CONNECT_TIMEOUT + slack(settings.millis("election-timeout")),
             checks_certificate_hosts: !settings.is_on("peer-skip-client-san-verification"),
         }
     }
@@ -80,7 +77,7 @@ mod tests {
             connect_timeout: CONNECT_TIMEOUT,
             checks_certificate_hosts: false,
         };
-        assert_eq!(PeerLinkConfig::of(&Config::validate(settings, [0; 32]).unwrap()), expected);
+        assert_eq!(Config::validate(settings, [0; 32]).unwrap().peer_links, expected);
         assert!(PeerLinkConfig::default().checks_certificate_hosts);
     }
 }

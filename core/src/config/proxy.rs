@@ -69,8 +69,7 @@ impl Config {
     /// # Errors
     /// That role would ignore a setting on which the operator relies.
     pub(crate) fn check_role(&self, is_proxy: bool) -> Result<(), Refusal> {
-        if is_proxy && self.first_start.non_empty("audit-log").is_some() {
-            let setting = self.first_start.location("audit-log");
+        if is_proxy && let Some(setting) = &self.audit_log_setting {
             return Err(Refusal::new(format!("{setting} is set, but a proxy writes no audit log"))
                 .hint("set it on the members, which log each forwarded request")
                 .hint(format!("then remove {setting} from this proxy")));

@@ -1,6 +1,9 @@
 //! The limits on the memory, streams and time that clients may consume.
 
-use super::{Config, Settings, grammar};
+use serde::{Deserialize, Serialize};
+
+use super::host_facts::HostFacts;
+use super::{Settings, grammar};
 use crate::base::time::Duration;
 
 /// By default, clients get the usable memory divided by this. The store takes up to 40 %.
@@ -31,9 +34,15 @@ pub(crate) const fn store_memory_limit(memory: u64) -> u64 {
     memory / 100 * HEAP_PERCENT
 }
 
+impl HostFacts {
+    /// The bytes that the store may take on the heap, if the memory is known.
+    pub(crate) fn heap_limit(&self) -> Option<u64> {
+        self.memory.map(store_memory_limit)
+    }
+}
+
 /// The resources that the clients of a member may use.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-#[non_exhaustive]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Resources {
     /// `-max-client-memory-bytes`: the [budget](crate::api::budget) of all clients together.
     pub memory_bytes: usize,
@@ -52,8 +61,7 @@ pub struct Resources {
 }
 
 /// The settings for HTTP/2 pings.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-#[non_exhaustive]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Keepalive {
     /// `-grpc-keepalive-interval`: the idle time after which a client is pinged.
     pub interval: Duration,
@@ -62,11 +70,6 @@ pub struct Keepalive {
 }
 
 impl Resources {
-    /// The resource limits of a configuration.
-    pub fn of(config: &Config) -> Self {
-        config.parsed().resources
-    }
-
     /// Reads the flags, whose syntax must already have been checked.
     pub(super) fn read(settings: &Settings) -> Self {
         let count = |flag| settings.count(flag);
@@ -74,7 +77,7 @@ impl Resources {
         let duration = |flag| grammar::duration(&settings.value(flag)).ok().and_then(enabled);
         let memory_bytes = match count("max-client-memory-bytes") {
             0 => {
-                let memory = settings.memory().unwrap_or(ASSUMED_MEMORY_BYTES);
+                let memory = settings.host.memory.unwrap_or(ASSUMED_MEMORY_BYTES);
                 let bytes = |share: u64| usize::try_from(share).unwrap_or(usize::MAX);
                 let room_for = |flag| count(flag).saturating_mul(MIN_BUDGET_REQUESTS);
                 let v2_room = match settings.given("max-body-bytes") {
@@ -89,7 +92,8 @@ impl Resources {
         Self {
             memory_bytes: memory_bytes.max(MIN_BUDGET_BYTES),
             lendable_bytes: settings
-                .memory()
+                .host
+                .memory
                 .filter(|_| count("max-client-memory-bytes") == 0)
                 .map_or(0, store_memory_limit),
             streams: match settings.number("max-concurrent-streams") {

@@ -79,14 +79,14 @@ impl Config {
     /// The given bootstrap flags, without passwords.
     pub(crate) fn flags_to_save(&self) -> SavedFlags {
         let mut saved = SavedFlags::default();
-        for (flag, given) in self.first_start.iter() {
+        for (flag, given) in self.bootstrap_flags.given.iter() {
             let is_saved = matches!(flag, "auto-join" | "peer-addr")
                 || flags::find(flag).is_some_and(Flag::is_ignored_with_data);
             // A script may pass a variable that it has not set. Such a flag names no other members.
             if !is_saved || given.text.is_empty() && SOURCE_FLAGS.contains(&flag) {
                 continue;
             }
-            let has_password = self.first_start.expose(flag) != given.text;
+            let has_password = self.bootstrap_flags.given.expose(flag) != given.text;
             let sets_tls = TLS_FLAGS.contains(&flag) && !flags::get(flag).is_default(&given.text);
             if has_password || sets_tls {
                 saved.to_repeat.insert(flag.into());
@@ -124,9 +124,9 @@ impl Config {
 /// A copy of `config`, as if these bootstrap flags had been given too.
 pub fn with_resumed_flags(config: &Config, flags: &[(String, String)]) -> Config {
     let mut config = config.clone();
-    for (flag, value) in flags {
-        config.first_start = config.first_start.flag(flag, value);
-    }
+    config.change_bootstrap_flags(|given| {
+        flags.iter().fold(given, |given, (flag, value)| given.flag(flag, value))
+    });
     config
 }
 

@@ -20,7 +20,7 @@ pub fn load_root_password(
     read: impl FnOnce(&str) -> Result<Vec<u8>, String>,
     entropy: [u8; 32],
 ) -> Result<(), Refusal> {
-    let variable = config.first_start.host.password_variable.take();
+    let variable = config.host.password_variable.take();
     let hash = |password: &str| -> Result<String, String> {
         check_length(password)?;
         Ok(hash_configured(config.v3.password_cost, password, entropy))
@@ -42,14 +42,13 @@ pub fn load_root_password(
     } else {
         return Ok(());
     };
-    config.first_start.host.root_password = Some(RootPassword { hash, is_variable });
+    config.host.root_password = Some(RootPassword { hash, is_variable });
     Ok(())
 }
 
 /// Lets a member enable auth as with `-root-password-file`. `hash` is from [`hash_configured`].
 pub fn set_root_hash(config: &mut Config, hash: String) {
-    config.first_start.host.root_password =
-        Some(RootPassword { hash: Ok(hash), is_variable: false });
+    config.host.root_password = Some(RootPassword { hash: Ok(hash), is_variable: false });
 }
 
 /// Drops what editors add to a file with a password. Spaces and quotation marks stay, because a

@@ -65,7 +65,7 @@ impl Settings {
         let mut locations = Vec::new();
         let mut characters = Vec::new();
         self.restore_secrets();
-        let mut values = core::mem::take(self.given_mut());
+        let mut values = core::mem::take(&mut self.flags.given);
         for (name, given) in &mut values {
             let Some(flag) = flags::find(name) else { continue };
             match clean(flag.grammar, &given.text, given.source) {
@@ -105,7 +105,7 @@ impl Settings {
         let has_empty_default = |flag: &Flag| {
             flag.default.is_empty() && (flag.grammar != Grammar::Members || has_discovery)
         };
-        self.given_mut().retain(|name, given| {
+        self.flags.given.retain(|name, given| {
             let means_unset = given.source != ValueSource::Flag
                 || flags::find(name).is_some_and(|flag| {
                     has_empty_default(flag) || flag.grammar == Grammar::Duration

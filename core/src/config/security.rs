@@ -8,6 +8,8 @@ use alloc::format;
 use alloc::string::String;
 use alloc::vec::Vec;
 
+use serde::{Deserialize, Serialize};
+
 use super::refusals::flag_error;
 use super::{Settings, grammar};
 use crate::base::error::Refusal;
@@ -45,7 +47,7 @@ pub struct TlsConfig {
 }
 
 /// The certificate that a member presents.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub enum CertSource {
     /// No certificate.
     #[default]

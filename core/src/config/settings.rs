@@ -1,23 +1,16 @@
 //! The raw flag values, with their sources, before validation.
 
-mod stored;
-
-use alloc::boxed::Box;
 use alloc::collections::BTreeMap;
 use alloc::format;
 use alloc::string::String;
 use alloc::vec::Vec;
-use core::fmt;
 
-use once_cell::race::OnceBox;
 use serde::{Deserialize, Serialize};
 
-use self::stored::StoredSettings;
-use super::{Flag, ParsedFlags, RejoinCause, feature_gates, flags};
+use super::host_facts::HostFacts;
+use super::{Flag, feature_gates, flags};
 use crate::base::disk::{DirEntry, DiskError};
-use crate::base::root_password::RootPassword;
 use crate::base::secret::{REDACTED, Secret, redact};
-use crate::base::thresholds::Thresholds;
 use crate::state::entry::redactor::Redactor;
 use crate::storage::disk_state::{DiskState, classify_dir, is_vacant};
 use crate::storage::layout::DirLayout;
@@ -27,80 +20,23 @@ use crate::storage::layout::DirLayout;
 /// repeats the default.
 ///
 /// Passwords are stored separately. Only [`Settings::expose`] returns unredacted values.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(from = "StoredSettings", into = "StoredSettings")]
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Settings {
     pub(super) flags: GivenFlags,
-    pub(crate) host: HostFacts,
-    pub(super) restart: RestartState,
-    /// No flag sets them. They are here because a `Config` cannot gain a field.
-    pub(super) thresholds: Thresholds,
-    parsed: ParsedCache,
+    pub(super) host: HostFacts,
 }
 
 /// What the operator has given as flags, as variables or in a file.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct GivenFlags {
-    /// Changed only through [`Settings::given_mut`].
-    given: BTreeMap<String, GivenValue>,
-    /// The full text of the values that are redacted in `given`.
+    pub(super) given: BTreeMap<String, GivenValue>,
+    /// The full text of the values that are redacted in `given`. A recording must not contain it.
+    #[serde(skip)]
     secrets: BTreeMap<String, Secret>,
     /// The original text of the values that were sanitized.
     pub(super) originals: BTreeMap<String, String>,
     /// For each value that can be read in two ways, the ambiguous character.
     pub(super) ambiguities: BTreeMap<String, char>,
-    /// `-advertise-client-url` of `grpc-proxy`, which is no flag of a member.
-    pub(super) proxy_address: Option<String>,
-}
-
-/// What the process has found on its host: directories, sizes and root's password.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub(crate) struct HostFacts {
-    pub(super) etcd_dir: Option<String>,
-    pub(super) literal_dir: Option<String>,
-    /// The setting and its data directory, if a configuration file without one has replaced it.
-    pub(super) dropped_dir: Option<(String, String)>,
-    /// Whether a flag or variable beside the configuration file turns the v2 keys off.
-    pub(crate) disables_v2_beside_file: bool,
-    memory: Option<u64>,
-    disk: Option<u64>,
-    free_disk: Option<u64>,
-    /// The size of the file system with `-wal-dir`.
-    wal_disk: Option<u64>,
-    pub(super) layout: DirLayout,
-    /// Whether the default data directory is etcd's.
-    uses_etcd_dir: bool,
-    /// Root's configured password, once it is loaded.
-    pub(crate) root_password: Option<RootPassword>,
-    /// `ETCD_ROOT_PASSWORD`, until it is loaded.
-    pub(super) password_variable: Option<Secret>,
-}
-
-/// What a node passes to its successor in the same process.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub(super) struct RestartState {
-    /// Why this is the second start in its process. A recording needs it to replay that start.
-    pub(super) rejoin_cause: Option<RejoinCause>,
-}
-
-/// The [`ParsedFlags`], from their first use until a flag or the memory changes.
-#[derive(Clone, Default)]
-struct ParsedCache(OnceBox<ParsedFlags>);
-
-/// The cache follows from the other fields, so it never makes two [`Settings`] differ.
-impl PartialEq for ParsedCache {
-    fn eq(&self, _: &Self) -> bool {
-        true
-    }
-}
-
-impl Eq for ParsedCache {}
-
-/// The parsed values include passwords, so they are not printed.
-impl fmt::Debug for ParsedCache {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str("..")
-    }
 }
 
 /// A value that was given.
@@ -128,48 +64,8 @@ pub enum ValueSource {
 
 impl Settings {
     /// Settings without any flag.
-    pub const fn new() -> Self {
-        Self {
-            flags: GivenFlags {
-                given: BTreeMap::new(),
-                secrets: BTreeMap::new(),
-                originals: BTreeMap::new(),
-                ambiguities: BTreeMap::new(),
-                proxy_address: None,
-            },
-            host: HostFacts {
-                etcd_dir: None,
-                literal_dir: None,
-                dropped_dir: None,
-                disables_v2_beside_file: false,
-                memory: None,
-                disk: None,
-                free_disk: None,
-                wal_disk: None,
-                layout: DirLayout::Legacy,
-                uses_etcd_dir: false,
-                root_password: None,
-                password_variable: None,
-            },
-            restart: RestartState { rejoin_cause: None },
-            thresholds: Thresholds::DEFAULT,
-            parsed: ParsedCache(OnceBox::new()),
-        }
-    }
-
-    /// The typed values. The first call after a change parses them.
-    pub(super) fn parsed(&self) -> &ParsedFlags {
-        self.parsed.0.get_or_init(|| Box::new(ParsedFlags::read(self)))
-    }
-
-    fn discard_parsed(&mut self) {
-        self.parsed = ParsedCache::default();
-    }
-
-    /// The values to change. The parsed values would then be stale, so they are discarded.
-    pub(super) fn given_mut(&mut self) -> &mut BTreeMap<String, GivenValue> {
-        self.discard_parsed();
-        &mut self.flags.given
+    pub fn new() -> Self {
+        Self::default()
     }
 
     /// Sets `flag` (without dashes) to `value`, as if it were on the command line.
@@ -187,7 +83,7 @@ impl Settings {
             let whole = core::mem::replace(&mut given.text, printable);
             self.flags.secrets.insert(flag.into(), Secret::new(whole));
         }
-        self.given_mut().insert(flag.into(), given);
+        self.flags.given.insert(flag.into(), given);
     }
 
     /// The effective value including passwords, for a parser. It must never appear in a message.
@@ -199,7 +95,7 @@ impl Settings {
 
     pub(super) fn restore_secrets(&mut self) {
         for (flag, secret) in core::mem::take(&mut self.flags.secrets) {
-            self.given_mut().entry(flag).and_modify(|given| given.text = secret.expose().into());
+            self.flags.given.entry(flag).and_modify(|given| given.text = secret.expose().into());
         }
     }
 
@@ -249,7 +145,7 @@ impl Settings {
     pub(crate) fn redact(&mut self, redactor: &Redactor) {
         self.flags.secrets.clear();
         for flag in ["discovery", "discovery-token"] {
-            if let Some(given) = self.given_mut().get_mut(flag) {
+            if let Some(given) = self.flags.given.get_mut(flag) {
                 redact_token(flag, &mut given.text, redactor);
             }
             if let Some(original) = self.flags.originals.get_mut(flag) {
@@ -292,13 +188,8 @@ impl Settings {
     }
 
     /// Records how many bytes of memory this process may use, as reported by the system.
-    pub fn memory_found(&mut self, bytes: u64) {
+    pub const fn memory_found(&mut self, bytes: u64) {
         self.host.memory = Some(bytes);
-        self.discard_parsed();
-    }
-
-    pub(crate) fn memory(&self) -> Option<u64> {
-        self.host.memory
     }
 
     /// The data directory, given or derived from the name.
@@ -324,7 +215,7 @@ impl Settings {
 
     /// Records the size in bytes of the file system with the data directory. The default quota then
     /// follows it. Pass no more than the process can map.
-    pub fn disk_found(&mut self, bytes: u64) {
+    pub const fn disk_found(&mut self, bytes: u64) {
         self.host.disk = Some(bytes);
     }
 
@@ -332,23 +223,10 @@ impl Settings {
         self.host.wal_disk = Some(bytes);
     }
 
-    /// The size of the smaller file system, of those with the data directory and with the log.
-    pub(super) fn smallest_disk(&self) -> Option<u64> {
-        self.host.disk.into_iter().chain(self.host.wal_disk).filter(|size| *size > 0).min()
-    }
-
-    pub(super) const fn disk(&self) -> Option<u64> {
-        self.host.disk
-    }
-
     /// Records how many bytes this process may still write to the file system with the data
     /// directory. `-migrate-from-etcd` refuses to begin if they are too few.
     pub const fn free_disk_found(&mut self, bytes: u64) {
         self.host.free_disk = Some(bytes);
-    }
-
-    pub(crate) const fn free_disk(&self) -> Option<u64> {
-        self.host.free_disk
     }
 
     /// The data directory that the unsanitized values name; `None` if sanitizing did not change it.
@@ -371,7 +249,7 @@ impl Settings {
     /// Keeps only the flags for which `keep` returns true, and the flags that they replaced.
     #[must_use]
     pub fn only(mut self, keep: impl Fn(&str) -> bool) -> Self {
-        self.given_mut().retain(|flag, _| is_selected(flag, &keep));
+        self.flags.given.retain(|flag, _| is_selected(flag, &keep));
         self.flags.secrets.retain(|flag, _| is_selected(flag, &keep));
         self
     }

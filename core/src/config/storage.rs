@@ -4,7 +4,7 @@ use alloc::string::String;
 
 use serde::{Deserialize, Serialize};
 
-use super::{Settings, grammar};
+use super::{Config, Settings, grammar};
 use crate::storage::wal;
 
 /// The newest snapshot, and the one before it in case the newest cannot be read.
@@ -15,7 +15,7 @@ const MIN_SNAPSHOTS: usize = 2;
 pub struct StorageConfig {
     /// `-wal-dir`, if the WAL is outside the data directory. The path appears in log and error
     /// messages, and is recorded in `quorate/wal-dir`. Disk operations always use
-    /// [`wal::DIR`](crate::storage::wal::DIR).
+    /// [`wal::DIR`].
     pub wal_dir: Option<String>,
     /// `-max-snapshots`: how many snapshots are kept.
     pub snapshots: usize,
@@ -24,6 +24,8 @@ pub struct StorageConfig {
     /// `-quota-backend-bytes`: how many bytes the store may take, in memory and on disk together;
     /// `None` for no limit.
     pub quota: Option<u64>,
+    /// Whether `-quota-backend-bytes` is unset.
+    pub has_default_quota: bool,
 }
 
 impl StorageConfig {
@@ -39,7 +41,8 @@ impl StorageConfig {
             wal_dir: settings.non_empty("wal-dir").map(String::from),
             snapshots: count("max-snapshots").max(MIN_SNAPSHOTS),
             segments: count("max-wals"),
-            quota: quota_bytes(settings.given_quota(), settings.memory(), settings.disk()),
+            quota: quota_bytes(settings.given_quota(), settings.host.memory, settings.host.disk),
+            has_default_quota: settings.given_quota() == 0,
         }
     }
 }
@@ -107,18 +110,24 @@ impl Settings {
     pub(crate) fn given_quota(&self) -> i64 {
         grammar::integer(&self.value("quota-backend-bytes")).unwrap_or_default()
     }
+}
 
-    /// About the largest store that the disk can hold.
-    pub(super) fn disk_capacity(&self) -> Option<u64> {
-        disk_share(self.disk(), 1)
+impl Config {
+    /// About the largest store that the disk can hold, if its size is known.
+    pub(crate) fn disk_capacity(&self) -> Option<u64> {
+        disk_share(self.host.disk, 1)
     }
 
-    /// The higher quota for a store that already exceeds `quota`, if that is the default.
-    pub(super) fn extended_quota(&self, quota: Option<u64>) -> Option<u64> {
-        let is_default =
-            self.parsed().has_default_quota && quota == quota_bytes(0, self.memory(), self.disk());
-        let extended = machine_quota(self.memory(), self.disk()).min(self.disk()?);
-        (is_default && extended > quota?).then_some(extended)
+    /// The higher quota for a store that is above the default quota when the member starts.
+    pub(crate) fn extended_quota(&self) -> Option<u64> {
+        let extended = machine_quota(self.host.memory, self.host.disk).min(self.host.disk?);
+        (self.storage.has_default_quota && extended > self.storage.quota?).then_some(extended)
+    }
+
+    /// The bytes that a repair may take for the entries that this member offers to its peers. They
+    /// always include two checkpoint intervals, although a copy takes up to twice the entry's weight.
+    pub(crate) fn offered_entry_bytes(&self) -> u64 {
+        self.host.repair_bytes().max(self.bounds.log_bytes.saturating_mul(4))
     }
 }
 
@@ -148,7 +157,7 @@ impl Settings {
 impl Settings {
     /// How many bytes of memory-mapped files may be locked in RAM. 0 without `-memory-mlock`.
     pub fn lockable_bytes(&self) -> u64 {
-        match self.memory() {
+        match self.host.memory {
             _ if !self.is_on("memory-mlock") => 0,
             Some(memory) => memory / LOCKED_DIVISOR,
             None => FALLBACK_QUOTA,
@@ -179,10 +188,11 @@ mod tests {
         let mut settings = Settings::new();
         settings.memory_found(16 << 30);
         settings.disk_found(1 << 30);
-        let quota = StorageConfig::read(&settings).quota;
-        assert_eq!(settings.extended_quota(quota), Some(1 << 30));
-        assert_eq!(settings.extended_quota(Some(1000)), None);
-        assert_eq!(settings.flag("quota-backend-bytes", "369098752").extended_quota(quota), None);
+        let extended = |settings| Config::validate(settings, [0; 32]).unwrap().extended_quota();
+        assert_eq!(extended(settings.clone()), Some(1 << 30));
+        for given in ["1000", "369098752"] {
+            assert_eq!(extended(settings.clone().flag("quota-backend-bytes", given)), None);
+        }
     }
 
     #[test]

@@ -4,6 +4,7 @@ mod etcd_releases;
 mod experimental;
 mod first_start;
 mod legacy;
+mod recorded;
 mod restrictions;
 mod values;
 

@@ -34,6 +34,8 @@ pub struct V3Config {
     pub password_cost: u32,
     /// `-auto-compaction-mode` and `-auto-compaction-retention`
     pub history: Retention,
+    /// Whether the retention is a duration, although the mode counts revisions.
+    pub(crate) has_duration_in_revision_mode: bool,
 }
 
 /// How much history of the v3 keys auto-compaction retains.
@@ -50,6 +52,8 @@ pub enum Retention {
 impl V3Config {
     /// Reads the flags, whose syntax must already have been checked.
     pub(super) fn read(settings: &Settings) -> Self {
+        let mode = settings.value("auto-compaction-mode");
+        let history = history(&mode, &settings.value("auto-compaction-retention"));
         Self {
             request_bytes: match settings.count("max-request-bytes") {
                 0 => DEFAULT_REQUEST_BYTES,
@@ -68,10 +72,9 @@ impl V3Config {
                 .ok()
                 .filter(|cost| (COST_MIN..=COST_MAX).contains(cost))
                 .unwrap_or(DEFAULT_COST),
-            history: history(
-                &settings.value("auto-compaction-mode"),
-                &settings.value("auto-compaction-retention"),
-            ),
+            history,
+            has_duration_in_revision_mode: mode == "revision"
+                && matches!(history, Retention::Time(_)),
         }
     }
 }
@@ -105,14 +108,6 @@ pub(super) fn check_retention(settings: &Settings) -> Result<(), Refusal> {
     Err(flag_error(&format!("{setting} is {retention}, which is no length of history"))
         .hint("set a positive duration such as 1h or 30m, or a whole number of hours or revisions")
         .hint("to keep all history, set it to 0"))
-}
-
-impl Settings {
-    /// Whether the retention is a duration, although the mode counts revisions.
-    pub(crate) fn has_duration_in_revision_mode(&self) -> bool {
-        self.value("auto-compaction-mode") == "revision"
-            && matches!(V3Config::read(self).history, Retention::Time(_))
-    }
 }
 
 /// Parses the retention. A number without a unit is hours or revisions. A duration is one in either
@@ -172,6 +167,7 @@ mod tests {
             .flag("experimental-watch-progress-notify-interval", "1m30s")
             .flag("auto-compaction-retention", "1");
         let expected = V3Config {
+            has_duration_in_revision_mode: false,
             request_bytes: 1000,
             txn_operations: 12,
             progress_interval: Duration::from_secs(90),

@@ -6,16 +6,19 @@ use alloc::vec::Vec;
 
 use super::effective::LEGACY_FLAGS;
 use super::environment_proxy::EnvironmentProxy;
+use super::first_start::BootstrapFlags;
 use super::refusals::{
     ambiguous_data_dir, check_conflict, check_supported, check_value, flag_error, removed_flag,
 };
 use super::storage::wal_segment_bytes;
 use super::{
-    Bounds, ClientLimits, Config, GivenValue, JwtConfig, ProxyConfig, Scope, Security, Settings,
+    Bounds, ClientLimits, Config, CorruptionChecks, Exposure, GivenValue, JwtConfig, Monitoring,
+    NetworkConfig, PeerLinkConfig, ProxyConfig, Resources, RoleConfig, Scope, Security, Settings,
     StorageConfig, V3Config, ValueSource, exposure, flags, grammar,
 };
 use crate::base::error::Refusal;
 use crate::base::http::gate::OriginPolicy;
+use crate::base::thresholds::Thresholds;
 use crate::base::time::Duration;
 use crate::base::url::Url;
 
@@ -32,7 +35,7 @@ const OWN_URL_FLAGS: [&str; 4] = [
 
 impl Config {
     /// Validates the settings and fills in the defaults. `entropy` is random bytes from the
-    /// platform. The bootstrap flags are stored unchecked for [`Config::bootstrap`].
+    /// platform. An error in the bootstrap flags is kept for [`Config::bootstrap`].
     ///
     /// # Errors
     /// A flag is unknown, a value is invalid, flags conflict, or a feature is not supported.
@@ -90,7 +93,7 @@ impl Config {
             storage: StorageConfig::read(&settings),
             v3: V3Config::read(&settings),
             signed_tokens: JwtConfig::parse(&settings.value("auth-token")).unwrap_or_default(),
-            bounds: Bounds::for_host(settings.memory(), settings.smallest_disk()),
+            bounds: Bounds::for_host(settings.host.memory, settings.host.smallest_disk()),
             gate: OriginPolicy {
                 origins: texts(&settings, "cors"),
                 hosts: texts(&settings, "host-whitelist"),
@@ -104,8 +107,24 @@ impl Config {
             election_timeout: Duration::from_millis(election_ms),
             snapshot_count,
             snapshot_catch_up_entries: settings.number("snapshot-catchup-entries"),
-            wal_segment_bytes: wal_segment_bytes(settings.memory(), settings.smallest_disk()),
-            first_start: settings.only(flags::is_kept),
+            wal_segment_bytes: wal_segment_bytes(
+                settings.host.memory,
+                settings.host.smallest_disk(),
+            ),
+            role: RoleConfig::read(&settings),
+            resources: Resources::read(&settings),
+            exposure: Exposure::read(&settings),
+            network: NetworkConfig::read(&settings),
+            peer_links: PeerLinkConfig::read(&settings),
+            monitoring: Monitoring::read(&settings),
+            corruption_checks: CorruptionChecks::read(&settings),
+            audit_log_setting: settings
+                .non_empty("audit-log")
+                .map(|_| settings.location("audit-log")),
+            thresholds: Thresholds::DEFAULT,
+            rejoin_cause: None,
+            host: core::mem::take(&mut settings.host),
+            bootstrap_flags: BootstrapFlags::read(settings),
             entropy,
         })
     }

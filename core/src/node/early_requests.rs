@@ -10,7 +10,6 @@ use super::boot_progress::BootProgress;
 use crate::base::fitness::Fitness;
 use crate::base::id::{ClientId, LogOwner, MemberId};
 use crate::base::status::MemberStatus;
-use crate::base::thresholds::Thresholds;
 use crate::base::time::{Duration, Instant};
 use crate::config::Config;
 use crate::interface::{Effects, Output, Request, RequestFailure, Response, View};
@@ -140,7 +139,7 @@ fn view_before_start(boot: &BootSequence, fitness: Fitness) -> View {
     plant!(ServeBeforeLoading, let is_provisional = false);
     // The member may serve the records in its files, in pages.
     let mut keys = Keyspace::new();
-    keys.set_thresholds(Thresholds::of(boot.config()));
+    keys.set_thresholds(&boot.config().thresholds);
     View {
         keys: keys.image(),
         member: owner.map(|owner| owner.member),

@@ -29,7 +29,7 @@ pub struct Inspection<'a> {
 impl Thresholds {
     /// The thresholds of a node, in any phase.
     pub fn of_node(node: &Node) -> &Self {
-        Self::of(&node.config)
+        &node.config.thresholds
     }
 }
 

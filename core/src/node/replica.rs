@@ -56,7 +56,7 @@ use crate::base::rng::{Rng, RngStream};
 use crate::base::status::{LoneStart, MemberStatus};
 use crate::base::time::{Duration, Instant, Now};
 use crate::base::timer::Timer;
-use crate::config::{Config, RuntimeFlags};
+use crate::config::Config;
 use crate::interface::progress::Progress;
 use crate::interface::{Effects, Exit, Output, PeerMessage, View};
 use crate::node::boot::{BootOutcome, RestoredState};
@@ -173,7 +173,7 @@ impl Replica {
         let join_members = booted.join_members.into_iter().collect();
         let mut cx =
             Context::new(config, owner, now, raft, state, join_members, booted.join_version);
-        if cx.flags.leader_priority == 0 {
+        if cx.config.role.leader_priority == 0 {
             cx.raft.campaign_last();
         }
         cx.is_restoring = booted.repairs.is_restoring;
@@ -249,7 +249,7 @@ impl Replica {
         replica.enforce_fitness();
         let cx = &mut replica.cx;
         // The only voter need not wait for an election timeout.
-        if booted.campaign && cx.flags.leader_priority > 0 || cx.is_only_voter() {
+        if booted.campaign && cx.config.role.leader_priority > 0 || cx.is_only_voter() {
             cx.raft.campaign(now.mono);
         }
         replica
@@ -329,7 +329,7 @@ impl Replica {
         let cx = &mut self.cx;
         cx.count_late_heartbeats();
         cx.raft.tick(cx.now);
-        if cx.flags.learner_serves {
+        if cx.config.role.learner_serves {
             cx.raft.forget_silent_leader(cx.now);
         }
         cx.observe_leader();
@@ -563,8 +563,8 @@ impl Replica {
             rejected_by: self.peers.rejected_by(cx),
             is_new_leader: cx.is_new_leader(),
             is_electing: cx.leadership.is_electing,
-            leader_priority: Some(cx.flags.leader_priority),
-            learner_serves: cx.flags.learner_serves,
+            leader_priority: Some(cx.config.role.leader_priority),
+            learner_serves: cx.config.role.learner_serves,
             election_timeout_ms: cx.config.election_timeout.as_millis() as u64,
             has_force_flag: cx.config.force_new_cluster,
             // Until the member is ready, it may not have applied the addition of its peers.
@@ -756,10 +756,7 @@ impl Replica {
             message.for_each_data(redact);
         }
         self.clients.redact(redactor);
-        let config = Arc::make_mut(&mut self.cx.config);
-        config.first_start.redact(redactor);
-        // The endpoints may contain root's password, and only bootstrap needs them.
-        config.endpoints.clear();
+        Arc::make_mut(&mut self.cx.config).redact(redactor);
         self.zero_pending_writes();
     }
 
@@ -769,9 +766,8 @@ impl Replica {
         self.snapshots.zero_dropped_records();
     }
 
-    /// Adds the replicated state and the parsed flags to a deserialized replica.
+    /// Adds the replicated state to a deserialized replica.
     pub(crate) fn restore(&mut self, snapshot: StateSnapshot) {
-        self.cx.flags = RuntimeFlags::of(&self.cx.config);
         let cluster = self.cx.state.cluster.clone();
         self.cx.load_state(snapshot, self.cx.state.term);
         self.cx.state.cluster = cluster;

@@ -44,7 +44,9 @@ impl Succession {
             // The damage may have been a misread, and the quorum may need this member. So the process
             // starts over, and alternates between its files and the search until one succeeds.
             (Some(Exit::Refused(..)), Exit::Stopped(StopCause::NotReadmitted)) => {
-                return AfterExit::Successor(Box::new(Config { entropy, ..self.config.clone() }));
+                return AfterExit::Successor(Box::new(
+                    self.config.successor(entropy, self.config.rejoin_cause),
+                ));
             }
             // The successor has changed nothing, so the reason for it still holds.
             (Some(cause), Exit::Stopped(StopCause::NotReadmitted)) => return AfterExit::End(cause),
@@ -80,7 +82,7 @@ pub(crate) fn successor_config(config: &Config, exit: &Exit, entropy: [u8; 32]) 
         MemberSource::Discovery(_) => false,
     };
     let is_ordinary = config.proxying.mode == ProxyMode::Off && !config.force_new_cluster;
-    (can_ask && is_ordinary).then(|| Config { entropy, ..config.clone() }.with_rejoin_cause(cause))
+    (can_ask && is_ordinary).then(|| config.successor(entropy, Some(cause)))
 }
 
 #[cfg(test)]

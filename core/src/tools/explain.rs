@@ -86,7 +86,7 @@ impl Explainer {
     /// Creates a dry run with this configuration. `seed` is used for retry jitter.
     pub fn new(config: Config, seed: [u8; 32], now: Now) -> Self {
         let mut findings = Findings::empty(config.name.clone(), config.data_dir.clone());
-        findings.observed.migrates = config.migrates_from_etcd();
+        findings.observed.migrates = config.role.migrates_from_etcd;
         Self {
             node: Node::new(config.clone(), seed, now),
             progress: DryRunProgress::new(now.mono, config.peer_slack()),
@@ -226,7 +226,7 @@ impl Explainer {
             findings.mark_data_unknown();
         }
         let state = node.state_at_log_end().filter(|_| !observed.has_unusable_file);
-        let password = config.first_start.host.root_password.as_ref();
+        let password = config.host.root_password.as_ref();
         if let Some(refusal) =
             password.zip(state.as_ref()).and_then(|(it, state)| AuthSetup::predict(it, state))
         {

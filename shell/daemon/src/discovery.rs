@@ -8,7 +8,7 @@ use quorate_core::Config;
 use quorate_core::api::discovery_service::{Backend, ServiceConfig};
 use quorate_core::base::error::Refusal;
 use quorate_core::base::secret::redact;
-use quorate_core::config::{Resources, Settings};
+use quorate_core::config::Settings;
 use quorate_core::interface::Exit;
 use quorate_shell::{DiscoveryFrontend, DriverOptions, Stopper};
 use tokio::runtime::Runtime;
@@ -88,7 +88,7 @@ pub(crate) fn run(cli: &CommandLine) -> Result<ExitCode, Refusal> {
             );
             config.check_listeners(&[])?;
             let platform = TokioPlatform::new(runtime.handle().clone(), &config, None);
-            let resources = Resources::of(&config);
+            let resources = config.resources;
             let options = DriverOptions::of(&config);
             let listen = config.listen_client_urls;
             let frontend =

@@ -125,7 +125,7 @@ impl CommandLine {
         }
     }
 
-    const fn new(command: Command) -> Self {
+    fn new(command: Command) -> Self {
         Self {
             command,
             notices: Vec::new(),
@@ -136,7 +136,7 @@ impl CommandLine {
         }
     }
 
-    const fn print(text: String) -> Self {
+    fn print(text: String) -> Self {
         Self::new(Command::Print(text))
     }
 }

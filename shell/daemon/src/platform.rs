@@ -118,7 +118,7 @@ impl TokioPlatform {
             layout: config.layout(),
             wal_dir: config.storage.wal_dir.as_deref().map(Arc::from),
             tls: Arc::new(TlsManager::new(config)),
-            network: Arc::new(NetworkConfig::of(config)),
+            network: Arc::new(config.network.clone()),
             resolver: DnsResolver::new(config.resolver),
             dialer: Dialer::default(),
             peer_traffic: Arc::default(),

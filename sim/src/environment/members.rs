@@ -281,9 +281,10 @@ pub(crate) fn plain_config(
     entropy: [u8; 32],
 ) -> Result<Config, quorate_core::base::error::Refusal> {
     probe_host(&mut settings, &SimHost { size: host::HostSize::default(), files });
-    let config = Config::validate(settings, entropy)?;
+    let mut config = Config::validate(settings, entropy)?;
     files.mount(&config);
-    Ok(Config { wal_segment_bytes: 16_384, ..config })
+    config.wal_segment_bytes = 16_384;
+    Ok(config)
 }
 
 /// An error in the initial cluster of a member.

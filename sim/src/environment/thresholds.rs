@@ -14,8 +14,9 @@ pub(crate) fn with_thresholds(mut config: Config, options: &Options) -> Config {
     let seed = config.entropy.first_chunk().copied().map_or(0, u64::from_le_bytes);
     let rng = &mut SimRng::new(seed, RngStream::Thresholds);
     if options.tight_budget > 0 {
-        let bytes = TIGHT_BUDGET_BYTES.to_string();
-        config.first_start = config.first_start.flag("max-client-memory-bytes", bytes);
+        // As with `-max-client-memory-bytes`, the clients borrow nothing from the store.
+        config.resources.memory_bytes = TIGHT_BUDGET_BYTES;
+        config.resources.lendable_bytes = 0;
     }
     let draw = |threshold: Threshold| {
         let values = low_values(threshold, options);
@@ -28,7 +29,7 @@ pub(crate) fn with_thresholds(mut config: Config, options: &Options) -> Config {
             _ => threshold.default_value(),
         }
     };
-    Thresholds::new(draw).apply_to(&mut config);
+    config.thresholds = Thresholds::new(draw);
     config
 }
 

@@ -9,7 +9,7 @@ use crate::base::fitness::Impairment;
 use crate::base::http::{Reply, reply};
 use crate::base::id::MemberId;
 use crate::base::tls::{AllowedCerts, Certificate};
-use crate::config::{Config, PeerLinkConfig};
+use crate::config::Config;
 use crate::interface::View;
 use crate::interface::condition::OpenAccess;
 
@@ -39,7 +39,7 @@ impl PeerAccess {
             has_shared_ca: client.authorities.is_some() && client.authorities == peer.authorities,
             is_open: config.has_open_peer_port(),
             has_stricter_client_port: config.has_stricter_client_port(),
-            checks_hosts: PeerLinkConfig::of(config).checks_certificate_hosts,
+            checks_hosts: config.peer_links.checks_certificate_hosts,
         }
     }
 

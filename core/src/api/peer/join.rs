@@ -14,7 +14,7 @@ use crate::api::peer::access::PeerAccess;
 use crate::base::http::{Method, Reply, RequestHead, reply};
 use crate::base::member::Member;
 use crate::base::tls::Certificate;
-use crate::config::{Config, PeerLinkConfig};
+use crate::config::Config;
 use crate::interface::progress::Progress;
 use crate::interface::{MembersRequest, Request, Response, View};
 use crate::peer::join::{
@@ -73,7 +73,7 @@ impl JoinPolicy {
             stated_token: config.stated_token(),
             process: process_id(&config.entropy),
             requires_certificate: config.security.client.demand || config.security.peer.demand,
-            checks_certificate_hosts: PeerLinkConfig::of(config).checks_certificate_hosts,
+            checks_certificate_hosts: config.peer_links.checks_certificate_hosts,
         }
     }
 

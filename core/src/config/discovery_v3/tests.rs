@@ -71,7 +71,7 @@ fn passwords_are_used_but_never_printed() {
     ] {
         assert_eq!(options(flags).credentials, Some((name.into(), Secret::new(password.into()))));
         let given = settings(flags);
-        let json = serde_json::to_string(&given).unwrap();
+        let json = serde_json::to_string(&given.flags).unwrap();
         let printed = format!("{given:?} {json} {:?}", read(given.clone()));
         assert!(!printed.contains("hunter2"), "{printed}");
     }
@@ -81,7 +81,7 @@ fn passwords_are_used_but_never_printed() {
 fn recording_has_no_token() {
     let mut given = settings(&[("discovery-token", "\"secret/token\"")]);
     given.redact(&Redactor::new([1; 32], true));
-    let json = serde_json::to_string(&given).unwrap();
+    let json = serde_json::to_string(&given.flags).unwrap();
     assert!(!json.contains("secret") && !json.contains("/token"), "{json}");
 }
 

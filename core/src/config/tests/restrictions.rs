@@ -24,7 +24,7 @@ peer-transport-security: {cert-file: c, key-file: k, trusted-ca-file: a, allowed
     assert_eq!((client.demand, &client.allowed), (true, &AllowedCerts::CommonName("x,z".into())));
     assert_eq!((peer.demand, &peer.allowed), (true, &AllowedCerts::Host("g,h".into())));
     assert!(!suites.allows(TlsVersion::Tls12));
-    let exposure = config.exposure();
+    let exposure = &config.exposure;
     assert_eq!((exposure.v2_keys, exposure.gateway), (V2Keys::Off, false));
     assert!(!exposure.certificates_name_users());
 }
@@ -168,7 +168,7 @@ fn every_restriction_of_etcd_has_a_variable_with_an_effect() {
 
 #[test]
 fn v2_keys_are_off_once_they_are_deprecated() {
-    let v2_keys = |name, value| validate(flag(name, value)).unwrap().exposure().v2_keys;
+    let v2_keys = |name, value| validate(flag(name, value)).unwrap().exposure.v2_keys;
     assert_eq!(v2_keys("v2-deprecation", "not-yet"), V2Keys::Default);
     assert_eq!(v2_keys("v2-deprecation", "write-only"), V2Keys::Off);
     assert_eq!(v2_keys("enable-v2", "true"), V2Keys::On);

@@ -271,7 +271,7 @@ impl BootSequence {
                 );
                 // A new cluster has auth off, so it cannot do without the configured password.
                 if decision == Decision::Form
-                    && let Some(password) = &self.config.first_start.host.root_password
+                    && let Some(password) = &self.config.host.root_password
                     && let Err(cause) = &password.hash
                 {
                     return Err(password.unusable(cause).into());

@@ -217,7 +217,7 @@ fn refusal(cell: BootAction, disk: &DiskState, config: &Config) -> Failure {
             .into()
         }
         (Etcd, DiskState::Etcd(entries)) => {
-            let takeover = match config.migrates_from_etcd() {
+            let takeover = match config.role.migrates_from_etcd {
                 true => {
                     "-migrate-from-etcd needs the database and the log of etcd 3: pass etcd's \
                          -wal-dir, if it had one"

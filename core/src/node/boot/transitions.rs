@@ -41,7 +41,7 @@ use crate::storage::{join_members, origin, sync_dir};
 
 impl BootSequence {
     pub(super) fn begin(&mut self, now: Instant, fx: &mut Effects<'_>) -> Result<(), Failure> {
-        self.rejoin = self.config.rejoin_cause();
+        self.rejoin = self.config.rejoin_cause;
         if self.is_removed() {
             self.stage = BootStage::ReadingOldId(read_file(roster::PATH.into(), fx.ops));
             return Ok(());

@@ -76,7 +76,8 @@ impl Replica {
         let mut last = None;
         for entry in entries {
             let had_auth = self.cx.has_auth();
-            let Context { raft, state, flags, .. } = &mut self.cx;
+            let max_cost = self.cx.config.resources.connection_bytes();
+            let Context { raft, state, .. } = &mut self.cx;
             let id = entry.id();
             assert_eq!(id.index, raft.applied_index() + 1, "entries are applied in log order");
             let responds = |id| self.clients.proposals.contains(id);
@@ -85,8 +86,7 @@ impl Replica {
             };
             // The driver has reserved memory for the response, but by a view that may be stale.
             let wants_response = |id, proposal: &Proposal, keys: &KeyspaceImage| {
-                responds(id)
-                    && keys.write_cost(proposal, flags.connection_bytes) <= flags.connection_bytes
+                responds(id) && keys.write_cost(proposal, max_cost) <= max_cost
             };
             self.journal.begin(&entry, state);
             let applied = match results.next() {
@@ -123,7 +123,8 @@ impl Replica {
         cx.thresholds().mark_if(Threshold::ApplyKeys, true);
         let entries = next_batch(cx);
         let responds = |id| self.clients.proposals.contains(id);
-        let writes = KeyWrites::new(&cx.state, &entries, responds, cx.flags.connection_bytes);
+        let writes =
+            KeyWrites::new(&cx.state, &entries, responds, cx.config.resources.connection_bytes());
         let len = writes.len();
         let call = fx.run_for(Owner::Apply, Task::Apply(writes));
         cx.background_apply = Some(BackgroundApply { call, since: cx.now, len, results: None });

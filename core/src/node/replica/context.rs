@@ -27,7 +27,7 @@ use crate::base::member::Member;
 use crate::base::peer_secret::SecretRecord;
 use crate::base::thresholds::Thresholds;
 use crate::base::time::{Duration, Instant, Now};
-use crate::config::{BoundsReached, Config, RuntimeFlags};
+use crate::config::{BoundsReached, Config};
 use crate::interface::{Exit, IndexStamp, Output, RequestFailure, Response};
 use crate::peer::members::report::ClusterKey;
 use crate::proto::log::{LeaseCheckpointRequest, Proposal, RaftRequest, RequestHeader};
@@ -54,9 +54,6 @@ pub(super) const TIMER_SLACK: Duration = Duration::from_secs(2);
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub(crate) struct Context {
     pub(crate) config: Arc<Config>,
-    /// Parsed from `config`, also after deserialization.
-    #[serde(skip)]
-    pub(super) flags: RuntimeFlags,
     pub(crate) owner: LogOwner,
     pub(super) origin: ClusterOrigin,
     /// The time of the input that is being handled.
@@ -148,13 +145,11 @@ impl Context {
     ) -> Self {
         let start_millis = now.wall.unix_nanos().unsigned_abs() / 1_000_000;
         plant!(ReuseRequestIds, let start_millis = 0);
-        let flags = RuntimeFlags::of(&config);
-        state.keys.set_thresholds(Thresholds::of(&config));
-        state.store.limit_history(flags.v2_history_bytes());
+        state.keys.set_thresholds(&config.thresholds);
+        state.store.limit_history(config.host.v2_history_bytes());
         Self {
-            migration: MigrationContext::new(join_version, config.exposure().v2_keys),
+            migration: MigrationContext::new(join_version, config.exposure.v2_keys),
             raise: Default::default(),
-            flags,
             config,
             owner,
             origin: ClusterOrigin::default(),
@@ -218,14 +213,14 @@ impl Context {
     }
 
     pub(super) fn thresholds(&self) -> &Thresholds {
-        Thresholds::of(&self.config)
+        &self.config.thresholds
     }
 
     /// Replaces the state by that of a snapshot, whose last entry has the `term`.
     pub(super) fn load_state(&mut self, snapshot: StateSnapshot, term: u64) {
         self.state = snapshot.into_state(term);
-        self.state.keys.set_thresholds(Thresholds::of(&self.config));
-        self.state.store.limit_history(self.flags.v2_history_bytes());
+        self.state.keys.set_thresholds(&self.config.thresholds);
+        self.state.store.limit_history(self.config.host.v2_history_bytes());
     }
 
     pub(super) fn request_timeout(&self) -> Duration {

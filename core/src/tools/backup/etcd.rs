@@ -71,7 +71,7 @@ pub fn keep_way_back(
     state: &mut StateSnapshot,
 ) -> Result<(), Refusal> {
     let version = etcd::cluster_version(&split_hash(file).0);
-    if config.migrates_from_etcd()
+    if config.role.migrates_from_etcd
         && version.as_deref().and_then(Version::parse).is_some_and(is_supported)
     {
         if has_v2_data(&state.store) {

@@ -64,7 +64,7 @@ pub fn restore(
     };
     let list = InitialCluster::parse(&list)?;
     let is_migrating = state.store.is_migrating();
-    if config.migrates_from_etcd() && !is_migrating {
+    if config.role.migrates_from_etcd && !is_migrating {
         return Err(Refusal::new(
             "-migrate-from-etcd: the backup is neither of etcd 3.5 to 3.7, nor of a migrating cluster",
         )

@@ -93,7 +93,7 @@ const RULES: &[Rule] = &[
     Rule {
         name: "v2-keys-need-root",
         applies: |it| {
-            let exposure = it.config.exposure();
+            let exposure = &it.config.exposure;
             if exposure.v2_keys != V2Keys::Default {
                 return Some(false);
             }
@@ -110,8 +110,8 @@ const RULES: &[Rule] = &[
     Rule {
         name: "v2-off-beside-file",
         applies: |it| {
-            let is_kept = it.config.first_start.host.disables_v2_beside_file;
-            Some(is_kept && it.config.exposure().v2_keys == V2Keys::Off)
+            let is_kept = it.config.host.disables_v2_beside_file;
+            Some(is_kept && it.config.exposure.v2_keys == V2Keys::Off)
         },
         rule: "-enable-v2=false and -v2-deprecation apply beside a configuration file",
         locks_out: "all clients of the v2 keys",
@@ -119,7 +119,7 @@ const RULES: &[Rule] = &[
     },
     Rule {
         name: "root-password",
-        applies: |it| match it.config.first_start.host.root_password {
+        applies: |it| match it.config.host.root_password {
             Some(_) => it.data(|state| !state.users.as_image().enabled()),
             None => Some(false),
         },
@@ -182,7 +182,7 @@ const RULES: &[Rule] = &[
     },
     Rule {
         name: "retention-unit",
-        applies: |it| Some(!it.is_proxy && it.config.first_start.has_duration_in_revision_mode()),
+        applies: |it| Some(!it.is_proxy && it.config.v3.has_duration_in_revision_mode),
         rule: "-auto-compaction-retention with a unit compacts in revision mode too",
         locks_out: "clients that read or watch revisions which are older than that",
         remedy: "set the time that they need; to keep all history, set it to 0",
@@ -190,7 +190,7 @@ const RULES: &[Rule] = &[
     Rule {
         name: "proxy-apis",
         applies: |it| {
-            let exposure = it.config.exposure();
+            let exposure = &it.config.exposure;
             Some(it.is_proxy && (exposure.v2_keys == V2Keys::Off || !exposure.gateway))
         },
         rule: "a proxy enforces -enable-v2=false, -v2-deprecation and -enable-grpc-gateway=false",

@@ -90,11 +90,11 @@ impl TlsManager {
         let public = SharedTlsConfig::new(&CipherSuites::default(), &system);
         Self {
             shared: SharedTlsConfig::new(&security.suites, &system),
-            network: NetworkConfig::of(config),
+            network: config.network.clone(),
             self_signed: SelfSigned::new(config),
             public: TlsContext::public(&security.public, &public),
             security,
-            exposure: config.exposure(),
+            exposure: config.exposure.clone(),
             loaded: ArcSwapOption::empty(),
             generation: AtomicU64::new(0),
             init_lock: Mutex::new(()),

@@ -81,16 +81,16 @@ impl<P: Platform, M: StateMachine> Driver<P, M> {
     ) -> Self {
         let options = customize(DriverOptions::of(config));
         let (mailbox, inbox) = inbox::channels(options.queues.inputs);
-        let resources = Resources::of(config);
+        let resources = config.resources;
         Self {
             platform,
             machine,
             options,
-            exposure: Arc::new(config.exposure()),
+            exposure: Arc::new(config.exposure.clone()),
             resources,
-            peer_links: PeerLinkConfig::of(config),
-            monitoring: Monitoring::of(config),
-            thresholds: Thresholds::of(config).clone(),
+            peer_links: config.peer_links,
+            monitoring: config.monitoring,
+            thresholds: config.thresholds.clone(),
             budget: Budget::new(resources.memory_bytes),
             config: EffectiveConfig::new(config.clone()),
             inbox,

@@ -23,7 +23,7 @@ impl Settings {
         Self {
             heartbeat_interval: config.heartbeat_interval,
             election_timeout: config.election_timeout,
-            priority: config.leader_priority(),
+            priority: config.role.leader_priority,
             bounds: config.bounds,
         }
     }

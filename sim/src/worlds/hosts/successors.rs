@@ -54,11 +54,12 @@ impl HostState {
     /// The configuration of the node that starts now: a successor, or else the first node of a new
     /// process, which has `config`.
     pub(crate) fn begin_node(&mut self, config: Config) -> Config {
-        if let Some(next) = self.nodes.next.take() {
+        if let Some(mut next) = self.nodes.next.take() {
             if self.nodes.succession.as_ref().and_then(Succession::cause).is_some() {
                 self.nodes.stage = SetAsideStage::Waiting;
             }
-            return Config { entropy: config.entropy, ..*next };
+            next.entropy = config.entropy;
+            return *next;
         }
         let succession = Some(Succession::new(config.clone()));
         let last_move = self.nodes.last_move.take();

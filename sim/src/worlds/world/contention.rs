@@ -129,7 +129,7 @@ fn start_member(world: &World, load: Load) -> (Budget, WorkClock, UnsavedPeak) {
     if load.has_slow_disk {
         config.bounds.log_bytes = CHECKPOINT_BYTES;
     }
-    Thresholds::new(|threshold| scaled(threshold, load)).apply_to(&mut config);
+    config.thresholds = Thresholds::new(|threshold| scaled(threshold, load));
     let node = Node::new(config.clone(), state.rngs.hosts.seed(), state.hosts[0].clock.now(0));
     let clock = WorkClock::new(Thresholds::of_node(&node).clone());
     state.tcp.power_up(0);

@@ -32,7 +32,7 @@ use crate::base::id::{CallId, LogId, LogOwner};
 use crate::base::member::Member;
 use crate::base::repair::{EntryCopies, OfferedEntries, RepairEvent, StoredRecords};
 use crate::base::time::Instant;
-use crate::config::{Config, RuntimeFlags};
+use crate::config::Config;
 use crate::interface::Effects;
 use crate::node::boot::refusals;
 use crate::node::repair_calls::{QuorumPoll, REPORT_INTERVAL, peer_urls};
@@ -568,7 +568,7 @@ fn update_roster(roster: &mut Roster, members: &[Member], members_index: u64) ->
 
 /// Whether the memory can hold this many bytes of rebuilt segments. If not, a snapshot is the repair.
 fn fits(config: &Config, bytes: u64) -> bool {
-    bytes <= RuntimeFlags::of(config).repair_bytes()
+    bytes <= config.host.repair_bytes()
 }
 
 /// The size of the segments that are rebuilt, and about that of those which are still damaged.

@@ -9,8 +9,7 @@ use alloc::sync::Arc;
 
 use crate::base::failure::Failure;
 use crate::base::id::LogId;
-use crate::base::thresholds::Thresholds;
-use crate::config::{Config, RuntimeFlags};
+use crate::config::Config;
 use crate::node::boot::RestoredState;
 use crate::raft::{Entry, EntryKind, Log};
 use crate::state::machine::{Applied, V3Change};
@@ -40,8 +39,8 @@ impl LogReplay {
         log: &RecoveredWal,
     ) -> Self {
         let state = &mut restored.state;
-        state.keys.set_thresholds(Thresholds::of(config));
-        state.store.limit_history(RuntimeFlags::of(config).v2_history_bytes());
+        state.keys.set_thresholds(&config.thresholds);
+        state.store.limit_history(config.host.v2_history_bytes());
         // A snapshot of the first release lacks the leader's clock, but the entries before it have it.
         let store = state.store.as_image();
         let lacks_clock = store.has_ttl() && store.leader_clock() == LeaderClock::default();

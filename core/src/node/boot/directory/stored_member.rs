@@ -4,7 +4,7 @@ use crate::base::disk::{DirEntry, DiskOps, OpOutput, OpResult, Ticket};
 use crate::base::failure::Failure;
 use crate::base::id::LogOwner;
 use crate::base::peer_secret::PeerSecret;
-use crate::config::{Config, RuntimeFlags};
+use crate::config::Config;
 use crate::node::boot::{list_dir, optional_file, read_file};
 use crate::state::cluster::identity::Identity;
 use crate::storage::disk_state::{DIVERGED, OUT_OF_SERVICE, ROOT, find_file};
@@ -115,7 +115,7 @@ impl StoredMemberReader {
 }
 
 fn divergence(config: &Config, root: &[DirEntry]) -> StateDivergence {
-    let is_checked = RuntimeFlags::of(config).corruption_checks.is_enabled();
+    let is_checked = config.corruption_checks.is_enabled();
     match (find_file(root, OUT_OF_SERVICE).filter(|_| is_checked), find_file(root, DIVERGED)) {
         (None, _) => StateDivergence::None,
         (Some(_), None) => StateDivergence::First,

@@ -174,7 +174,7 @@ impl Context {
             MigrationStatus::new(self.migration_version()?, self.implementations().collect());
         status.v2_refusal = self.v2_refusal();
         status.is_downgrading = self.is_downgrading();
-        status.etcd_quota = self.flags.has_default_quota.then_some(ETCD_DEFAULT_QUOTA);
+        status.etcd_quota = self.config.storage.has_default_quota.then_some(ETCD_DEFAULT_QUOTA);
         status.last_match = last_match;
         Some(status)
     }

@@ -62,7 +62,8 @@ impl Priorities {
     /// Whether a voter has a higher priority, so that its health must be polled more often.
     pub(crate) fn has_preferred_peer(&self, cx: &Context) -> bool {
         self.peers.iter().any(|(id, peer)| {
-            peer.reported.priority() > cx.flags.leader_priority && cx.raft.conf().is_voter(*id)
+            peer.reported.priority() > cx.config.role.leader_priority
+                && cx.raft.conf().is_voter(*id)
         })
     }
 
@@ -89,7 +90,7 @@ impl Priorities {
             return self.follow(cx);
         }
         self.peers.retain(|id, _| cx.raft.conf().contains(*id));
-        let own = cx.flags.leader_priority;
+        let own = cx.config.role.leader_priority;
         if self.peers.values().all(|peer| peer.reported.priority() == own) {
             self.peers.values_mut().for_each(|peer| peer.steady_since = None);
             return cx.raft.set_successor_ranks(BTreeMap::new());

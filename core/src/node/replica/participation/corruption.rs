@@ -62,7 +62,7 @@ pub(crate) struct CorruptionDetector {
 
 impl CorruptionDetector {
     pub(crate) fn new(cx: &Context, start: Start, now: Instant) -> Self {
-        let checks = cx.flags.corruption_checks;
+        let checks = cx.config.corruption_checks;
         let is_enabled = checks.is_enabled();
         Self {
             is_enabled,

@@ -188,7 +188,7 @@ impl LogComparison {
     pub(crate) fn campaign_if_first(&mut self, cx: &mut Context) {
         if self.first_campaign == FirstCampaign::Due && cx.raft.integrity() == Integrity::Sound {
             self.first_campaign = FirstCampaign::Over;
-            if cx.flags.leader_priority > 0 && !cx.raft.campaigns() {
+            if cx.config.role.leader_priority > 0 && !cx.raft.campaigns() {
                 cx.raft.campaign(cx.now);
             }
         }

@@ -18,7 +18,7 @@ use crate::base::disk::DiskOps;
 use crate::base::id::MemberId;
 use crate::base::note::Note;
 use crate::base::owner::Owner;
-use crate::base::thresholds::{Threshold, Thresholds};
+use crate::base::thresholds::Threshold;
 use crate::base::time::{Duration, Instant};
 use crate::config::Config;
 use crate::interface::{Effects, Output, Task};
@@ -124,8 +124,7 @@ impl Space {
         let Some((_, revision)) = self.sweep.filter(|(at, _)| cx.now >= *at) else { return };
         // The last view still holds the records, and reports their size.
         cx.view_dirty = true;
-        let batch =
-            Thresholds::of(&cx.config).get(Threshold::SweepRecords) + SWEEPS_PER_PUT * new_puts;
+        let batch = cx.config.thresholds.get(Threshold::SweepRecords) + SWEEPS_PER_PUT * new_puts;
         let keys = &mut cx.state.keys;
         let has_more = keys.sweep_before(revision, batch, &mut on_drop)
             || should_purge && revision == compacted && keys.purge_deleted(batch, on_drop);
@@ -159,7 +158,7 @@ impl Space {
         }
         let quota = cx.config.storage.quota;
         let is_larger = Some(quota_bytes(cx)) > quota && !cx.state.alarms.has(AlarmType::Nospace);
-        self.extended_quota = cx.flags.extended_quota.filter(|_| is_larger);
+        self.extended_quota = cx.config.extended_quota().filter(|_| is_larger);
         self.quota.set_limit(self.extended_quota.or(quota));
         self.is_quota_final = cx.ready && !cx.state.keys.as_image().needs_sweep();
     }
@@ -203,12 +202,12 @@ impl Space {
         self.choose_quota(cx);
         let keys = cx.state.keys.as_image();
         let heap = cx.state.store.as_image().bytes() + keys.memory_bytes() + unsaved_bytes;
-        self.quota.observe_heap(heap, keys.compacted_tombstone_bytes(), cx.flags.memory);
+        self.quota.observe_heap(heap, keys.compacted_tombstone_bytes(), cx.config.host.memory);
     }
 
     /// See [`Quota::nearer_limit`].
     pub(crate) fn nearer_limit(&self, cx: &Context) -> Option<u64> {
-        self.quota.nearer_limit(quota_bytes(cx), cx.flags.disk_capacity)
+        self.quota.nearer_limit(quota_bytes(cx), cx.config.disk_capacity())
     }
 
     /// Reports a filling store, and disarms alarms.

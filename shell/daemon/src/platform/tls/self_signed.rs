@@ -16,7 +16,6 @@ use std::time::Duration;
 use quorate_core::Config;
 use quorate_core::base::tls::TlsRole;
 use quorate_core::base::url::server_name;
-use quorate_core::config::NetworkConfig;
 use quorate_core::storage::disk_state::FIXTURES;
 use rcgen::{CertificateParams, DnType, ExtendedKeyUsagePurpose, KeyPair};
 use rustls::crypto::CryptoProvider;
@@ -57,7 +56,7 @@ impl std::fmt::Debug for Identity {
 
 impl SelfSigned {
     pub(super) fn new(config: &Config) -> Self {
-        let network = NetworkConfig::of(config);
+        let network = config.network.clone();
         let urls = config.listen_client_urls.iter().chain(&config.listen_peer_urls);
         let urls = urls.chain(&config.advertise_client_urls).chain(&network.http_urls);
         let names = urls.map(|url| match url.is_unspecified() {

@@ -157,8 +157,7 @@ async fn windows_for_large_puts(idle_streams: usize) -> [usize; 2] {
 }
 
 async fn windows_for_posts(path: &str, kind: &str, body: Bytes, idle_streams: usize) -> [usize; 2] {
-    let mut resources = Resources::default();
-    resources.memory_bytes = 128 << 20;
+    let resources = Resources { memory_bytes: 128 << 20, ..Resources::default() };
     let running = start(&Network::default(), Script { resources, ..Script::default() });
     running.inputs.wait("listening Ok", 1).await;
     let socket = running.platform.dial(client_port(0)).await;
@@ -234,8 +233,7 @@ async fn unread_responses_are_dropped_with_their_memory() {
 #[tokio::test(start_paused = true)]
 #[ignore = "slow"]
 async fn events_beyond_the_budget_reach_all_their_watchers() {
-    let mut resources = Resources::default();
-    resources.memory_bytes = 16 << 20;
+    let resources = Resources { memory_bytes: 16 << 20, ..Resources::default() };
     let running = start(&Network::default(), Script { resources, ..Script::default() });
     running.inputs.wait("listening Ok", 1).await;
     let mut client = connect(&running).await;

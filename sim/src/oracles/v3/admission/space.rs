@@ -5,7 +5,6 @@
 use std::ops::RangeInclusive;
 
 use quorate_core::Config;
-use quorate_core::config::Monitoring;
 use quorate_core::interface::View;
 use quorate_core::proto::kv::RangeRequest;
 use quorate_core::state::v3::keyspace::KeyspaceImage;
@@ -46,8 +45,8 @@ impl Limits {
     pub(super) fn of(config: &Config) -> Self {
         Self {
             quota: config.storage.quota,
-            is_default: config.first_start.given("quota-backend-bytes").is_none(),
-            memory: Monitoring::of(config).store_memory_limit,
+            is_default: config.storage.has_default_quota,
+            memory: config.monitoring.store_memory_limit,
             may_have_unsaved: false,
         }
     }

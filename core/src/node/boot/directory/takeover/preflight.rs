@@ -19,7 +19,7 @@ use crate::base::migration::{ALARM_REMEDIES, has_room, sufficient_quota};
 use crate::base::time::Duration;
 use crate::base::tls::TlsRole;
 use crate::base::units::format_bytes;
-use crate::config::{Bootstrap, ClusterState, Config, MemberSource, RuntimeFlags};
+use crate::config::{Bootstrap, ClusterState, Config, MemberSource};
 use crate::interface::Effects;
 use crate::node::boot::{name_or_id, refusals};
 use crate::node::join_versions::server_version;
@@ -50,7 +50,7 @@ pub(crate) fn refuse_to_form(config: &Config, bootstrap: &Bootstrap) -> Result<(
         MemberSource::Srv(options) => options.state == ClusterState::Existing,
         other => matches!(other, MemberSource::Existing(_)),
     };
-    if only_joins || !config.migrates_from_etcd() {
+    if only_joins || !config.role.migrates_from_etcd {
         return Ok(());
     }
     let Config { data_dir, name, .. } = config;
@@ -202,7 +202,7 @@ impl Preflight {
     fn check_new_cluster(&self, config: &Config) -> Result<(), Failure> {
         let Some(peer) = self.etcd_peers().next() else { return Ok(()) };
         let name = name_or_id(&peer.member);
-        let remedy = match config.migrates_from_etcd() {
+        let remedy = match config.role.migrates_from_etcd {
             true => "first start etcd on this directory, and stop it once it is healthy",
             false => "start with the same settings and: -migrate-from-etcd",
         };
@@ -307,7 +307,7 @@ impl TakeoverPlan {
             None => self.entry_bytes() + WAL_SEGMENTS * config.wal_segment_bytes,
         };
         let needed = self.v3().map_or(0, |v3| v3.keys.bytes()) * DATA_COPIES + log;
-        match config.first_start.free_disk() {
+        match config.host.free_disk {
             Some(free) if free < needed => {
                 Err(refusals::too_little_disk(&config.data_dir, needed, free))
             }
@@ -322,7 +322,7 @@ impl TakeoverPlan {
             return Ok(());
         };
         let bytes = state.store.bytes() + v3.keys.quota_bytes() + self.entry_bytes();
-        let quota = match RuntimeFlags::of(config).extended_quota {
+        let quota = match config.extended_quota() {
             Some(extended) if bytes > quota => extended,
             _ => quota,
         };

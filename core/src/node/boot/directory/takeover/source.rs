@@ -11,7 +11,7 @@ use crate::base::disk::{DirEntry, DiskErrorKind, DiskOps, OpOutput, OpResult, Ti
 use crate::base::error::Refusal;
 use crate::base::failure::Failure;
 use crate::base::id::ClusterId;
-use crate::config::{Config, store_memory_limit};
+use crate::config::Config;
 use crate::node::boot::{read_file, refusals};
 use crate::storage::directory::DataDirContent;
 use crate::storage::disk_state::{DiskState, WAL};
@@ -65,7 +65,7 @@ impl EtcdSource {
             Some(name) => dir == IMPORTING && etcd_files::is_segment(name),
             None => !owns_wal && etcd_files::is_segment(name),
         });
-        if dir == MEMBER && config.migrates_from_etcd() {
+        if dir == MEMBER && config.role.migrates_from_etcd {
             if listing(WAL).iter().any(|file| file.name.ends_with(IMPORTED_SUFFIX)) {
                 return Err(refusals::earlier_takeover(config));
             }
@@ -99,7 +99,7 @@ impl EtcdSource {
 
     /// Only the flag can have begun a takeover of anything but a restore, so it need not be repeated.
     fn may_migrate(&self, config: &Config) -> bool {
-        self.dir == IMPORTING || config.migrates_from_etcd()
+        self.dir == IMPORTING || config.role.migrates_from_etcd
     }
 
     fn path(&self, folder: EtcdSubdir, name: &str) -> String {
@@ -185,8 +185,8 @@ impl SourceReader {
         let Self { source, reader, mut database, .. } = *self;
         let mut reader = reader?;
         if is_database {
-            let heap_limit = config.first_start.memory().map(store_memory_limit);
-            reader.begin_migration(&file, heap_limit, config.migrates_from_etcd());
+            let heap_limit = config.host.heap_limit();
+            reader.begin_migration(&file, heap_limit, config.role.migrates_from_etcd);
             database = Some(file);
         } else {
             let fed = reader.feed(&file);

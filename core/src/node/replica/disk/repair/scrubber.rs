@@ -82,7 +82,7 @@ impl Scrubber {
         }
         // A repair may write the file again under the same name, before this verdict arrives.
         self.verifying.take_if(|(_, file, _)| cx.damage.files.contains(file));
-        let interval = cx.flags.corruption_checks.interval.unwrap_or(DEFAULT_PASS_INTERVAL);
+        let interval = cx.config.corruption_checks.interval.unwrap_or(DEFAULT_PASS_INTERVAL);
         let (listing_at, pass_at) = self.due.get_or_insert_with(|| {
             // The start has verified the files, so the first pass can wait. Its offset depends on
             // the ID, so that members which start together do not all read their disks at once.

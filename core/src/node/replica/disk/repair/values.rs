@@ -15,7 +15,7 @@ use crate::base::id::CallId;
 use crate::base::owner::Owner;
 use crate::base::repair::RepairEvent;
 use crate::base::retry::Retry;
-use crate::base::thresholds::{Threshold, Thresholds};
+use crate::base::thresholds::Threshold;
 use crate::base::time::Instant;
 use crate::interface::Effects;
 use crate::node::repair_calls::{REPORT_INTERVAL, RETRY_INTERVAL, RecordFetch};
@@ -75,7 +75,7 @@ impl ValueRepair {
         let unsaved = || damage.segments().into_iter().filter(is_unsaved).count();
         if is_wanted
             && !self.retry.is_scheduled()
-            && !Thresholds::of(&cx.config).is_reached(Threshold::UnsavedSegments, unsaved())
+            && !cx.config.thresholds.is_reached(Threshold::UnsavedSegments, unsaved())
         {
             damage.needs_scan = false;
             let (keys, suspects) = (cx.state.keys.image(), damage.suspects.clone());

@@ -87,7 +87,7 @@ impl Snapshots {
     }
 
     fn backlog_limit(&self, cx: &Context) -> u64 {
-        let share = cx.flags.memory.map_or(u64::MAX, |memory| memory / MEMORY_DIVISOR);
+        let share = cx.config.host.memory.map_or(u64::MAX, |memory| memory / MEMORY_DIVISOR);
         // The entries of the next checkpoint can arrive while one is being written.
         let two_checkpoints = self.schedule.interval_bytes(cx).saturating_mul(2);
         share.min(cx.thresholds().get(Threshold::UnsavedBytes) as u64).max(two_checkpoints)

@@ -71,8 +71,8 @@ impl Snapshots {
                     index: last.index,
                     dump: data,
                     sender: spool.intro.server.unwrap_or(DEFAULT_VERSION),
-                    quota: cx.flags.extended_quota.or(cx.config.storage.quota),
-                    heap_limit: cx.flags.heap_limit(),
+                    quota: cx.config.extended_quota().or(cx.config.storage.quota),
+                    heap_limit: cx.config.host.heap_limit(),
                 };
                 let call = fx.compute(TaskKind::Convert { snapshot, database });
                 self.job = SnapshotJob::Converting(ConversionStage::Reading(call));

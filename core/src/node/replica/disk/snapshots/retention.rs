@@ -71,7 +71,7 @@ impl Snapshots {
     fn log_needed_after(&self, cx: &Context) -> Option<u64> {
         let log = cx.raft.log();
         let base_limit = cx.config.bounds.catch_up_bytes as u64;
-        let limit = match cx.flags.memory {
+        let limit = match cx.config.host.memory {
             Some(memory) => (memory / MEMORY_DIVISOR).max(base_limit * 2),
             None => base_limit.saturating_mul(CATCH_UP_FACTOR),
         };

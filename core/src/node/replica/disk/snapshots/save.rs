@@ -130,7 +130,7 @@ impl SnapshotSchedule {
 
     /// The bytes of entries after which the next snapshot is due.
     pub(super) fn interval_bytes(&self, cx: &Context) -> u64 {
-        let affordable = cx.flags.memory.map_or(u64::MAX, |memory| memory / INTERVAL_DIVISOR);
+        let affordable = cx.config.host.memory.map_or(u64::MAX, |memory| memory / INTERVAL_DIVISOR);
         cx.config.bounds.log_bytes.max(self.size.min(affordable))
     }
 

@@ -67,7 +67,7 @@ impl Versions {
 /// Whether this member has a password for root. It serves no client without v3, not even one that
 /// would replace a lost founder. So it cannot wait for silent members.
 fn needs_v3_auth(cx: &Context) -> bool {
-    cx.config.first_start.host.root_password.as_ref().is_some_and(|password| password.hash.is_ok())
+    cx.config.host.root_password.as_ref().is_some_and(|password| password.hash.is_ok())
 }
 
 /// Whether a member that has never connected is presumed to run Quorate.
@@ -78,5 +78,5 @@ fn expects_no_etcd(cx: &Context) -> bool {
     plant!(V3WaitsForAll, return false);
     needs_v3_auth(cx)
         || cx.state.mode().has_v3()
-        || cx.state.cluster.version.is_none() && cx.flags.forms_by_majority
+        || cx.state.cluster.version.is_none() && cx.config.bootstrap_flags.forms_by_majority
 }

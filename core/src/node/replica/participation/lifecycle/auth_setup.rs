@@ -147,7 +147,7 @@ impl AuthSetup {
     }
 
     fn password<'a>(&self, cx: &'a Context) -> Option<&'a RootPassword> {
-        cx.config.first_start.host.root_password.as_ref().filter(|_| !self.is_done)
+        cx.config.host.root_password.as_ref().filter(|_| !self.is_done)
     }
 
     /// Whether the applied state would let in clients that this member must refuse.

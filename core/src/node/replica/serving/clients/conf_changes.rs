@@ -90,7 +90,7 @@ impl QueuedChange {
         }
         let learners =
             cluster.iter().filter(|member| needs_manual_promotion(store.as_image(), member.id));
-        !is_duplicate && learners.count() >= cx.flags.max_learners
+        !is_duplicate && learners.count() >= cx.config.role.max_learners
     }
 
     fn is_retryable(&self) -> bool {
