@@ -100,11 +100,6 @@ thresholds! {
     /// A request of this length waits for its memory before it is received. It takes more than one
     /// HTTP/2 frame, so any number of them can be incomplete at once.
     LargeBodyBytes = 16 << 10,
-    /// For a driver that does not pull all responses, a range with more keys is streamed.
-    BufferedRangeKeys = if cfg!(test) { 5 } else { 2000 },
-    /// A range that needs more memory is streamed, which reads it twice. A page of a Kubernetes list
-    /// stays below this size.
-    BufferedRangeBytes = 8 << 20,
     /// The approximate size of a batch of a streamed range.
     RangeBatchBytes = if cfg!(test) { 100 } else { 256 << 10 },
     /// Responses up to this size are covered by the reservation of their stream or connection.

@@ -61,8 +61,6 @@ const fn low_values(threshold: Threshold, options: &Options) -> &'static [usize]
         // Short queues give a small window already. This one holds four writes.
         Threshold::WindowBytesPerInput if options.queue == 0 => &[1],
         Threshold::LargeBodyBytes => &[16, 64, 200],
-        Threshold::BufferedRangeKeys => &[1, 3, 100],
-        Threshold::BufferedRangeBytes => &[600, 3000, 30_000],
         Threshold::RangeBatchBytes => &[1, 100, 1000],
         // Each slice and each batch is a scan, which takes simulated time.
         Threshold::SliceKeys if has_small_responses => &[4, 20],

@@ -19,7 +19,6 @@ pub const WORLD_PATHS: &[Threshold] = &[
     Threshold::BacklogItems,
     Threshold::FreedKeys,
     Threshold::FreedV2Bytes,
-    Threshold::BriefKeys,
     Threshold::ClientScans,
     Threshold::SliceKeys,
     Threshold::WindowBytesPerInput,

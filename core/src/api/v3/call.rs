@@ -26,7 +26,7 @@ use super::caller::Caller;
 use super::check;
 use super::code::GrpcCode;
 use super::error::RpcError;
-use super::large_range::LargeRange;
+use super::pull::SlicedRead;
 use super::request::RpcRequest;
 use super::response::RpcResponse;
 use super::settings::V3Settings;
@@ -74,8 +74,8 @@ pub struct CallContext<'a> {
 pub enum CallStep {
     /// Send this result to the client.
     Done(Result<RpcResponse, Status>),
-    /// Stream this large range response as fast as the client reads it.
-    List(Box<LargeRange>),
+    /// Read the keys of this response in slices, as fast as the client pulls them.
+    List(Box<SlicedRead>),
     /// Send this request to the node, then call [`Continuation::answered`].
     Ask(Box<NodeRequest>, Continuation),
     /// Have the node change the membership, then call [`Continuation::answered`].
@@ -102,10 +102,8 @@ pub struct Continuation(Awaiting);
 enum Awaiting {
     /// An up-to-date view, to serve a linearizable read.
     ViewForRead(ViewRead),
-    /// The client's turn for a read that is not brief, and this much free memory.
-    Scan(Box<ViewRead>, usize),
-    /// The outcome of the deletion of this range, with its previous values.
-    Deleted(Box<RangeRequest>),
+    /// The client's turn for a read that is not brief.
+    Scan(Box<ViewRead>),
     /// An up-to-date view, to authorize a call that a possibly stale view has denied.
     ViewForCall(Box<RpcRequest>),
     /// An up-to-date view, to authorize a denied write again, and the state in which it continues.
@@ -180,11 +178,6 @@ fn dispatch(request: RpcRequest, context: CallContext<'_>) -> Result<CallStep, S
             None => propose(Proposal::Txn(request), WriteResponseKind::Outcome),
         },
         RpcRequest::Put(request) => propose(Proposal::Put(request), WriteResponseKind::Outcome),
-        RpcRequest::DeleteRange(request) if request.prev_kv && !request.range_end.is_empty() => {
-            let (key, range_end) = (request.key.clone(), request.range_end.clone());
-            let range = Box::new(RangeRequest { key, range_end, ..RangeRequest::default() });
-            write(Proposal::DeleteRange(request), Awaiting::Deleted(range), context)
-        }
         RpcRequest::DeleteRange(request) => {
             propose(Proposal::DeleteRange(request), WriteResponseKind::Outcome)
         }
@@ -273,10 +266,10 @@ pub fn header(view: &View, revision: i64) -> ResponseHeader {
 }
 
 impl Continuation {
-    /// Returns the bytes of memory to wait for, if this step is a scan. The driver then need not ask the
+    /// Returns whether this step is a scan. The driver then need not ask the
     /// node, and calls [`scanned`](Self::scanned) on a thread that may block.
-    pub const fn scan_memory(&self) -> Option<usize> {
-        if let Awaiting::Scan(_, bytes) = self.0 { Some(bytes) } else { None }
+    pub const fn is_scan(&self) -> bool {
+        matches!(self.0, Awaiting::Scan(_))
     }
 
     /// Runs a scan.
@@ -315,24 +308,13 @@ impl Continuation {
         };
         match (self.0, reply) {
             (Awaiting::ViewForRead(read), NodeResponse::Latest) => read.step(context),
-            (Awaiting::Scan(read, _), NodeResponse::Latest) => {
-                read.serve(&view.keys.with_prefetch(context.caller.prefetch), context)
-            }
-            (Awaiting::Deleted(range), NodeResponse::Written { outcome, revision }) => {
-                let header = header(view, revision);
-                // The node omits values that exceed the budget, but the history has them.
-                if matches!(outcome, WriteOutcome::Done)
-                    && let keys = view.keys.with_prefetch(context.caller.prefetch)
-                    && let Some(listing) = LargeRange::of_deletion(*range, header, &keys)
-                {
-                    return Ok(CallStep::List(Box::new(listing)));
-                }
-                WriteResponseKind::Outcome.response(outcome, header).map(done)
+            (Awaiting::Scan(read), NodeResponse::Latest) => {
+                read.serve(&view.keys.with_prefetch(Some(context.caller.prefetch)), context)
             }
             (Awaiting::WrittenWithoutReads(reads), NodeResponse::Written { outcome, revision }) => {
-                let keys = view.keys.with_prefetch(context.caller.prefetch);
+                let keys = view.keys.with_prefetch(Some(context.caller.prefetch));
                 let read = reads.respond(outcome, header(view, revision), keys)?;
-                Ok(CallStep::List(Box::new(LargeRange(read))))
+                Ok(CallStep::List(Box::new(read)))
             }
             (Awaiting::ViewForCall(request), NodeResponse::Latest) => {
                 access::check(&request, context)?;

@@ -8,7 +8,7 @@ use alloc::string::String;
 use alloc::sync::Arc;
 
 use super::status::Status;
-use crate::api::budget::{Account, BudgetExhausted, Reservation};
+use crate::api::budget::Account;
 use crate::base::secret::Secret;
 use crate::base::time::{Duration, Now};
 use crate::interface::View;
@@ -44,10 +44,8 @@ pub struct Caller {
     token: Option<CallerToken>,
     /// The account for responses; `None` if the driver has no memory budget.
     account: Option<Account>,
-    /// Set if the driver schedules scans.
-    pub(super) prefetch: Option<Prefetch>,
-    /// Whether the driver sends any response as a `PulledResponse`.
-    pub(super) pulls: bool,
+    /// Tells whether a value is in memory. By default, all values are.
+    pub(super) prefetch: Prefetch,
     /// Whether the caller [continues a stream](Self::continue_stream).
     is_streaming: bool,
 }
@@ -104,8 +102,7 @@ impl Credentials<'_> {
                 v2_identity: self.v2.identity(),
                 token,
                 account: None,
-                prefetch: None,
-                pulls: false,
+                prefetch: |_| true,
                 is_streaming: false,
             };
             Identification { caller, is_early: false, renews: None }
@@ -150,19 +147,11 @@ impl Caller {
         Self { account: Some(account), ..self }
     }
 
-    /// Makes each read that is not brief a [step of its own](super::call::Continuation::scan_memory),
-    /// which waits for memory instead of failing.
+    /// Lets the caller's reads request mapped values. A read whose values are on the disk is not
+    /// brief, so it becomes a [list](super::call::CallStep::List).
     #[must_use]
-    pub fn with_scans(self, prefetch: Prefetch) -> Self {
-        Self { prefetch: Some(prefetch), ..self }
-    }
-
-    /// Like [`with_scans`](Self::with_scans), but any response whose keys are not brief to read is a
-    /// list. The driver converts that to a `SlicedRead`, and no size is estimated.
-    #[doc(hidden)]
-    #[must_use]
-    pub fn with_pulled_responses(self, prefetch: Prefetch) -> Self {
-        Self { pulls: true, ..self.with_scans(prefetch) }
+    pub fn with_prefetch(self, prefetch: Prefetch) -> Self {
+        Self { prefetch, ..self }
     }
 
     /// Lets the caller outlast a password that is set again to the same value, as provisioning jobs
@@ -180,7 +169,7 @@ impl Caller {
 
     /// The memory that a response may hold now.
     pub(super) fn allowance(&self) -> usize {
-        self.account.as_ref().filter(|_| self.pulls).map_or(usize::MAX, Account::allowance)
+        self.account.as_ref().map_or(usize::MAX, Account::allowance)
     }
 
     /// Returns whether the client's rights end at some keys. Authorizing it to use a lease then
@@ -216,23 +205,6 @@ impl Caller {
     /// Checks that the client is root by the v3 users, which are all that etcd's peers know.
     pub(crate) fn may_administer_v3(&self, view: &View) -> Result<(), AuthError> {
         view.users.permissions_of(self.header(&view.users)?)?.may_administer()
-    }
-
-    pub(super) fn can_reserve(&self, bytes: usize) -> bool {
-        self.account.as_ref().is_none_or(|account| account.fits(bytes))
-    }
-
-    /// The most memory that a response can get. Without a budget, no response is measured.
-    pub(super) fn share(&self) -> Option<usize> {
-        self.account.as_ref().map(Account::share)
-    }
-
-    /// Reserves memory for a response.
-    ///
-    /// # Errors
-    /// The budget is exhausted.
-    pub(super) fn reserve(&self, bytes: usize) -> Result<Option<Reservation>, BudgetExhausted> {
-        self.account.as_ref().map(|account| account.reserve(bytes)).transpose()
     }
 
     /// Returns the header that names the caller in log entries.
@@ -289,8 +261,7 @@ impl Default for Caller {
             v2_identity: V2Identity::Guest,
             token: None,
             account: None,
-            prefetch: None,
-            pulls: false,
+            prefetch: |_| true,
             is_streaming: false,
         }
     }

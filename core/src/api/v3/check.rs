@@ -127,7 +127,7 @@ fn streamable(request: &RangeRequest) -> Result<(), Status> {
     Err(Status::new(GrpcCode::Unimplemented, refused))
 }
 
-pub(super) const fn has_revision_filter(request: &RangeRequest) -> bool {
+const fn has_revision_filter(request: &RangeRequest) -> bool {
     request.min_mod_revision != 0
         || request.max_mod_revision != 0
         || request.min_create_revision != 0

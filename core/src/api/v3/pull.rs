@@ -15,7 +15,7 @@ use alloc::boxed::Box;
 use alloc::collections::VecDeque;
 use alloc::vec::Vec;
 
-use bytes::{Bytes, BytesMut};
+use bytes::BytesMut;
 
 use self::encoder::Encoder;
 use self::events::{EventMessage, EventMessages};
@@ -198,18 +198,6 @@ impl PulledResponse {
             Some(LaterMessages::Events(messages)) => part_follows && messages.follow(current),
             other => part_follows && other.is_none(),
         }
-    }
-
-    /// Scans and pulls the next batch, which may be empty.
-    pub(super) fn next_chunk(&mut self) -> Option<Result<Bytes, Status>> {
-        let mut chunk = BytesMut::new();
-        (!self.is_done()).then(|| {
-            if self.encoder.len() == 0 {
-                self.scan(Threshold::ResponseChunkBytes.default_value(), |_| true)?;
-            }
-            self.pull(Threshold::ResponseChunkBytes.default_value(), &mut chunk);
-            Ok(chunk.freeze())
-        })
     }
 
     fn begin_later(&mut self, allowance: usize) -> Result<(), Status> {

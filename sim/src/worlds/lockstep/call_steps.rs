@@ -1,12 +1,12 @@
 //! Executes the steps of a v3 call that need no node, as the driver does.
 
-use bytes::Bytes;
+use bytes::BytesMut;
 use quorate_core::api::v3::call::{CallContext, CallStep, Continuation};
 use quorate_core::api::v3::frame::FrameReader;
-use quorate_core::api::v3::large_range::LargeRange;
 use quorate_core::api::v3::{RpcMethod, RpcResponse, Status};
 use quorate_core::base::time::Now;
 use quorate_core::interface::Request;
+use quorate_core::internal::{MessageFormat, PulledResponse, SlicedRead};
 
 use crate::environment::etcd::fake_hash;
 use crate::environment::members::ROOT_HASH;
@@ -32,7 +32,8 @@ pub(super) fn run_steps(
     loop {
         step = match step {
             CallStep::Done(result) => return CallProgress::Done(result),
-            CallStep::List(range) => return CallProgress::Done(read_large_range(*range)),
+            CallStep::List(read) => return CallProgress::Done(pull_response(*read)),
+            CallStep::Ask(_, next) if next.is_scan() => next.scanned(context),
             CallStep::Ask(request, next) => return CallProgress::Ask(Request::V3(request), next),
             CallStep::Change(change, next) => {
                 return CallProgress::Ask(Request::Members(change), next);
@@ -50,12 +51,28 @@ pub(super) fn run_steps(
     }
 }
 
-/// Encodes a streamed range as the driver does, and decodes it as a client does.
-fn read_large_range(mut range: LargeRange) -> Result<RpcResponse, Status> {
-    while range.measure() {}
-    let (len, chunks) = range.framed()?;
-    let mut frame = Bytes::from(chunks.collect::<Vec<_>>().concat());
-    assert_eq!(frame.len(), len, "a large range announces its length");
-    let message = FrameReader::new(usize::MAX).read(&mut frame)?.expect("the frame is complete");
-    RpcResponse::decode(RpcMethod::Range, message)
+/// The memory for one batch of a response. This is small, so that short responses have several.
+const ALLOWANCE_BYTES: usize = 4096;
+
+/// Reads and encodes a response in slices as the driver does, and decodes it as a client does.
+fn pull_response(mut read: SlicedRead) -> Result<RpcResponse, Status> {
+    while !read.prepare()? {}
+    let method = match read.head() {
+        RpcResponse::Range(_) => RpcMethod::Range,
+        RpcResponse::Txn(_) => RpcMethod::Txn,
+        RpcResponse::DeleteRange(_) => RpcMethod::DeleteRange,
+        RpcResponse::Leader(_) => RpcMethod::Leader,
+        other => unreachable!("{other:?} has no keys"),
+    };
+    let mut response = PulledResponse::of_read(read, MessageFormat::Grpc)?;
+    let (len, mut frame) = (response.unsent(), BytesMut::new());
+    while !response.is_done() {
+        if !response.pull(ALLOWANCE_BYTES, &mut frame) {
+            response.scan(ALLOWANCE_BYTES, |_| true)?;
+        }
+    }
+    assert_eq!(Some(frame.len()), len, "a response announces its length");
+    let message =
+        FrameReader::new(usize::MAX).read(&mut frame.freeze())?.expect("the frame is complete");
+    RpcResponse::decode(method, message)
 }

@@ -23,7 +23,7 @@ impl RangeStream {
     /// The client may not read the range, or the revision is not available.
     pub fn new(request: RangeRequest, context: CallContext<'_>) -> Result<Self, Status> {
         context.permissions()?.may_read(&request.key, &request.range_end)?;
-        let keys = context.view.keys.with_prefetch(context.caller.prefetch);
+        let keys = context.view.keys.with_prefetch(Some(context.caller.prefetch));
         let header = Some(header(context.view, keys.revision()));
         let head = RangeResponse { header, ..RangeResponse::default() };
         let in_key_order = RangeRequest { sort_order: 0, sort_target: 0, ..request };

@@ -8,10 +8,8 @@ use super::access::{authorize, lease_keys, may_contend};
 use super::{
     Awaiting, CallContext, CallStep, ask_node, cluster, done, header, leader_range, unexpected,
 };
-use crate::api::v3::large_range::{LargeRange, is_streamable};
 use crate::api::v3::pull::SlicedRead;
 use crate::api::v3::{RpcResponse, Status};
-use crate::base::thresholds::Threshold;
 use crate::interface::v3::NodeRequest;
 use crate::proto::auth::{
     AuthStatusResponse, RoleGetResponse, RoleListResponse, UserGetResponse, UserListResponse,
@@ -46,33 +44,31 @@ pub(super) enum ViewRead {
 }
 
 impl ViewRead {
-    /// Serves the read if it is brief, and otherwise asks the driver for a scan.
+    /// Serves the read if it is brief, and otherwise leaves it to the driver's scans.
     pub(super) fn step(self, context: CallContext<'_>) -> Result<CallStep, Status> {
         let keys = &context.view.keys;
-        let is_brief = context.caller.prefetch.is_none_or(|prefetch| {
-            WorkLimit::allows_client(keys, prefetch, |limit| {
-                limit.restrict(context.caller.allowance() / BUILT_KEY_BYTES);
-                match &self {
-                    Self::Range(request) => limit.allows_range(keys, request, true),
-                    Self::Txn(request) => limit.allows_txn(keys, request, true),
-                    Self::Leader(name) => limit.allows_range(keys, &leader_range(name, 0), true),
-                    Self::Leases => limit.allows_keys(keys.lease_count()),
-                    _ => true,
-                }
-            })
+        let is_brief = WorkLimit::allows_client(keys, context.caller.prefetch, |limit| {
+            limit.restrict(context.caller.allowance() / BUILT_KEY_BYTES);
+            match &self {
+                Self::Range(request) => limit.allows_range(keys, request, true),
+                Self::Txn(request) => limit.allows_txn(keys, request, true),
+                Self::Leader(name) => limit.allows_range(keys, &leader_range(name, 0), true),
+                Self::Leases => limit.allows_keys(keys.lease_count()),
+                _ => true,
+            }
         });
         if is_brief {
             self.serve(keys, context)
-        } else if context.caller.pulls && !matches!(self, Self::Leases) {
-            Ok(CallStep::List(Box::new(LargeRange(self.into_slices(context)?))))
+        } else if matches!(self, Self::Leases) {
+            Ok(ask_node(NodeRequest::Latest, Awaiting::Scan(Box::new(self))))
         } else {
-            Ok(self.into_scan(0))
+            Ok(CallStep::List(Box::new(self.into_slices(context)?)))
         }
     }
 
     fn into_slices(self, context: CallContext<'_>) -> Result<SlicedRead, Status> {
         self.authorize(context)?;
-        let keys = context.view.keys.with_prefetch(context.caller.prefetch);
+        let keys = context.view.keys.with_prefetch(Some(context.caller.prefetch));
         let header = Some(header(context.view, keys.revision()));
         let (head, range) = match self {
             Self::Txn(request) => return Ok(SlicedRead::of_txn(header, request, keys)),
@@ -85,52 +81,13 @@ impl ViewRead {
         Ok(SlicedRead::of_range(head, range, keys)?)
     }
 
-    fn into_scan(self, memory: usize) -> CallStep {
-        ask_node(NodeRequest::Latest, Awaiting::Scan(Box::new(self), memory))
-    }
-
-    /// Serves the read from the view's `keys`. For a driver that does not pull all responses, a range is
-    /// streamed if it is large or exceeds the client's memory budget.
+    /// Builds the whole response from the view's `keys`.
     pub(super) fn serve(
         self,
         keys: &KeyspaceImage,
         context: CallContext<'_>,
     ) -> Result<CallStep, Status> {
         self.authorize(context)?;
-        if context.caller.pulls {
-            return self.build(keys, context).map(done);
-        }
-        let (caller, share) = (context.caller, context.caller.share());
-        let cost = match &self {
-            Self::Range(request) if is_streamable(request) => {
-                let header = header(context.view, keys.revision());
-                if let Some(listing) = LargeRange::begin(request, header, keys)? {
-                    return Ok(CallStep::List(Box::new(listing)));
-                }
-                let thresholds = keys.thresholds();
-                let cost = keys.range_cost(request, thresholds.get(Threshold::BufferedRangeBytes));
-                if thresholds.is_exceeded(Threshold::BufferedRangeBytes, cost)
-                    || cost > 0 && !context.caller.can_reserve(cost)
-                {
-                    return Ok(CallStep::List(Box::new(LargeRange::new(request, header, keys)?)));
-                }
-                None
-            }
-            Self::Range(request) if !request.range_end.is_empty() => {
-                share.map(|limit| keys.range_cost(request, limit))
-            }
-            Self::Txn(request) => share.map(|limit| keys.txn_cost(request, limit)),
-            _ => None,
-        };
-        let _reservation = match cost {
-            None | Some(0) => None,
-            Some(bytes)
-                if caller.prefetch.is_some() && cost <= share && !caller.can_reserve(bytes) =>
-            {
-                return Ok(self.into_scan(bytes));
-            }
-            Some(bytes) => caller.reserve(bytes)?,
-        };
         self.build(keys, context).map(done)
     }
 

@@ -461,7 +461,7 @@ fn entry_of_a_user_needs_the_permission_for_prev_kv_although_the_view_has_no_aut
     let mut server = TestServer::new();
     let credentials = Credentials { common_name: Some("writer"), ..Credentials::default() };
     let user = credentials.identify(&server.view, Default::default(), Default::default()).caller;
-    server.caller = user.with_pulled_responses(|_| true);
+    server.caller = user;
     let delete = DeleteRangeRequest { key: "a".into(), range_end: "z".into(), prev_kv: true };
     let step = begin(RpcRequest::DeleteRange(delete), server.call_context());
     let CallStep::Ask(request, _) = step else { panic!("nothing is proposed") };

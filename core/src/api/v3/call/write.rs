@@ -70,8 +70,7 @@ fn propose(
 ) -> Result<CallStep, Status> {
     // Auth may be on by the time that the entry is applied. An entry without a user then fails.
     let has_auth = context.view.users.enabled() || !caller.username.is_empty();
-    if context.caller.pulls
-        && matches!(awaiting, Awaiting::Written(WriteResponseKind::Outcome) | Awaiting::Deleted(_))
+    if matches!(awaiting, Awaiting::Written(WriteResponseKind::Outcome))
         && let Some(reads) = WriteReads::take(&mut proposal, has_auth)
     {
         awaiting = Awaiting::WrittenWithoutReads(Box::new(reads));

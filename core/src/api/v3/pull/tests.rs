@@ -2,10 +2,11 @@
 
 use alloc::{format, vec};
 
+use bytes::Bytes;
+
 use super::*;
 use crate::api::v3::RpcRequest;
 use crate::api::v3::check::{self, RequestLimits};
-use crate::api::v3::large_events::{EventChunks, StreamFormat};
 use crate::api::v3::write_reads::WriteReads;
 use crate::base::rng::scramble;
 use crate::interface::v3::WriteOutcome;
@@ -181,13 +182,9 @@ fn deferred_events_get_the_same_bytes() {
     let head = stream.next_brief(keys.as_image(), header(&keys), |_| true).unwrap();
     let deferred = stream.take_deferred().unwrap();
     let expected = WatchResponse { events, ..head.clone() }.into();
-    for (format, released) in
-        [(FORMATS[0], StreamFormat::Grpc), (FORMATS[2], StreamFormat::JsonLines)]
-    {
+    for format in [FORMATS[0], FORMATS[2]] {
         let response = PulledResponse::of_events(head.clone(), deferred.clone(), format);
         assert_eq!(drain(response, &keys, &mut Counter(0)), encoded(&expected, format));
-        let chunks = EventChunks::new(head.clone(), deferred.clone(), released);
-        assert_eq!(chunks.flat_map(Result::unwrap).collect::<Bytes>(), encoded(&expected, format));
     }
 
     // A compaction of earlier revisions does not concern a stalled reader of these events.

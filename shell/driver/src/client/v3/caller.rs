@@ -69,7 +69,7 @@ impl<P: Platform> ClientPort<P> {
         } else {
             account.client_key()
         };
-        let caller = caller.with_account(account.responses()).with_pulled_responses(P::prefetch);
+        let caller = caller.with_account(account.responses()).with_prefetch(P::prefetch);
         Ok(CallMetadata {
             needs_leader: false,
             deadline,

@@ -117,9 +117,9 @@ impl<P: Platform> ClientPort<P> {
                 }
                 CallStep::List(list) => {
                     trace.stamp(RequestRecord::end_wait);
-                    return Ok(UnaryResponse::Sliced(Box::new((*list).into())));
+                    return Ok(UnaryResponse::Sliced(list));
                 }
-                CallStep::Ask(_, next) if next.scan_memory().is_some() => {
+                CallStep::Ask(_, next) if next.is_scan() => {
                     Box::pin(self.scan_step(next, metadata, trace)).await?
                 }
                 CallStep::Ask(request, next) => {
