@@ -31,9 +31,9 @@ pub mod versions;
 pub mod watch_guard;
 
 mod corruption;
-pub(crate) mod not_serving;
+pub mod not_serving;
 pub(crate) mod path;
-pub(crate) mod readiness;
+pub mod readiness;
 
 pub use path::ESCAPED;
 pub use router::{Route, route};

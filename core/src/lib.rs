@@ -5,12 +5,30 @@
 //! randomness: time, entropy and the result of every operation are inputs. So it is deterministic,
 //! and every failure can be simulated and replayed from a seed.
 //!
-//! # Supported API
+//! # What is promised
 //!
-//! A driver needs [`Node`], [`config`], [`interface`], the types of [`base`] that these mention, and
-//! [`api`] to serve clients. That is the supported API. The other modules are public for the daemon,
-//! the simulator and the fuzz targets. Their released items keep working, but are not designed for
-//! other users.
+//! The example below and `examples/driver.rs` keep compiling and running. All other items are public
+//! for the daemon, the simulator and the fuzz targets, and may change with any release.
+//!
+//! # Where to begin
+//!
+//! An [`Input`] enters at [`Node::handle`], and leaves [`Output`]s. A module imports only from those
+//! above it in this table, and `api` does not import `node`.
+//!
+//! | module | contents |
+//! |---|---|
+//! | [`base`] | IDs, URLs, time and notes; disk operations, HTTP, DNS and TLS as data |
+//! | [`proto`] | etcd's protobuf messages, and the bbolt file format |
+//! | [`raft`] | decides who leads, and what is committed |
+//! | [`state`] | the replicated state, and the result of each log entry |
+//! | [`storage`] | the files of a data directory |
+//! | [`peer`] | etcd's peer protocol |
+//! | [`discovery`] | the client of a discovery service |
+//! | [`config`] | every flag, and its validation |
+//! | [`interface`] | what a driver sees of a node: inputs, outputs, tasks and the view |
+//! | [`node`] | decides how a process starts, and then runs it as a member or a proxy |
+//! | [`api`] | decides how to respond to a client, and which requests need the node |
+//! | [`tools`] | the logic of the subcommands, such as `explain` and `backup` |
 //!
 //! # Driving a node
 //!
@@ -86,8 +104,6 @@ pub mod base;
 pub mod config;
 pub mod discovery;
 pub mod interface;
-#[doc(hidden)]
-pub mod internal;
 #[cfg(test)]
 #[allow(dead_code, reason = "some items are only for the simulator")]
 #[path = "../models/mod.rs"]

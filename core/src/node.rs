@@ -16,15 +16,15 @@ mod boot_progress;
 mod copy;
 mod early_requests;
 mod failed_tasks;
-pub(crate) mod inspect;
+pub mod inspect;
 pub(crate) mod join_versions;
-pub(crate) mod panic_restart;
+pub mod panic_restart;
 mod peer_activity;
 pub mod proxy;
 mod repair_calls;
 pub mod replica;
 mod step;
-pub(crate) mod succession;
+pub mod succession;
 
 use alloc::boxed::Box;
 use alloc::sync::Arc;

@@ -5,7 +5,7 @@
 
 pub(crate) mod candidacy;
 pub mod channel;
-pub(crate) mod checksum;
+pub mod checksum;
 pub mod etcd_transfer;
 pub mod hash;
 pub mod headers;
@@ -16,7 +16,7 @@ pub mod members;
 pub mod message;
 pub(crate) mod poll;
 pub mod records;
-pub(crate) mod report;
+pub mod report;
 pub(crate) mod secret;
 pub mod snapshot;
 pub mod state;

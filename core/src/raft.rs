@@ -607,7 +607,7 @@ impl Raft {
         }
     }
 
-    /// See [`recount`](crate::internal::recount).
+    /// See [`recount`](crate::node::inspect::recount).
     pub(crate) fn recount(&self) {
         self.log.recount();
         self.reordered.recount();

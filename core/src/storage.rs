@@ -19,7 +19,7 @@ pub mod identity;
 pub(crate) mod join_members;
 pub mod layout;
 pub(crate) mod origin;
-pub(crate) mod path_mapper;
+pub mod path_mapper;
 pub(crate) mod peer_secret;
 pub mod peers;
 pub(crate) mod revision_ages;

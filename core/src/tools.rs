@@ -9,6 +9,6 @@ pub mod gateway;
 pub mod import;
 pub mod migrate;
 pub mod recording;
-pub(crate) mod rollout;
+pub mod rollout;
 pub mod salvage;
 pub mod timeline;

@@ -23,8 +23,8 @@ const CORE: &[&str] = &[
     "tools",
 ];
 
-/// Modules outside the layers: the crate root, re-exports, planted bugs and test support.
-const EXEMPT: [&str; 4] = ["lib", "internal", "planted", "testing"];
+/// Modules outside the layers: the crate root, planted bugs and test support.
+const EXEMPT: [&str; 3] = ["lib", "planted", "testing"];
 
 type ModulePath = Vec<String>;
 
@@ -48,21 +48,6 @@ fn sibling_modules_form_no_import_cycle() {
         ["src", "../shell/driver/src", "../shell/ctl/src", "../shell/daemon/src", "../sim/src"];
     let cycles = roots.map(|root| cycles(&read_sources(root))).concat();
     assert!(cycles.is_empty(), "import cycles:\n{}", cycles.join("\n"));
-}
-
-/// The facade is exempt from the layers, so an import through it could hide one against them.
-#[test]
-#[ignore = "slow"]
-fn core_does_not_import_through_the_facade() {
-    let sources = read_sources("src");
-    for (module, code) in &sources {
-        for path in imports(module, code, &sources) {
-            assert_ne!(
-                path[0], "internal",
-                "{module:?} imports {path:?}; import it from its topic"
-            );
-        }
-    }
 }
 
 /// A second parser has repeatedly missed a check that the first one had.

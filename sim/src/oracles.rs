@@ -714,7 +714,7 @@ impl Oracles {
 /// Compares the totals of a member with what it holds. A difference fails `no_panic`.
 fn recount(machine: &impl Machine) {
     if let Some(node) = machine.as_node() {
-        quorate_core::internal::recount(node);
+        quorate_core::node::inspect::recount(node);
     }
 }
 

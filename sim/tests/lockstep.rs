@@ -2,9 +2,9 @@
 //! violation. `SIM_<OPTION>=…` changes an option.
 
 use quorate_core::Node;
+use quorate_core::base::thresholds::Threshold;
 use quorate_core::base::time::Now;
 use quorate_core::interface::{Input, Output};
-use quorate_core::internal::Threshold;
 use sim::options::Options;
 use sim::report::Report;
 use sim::report::branches::Branch;

@@ -8,9 +8,9 @@ use std::sync::Arc;
 
 use quorate_core::api::peer::secret;
 use quorate_core::base::peer_secret::PeerSecret;
+use quorate_core::base::thresholds::Thresholds;
 use quorate_core::base::time::Now;
 use quorate_core::interface::{Input, Output, View};
-use quorate_core::internal::Thresholds;
 use quorate_core::node::{MemberCopy, Node};
 use quorate_core::storage::dump::StateSnapshot;
 use quorate_core::tools::recording::{Recorder, Recording, RecordingHeader, Redactor, Replayer};

@@ -1,10 +1,11 @@
 //! Generates the manual's table of situations and outcomes from the core's own decision.
 
+use quorate_core::base::decision::{Decision, RefusalCause, WaitCause};
 use quorate_core::base::id::MemberId;
-use quorate_core::internal::boot_decision::{
-    Application, Caller, Confirmation, Decision, Entry, Facts, Founding, ListedPeer, Listing,
-    Offer, OfferSource, OwnUrl, Peer, PeerState, Place, RefusalCause, Search, Survivor, WaitCause,
-    decide,
+use quorate_core::node::boot::decision::decide;
+use quorate_core::node::boot::decision::facts::{
+    Application, Caller, Confirmation, Entry, Facts, Founding, ListedPeer, Listing, Offer,
+    OfferSource, OwnUrl, Peer, PeerState, Place, Search, Survivor,
 };
 
 use crate::support::generated::assert_generated;

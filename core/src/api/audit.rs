@@ -2,7 +2,7 @@
 //!
 //! Each field is chosen by name, so no value, password or token can get into a line.
 
-pub(crate) mod quota;
+pub mod quota;
 
 use alloc::format;
 use alloc::string::String;

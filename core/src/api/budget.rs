@@ -14,7 +14,7 @@
 //! Responses never wait for memory. Each holds one chunk, and chunks shrink as responses hold more.
 
 mod waiters;
-pub(crate) mod windows;
+pub mod windows;
 
 use alloc::format;
 use alloc::sync::Arc;

@@ -11,12 +11,12 @@ mod leadership;
 mod metrics;
 mod migration;
 mod placement;
-pub(crate) mod relay;
-pub(crate) mod remedy;
+pub mod relay;
+pub mod remedy;
 mod report;
 mod responses;
 mod status;
-pub(crate) mod survey;
+pub mod survey;
 
 pub use leadership::LeadershipPeriod;
 pub use migration::MigrationProgress;

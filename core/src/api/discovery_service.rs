@@ -9,12 +9,12 @@
 //! All other requests are refused before they reach the store. Tokens are stored locally or in a
 //! separate cluster ([`Backend`]); both respond in the format of the v2 API.
 
-pub(crate) mod backend;
-pub(crate) mod expiry;
+pub mod backend;
+pub mod expiry;
 mod limits;
-pub(crate) mod listing;
+pub mod listing;
 mod page;
-pub(crate) mod public_url;
+pub mod public_url;
 
 use alloc::format;
 use alloc::string::{String, ToString as _};

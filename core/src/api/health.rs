@@ -4,7 +4,7 @@
 //! member can serve: a member may know a leader that it cannot reach, or lag far behind it.
 
 mod clock;
-pub(crate) mod verdict;
+pub mod verdict;
 
 use alloc::format;
 use alloc::string::String;

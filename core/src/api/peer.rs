@@ -1,12 +1,12 @@
 //! The peer port's HTTP resources, which members query outside of Raft. Most need only this
 //! member's published state (its view).
 
-pub(crate) mod access;
+pub mod access;
 mod hash;
 pub mod join;
 pub mod leases;
 pub mod promotion;
-pub(crate) mod refusal;
+pub mod refusal;
 mod releases;
 pub mod secret;
 mod transfer;

@@ -13,4 +13,4 @@ pub mod render;
 pub mod stats;
 #[cfg(test)]
 mod tests;
-pub(crate) mod write_time;
+pub mod write_time;

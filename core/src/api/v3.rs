@@ -17,7 +17,7 @@ pub mod client_version;
 pub mod code;
 pub mod compaction_hashes;
 pub mod cost;
-pub(crate) mod defragment;
+pub mod defragment;
 pub mod error;
 pub mod forward;
 pub mod frame;
@@ -26,7 +26,7 @@ pub mod gzip;
 pub mod json;
 pub mod method;
 pub mod observe;
-pub(crate) mod pull;
+pub mod pull;
 mod refusal;
 pub mod renewals;
 pub mod request;
@@ -37,8 +37,8 @@ pub mod status;
 #[cfg(test)]
 mod tests;
 pub mod timeout;
-pub(crate) mod unapplied;
-pub(crate) mod write_reads;
+pub mod unapplied;
+pub mod write_reads;
 
 pub use caller::Caller;
 pub use code::GrpcCode;

@@ -4,12 +4,12 @@
 //! request, and a typed result into a [`Reply`]. An outgoing request is a [`Call`], whose response
 //! comes back as an input.
 
-pub(crate) mod call_error;
+pub mod call_error;
 pub mod framing;
 pub mod gate;
 pub mod head;
 pub mod malformed;
-pub(crate) mod prefer;
+pub mod prefer;
 pub(crate) mod reply;
 pub mod websocket;
 

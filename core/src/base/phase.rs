@@ -6,7 +6,7 @@
 //! | serving | are served | test the member | ready |
 //! | draining | are finished, while their clients are sent away | fail | stopping |
 //!
-//! The phase is a part of the [verdict](super::fitness), which the view carries.
+//! The phase is a part of the verdict in `fitness`, which the view carries.
 
 use serde::{Deserialize, Serialize};
 

@@ -24,7 +24,7 @@
 //! A directory of etcd is read first, and taken over after the lock. The member then restarts from it.
 
 mod deciding;
-pub(crate) mod decision;
+pub mod decision;
 pub(crate) mod directory;
 pub mod forming;
 mod inputs;

@@ -28,7 +28,7 @@ mod durable_file;
 // The groups.
 pub mod disk;
 mod membership;
-pub(crate) mod participation;
+pub mod participation;
 mod serving;
 mod ttl;
 
@@ -634,7 +634,7 @@ impl Replica {
         self.snapshots.check_invariants(&self.cx);
     }
 
-    /// See [`recount`](crate::internal::recount).
+    /// See [`recount`](crate::node::inspect::recount).
     pub(crate) fn recount(&self) {
         self.cx.raft.recount();
         self.clients.proposals.recount();

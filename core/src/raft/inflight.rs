@@ -49,7 +49,7 @@ impl Inflight {
         self.bytes += bytes;
     }
 
-    /// See [`recount`](crate::internal::recount).
+    /// See [`recount`](crate::node::inspect::recount).
     pub(super) fn recount(&self, matched: u64, next: u64) {
         let bytes: usize = self.appends.iter().map(|(_, bytes)| bytes).sum();
         assert_eq!(self.bytes, bytes, "the bytes in flight are counted");

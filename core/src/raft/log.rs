@@ -277,7 +277,7 @@ impl Log {
         }
     }
 
-    /// See [`recount`](crate::internal::recount).
+    /// See [`recount`](crate::node::inspect::recount).
     pub(super) fn recount(&self) {
         assert!(self.durable <= self.submitted, "only submitted entries are durable");
         assert!(self.submitted <= self.last().index, "only entries that exist are submitted");

@@ -211,7 +211,7 @@ impl FollowerProgress {
         }
     }
 
-    /// See [`recount`](crate::internal::recount).
+    /// See [`recount`](crate::node::inspect::recount).
     pub(super) fn recount(&self) {
         if let ProgressState::Replicate(inflight) = &self.state {
             inflight.recount(self.matched, self.next);

@@ -52,7 +52,7 @@ impl ReorderBuffer {
         self.entries.values_mut()
     }
 
-    /// See [`recount`](crate::internal::recount).
+    /// See [`recount`](crate::node::inspect::recount).
     pub(super) fn recount(&self) {
         let bytes: usize = self.entries.values().map(|entry| entry.data.len()).sum();
         assert_eq!(self.bytes, bytes, "the buffered bytes are counted");

@@ -29,7 +29,7 @@ pub(crate) mod salvage;
 mod segment;
 mod spare;
 mod tail_marker;
-pub(crate) mod unreadable;
+pub mod unreadable;
 mod writer;
 
 #[cfg(test)]

@@ -15,8 +15,6 @@ pub mod continuous;
 mod etcd;
 pub mod fetch;
 mod file;
-#[doc(hidden)]
-pub mod internal;
 mod lineage;
 mod refusals;
 mod restore;
@@ -42,9 +40,12 @@ use crate::storage::dump::StateSnapshot;
 pub use bump::RevisionBump;
 pub use etcd::{decode_etcd, decode_etcd_unverified, keep_way_back};
 pub use file::{BackupError, BackupReader, BackupWriter, CHUNK_BYTES};
+pub use lineage::Lineage;
 pub use refusals::{directory_in_use, exists, missing_flag, undeletable, unreadable, unwritable};
 pub use restore::{RestoredMember, decode, restore};
+pub use seed::{Seed, SeedCaller, SeedStep};
 pub use snapshot::{SnapshotStatus, SnapshotVerifier};
+pub use source::{BackupSource, DirContents};
 
 /// The metadata of a backup.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

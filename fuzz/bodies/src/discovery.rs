@@ -1,6 +1,7 @@
 //! Fuzzes the discovery client with a token and the responses of its service.
 
 use bytes::Bytes;
+use quorate_core::base::http::call_error::CallError;
 use quorate_core::base::http::{Call, CallResponse};
 use quorate_core::base::id::CallId;
 use quorate_core::base::rng::{Rng, RngStream};
@@ -8,7 +9,6 @@ use quorate_core::base::server_url::ServerUrl;
 use quorate_core::base::time::Instant;
 use quorate_core::config::{Config, MemberSource, Settings};
 use quorate_core::discovery::{DiscoveryClient, DiscoveryStatus, DiscoveryToken};
-use quorate_core::internal::CallError;
 use quorate_core::proto::call::{GrpcFailure, encode_result};
 use quorate_core::state::cluster::list::InitialCluster;
 

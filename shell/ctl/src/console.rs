@@ -8,7 +8,7 @@ use std::borrow::Cow;
 use std::fmt::Display;
 use std::io::{self, IsTerminal as _, Write, stderr, stdout};
 
-use quorate_core::internal::escape_controls;
+use quorate_core::base::escape::escape_controls;
 
 use crate::failure::hint_line;
 

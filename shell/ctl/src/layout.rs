@@ -2,9 +2,9 @@
 
 use quorate_core::api::diagnosis::Finding;
 use quorate_core::api::migration::{MigratingMember, NextStep, Software};
+use quorate_core::base::escape::escape_controls;
 use quorate_core::base::time::{WallTime, rfc3339};
 use quorate_core::base::units::format_seconds;
-use quorate_core::internal::escape_controls;
 
 /// A longer cell is truncated, so that one key cannot push the other columns off the screen.
 const MAX_CELL_CHARS: usize = 64;

@@ -42,8 +42,7 @@ use bytes::Bytes;
 use quorate_core::base::error::Refusal;
 use quorate_core::state::v3::keyspace::KeyspaceImage;
 use quorate_core::tools::backup::BackupHeader;
-use quorate_core::tools::backup::continuous::RestorePoint;
-use quorate_core::tools::backup::continuous::internal::HistoryReader;
+use quorate_core::tools::backup::continuous::{HistoryReader, RestorePoint};
 use quorate_shell::Platform;
 use tokio::signal::ctrl_c;
 

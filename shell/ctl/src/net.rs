@@ -11,9 +11,9 @@ use base64::engine::general_purpose::STANDARD;
 use bytes::Bytes;
 use hyper::header::{AUTHORIZATION, CONTENT_TYPE, HOST, HeaderName, HeaderValue};
 use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
+use quorate_core::base::http::prefer::PREFER_NO_WAIT;
 use quorate_core::base::server_url::ServerUrl;
 use quorate_core::base::tls::TlsRole;
-use quorate_core::internal::PREFER_NO_WAIT;
 use quorate_shell::Endpoint;
 use serde::de::DeserializeOwned;
 

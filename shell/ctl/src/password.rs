@@ -2,7 +2,7 @@
 
 use std::io::{BufRead as _, IsTerminal as _, stdin};
 
-use quorate_core::internal::trim_password;
+use quorate_core::config::root_password::trim_password;
 use rustix::termios::{
     LocalModes, OptionalActions, SpecialCodeIndex, Termios, tcgetattr, tcsetattr,
 };

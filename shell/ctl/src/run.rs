@@ -6,7 +6,7 @@ mod watch;
 
 use std::io::{Read as _, stdin};
 
-use quorate_core::internal::trim_password;
+use quorate_core::config::root_password::trim_password;
 use quorate_shell::Platform;
 
 use crate::args::{Command, ParsedArgs};

@@ -7,7 +7,7 @@ use std::ffi::{CStr, c_char};
 use std::ptr;
 use std::sync::atomic::{AtomicPtr, Ordering};
 
-use quorate::internal::memory_limit;
+use quorate::memory_limit;
 use rustix::process::{Resource, getrlimit};
 use tikv_jemalloc_sys::mallctl;
 use tikv_jemallocator::Jemalloc;

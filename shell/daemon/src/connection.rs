@@ -9,7 +9,7 @@ use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
 use quorate_core::base::error::Refusal;
 use quorate_core::base::tls::TlsRole;
 use quorate_core::config::ValueSource;
-use quorate_core::internal::trim_password;
+use quorate_core::config::root_password::trim_password;
 use quorate_core::tools::client::check_endpoints_beside_ca;
 use quorate_ctl::{Connection, TlsFiles, prompt_on_terminal, with_host};
 

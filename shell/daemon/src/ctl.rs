@@ -13,8 +13,7 @@ use quorate_core::base::tls::TlsRole;
 use quorate_core::config::Settings;
 use quorate_core::state::v3::keyspace::KeyspaceImage;
 use quorate_core::tools::backup::BackupHeader;
-use quorate_core::tools::backup::continuous::RestorePoint;
-use quorate_core::tools::backup::continuous::internal::HistoryReader;
+use quorate_core::tools::backup::continuous::{HistoryReader, RestorePoint};
 use quorate_ctl::{Host, ProgramName, TlsFiles};
 use tokio::runtime::Runtime;
 

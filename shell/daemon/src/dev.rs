@@ -7,9 +7,9 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use quorate_core::Config;
+use quorate_core::base::command_line::quote;
 use quorate_core::base::error::Refusal;
 use quorate_core::interface::{Exit, StopCause};
-use quorate_core::internal::shell_quote;
 
 use crate::embed::{Cluster, ClusterBuilder, MemberPorts};
 use crate::exit::print_exit;
@@ -87,7 +87,7 @@ fn print_welcome(cluster: &Cluster) {
     console::line(format_args!("Status page: http://{first}/"));
     // After `cargo run`, the binary is not on the path.
     let binary = crate::arguments::original().next().unwrap_or_default();
-    let binary = shell_quote(&binary.to_string_lossy());
+    let binary = quote(&binary.to_string_lossy());
     console::line("Try this in another terminal; etcdctl works too:");
     console::line(format_args!("  {binary} put greeting hello"));
     console::line(format_args!("  {binary} get greeting --endpoints {second}"));

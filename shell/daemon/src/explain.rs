@@ -9,12 +9,12 @@ use std::process::ExitCode;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use quorate_core::base::error::Refusal;
+use quorate_core::base::escape::escape_controls;
 use quorate_core::base::note::Note;
 use quorate_core::base::time::{Instant, Now};
 use quorate_core::base::timer::Timer;
 use quorate_core::config::Settings;
 use quorate_core::interface::{Input, Output};
-use quorate_core::internal::escape_controls;
 use quorate_core::tools::explain::{Explainer, Findings};
 use quorate_shell::{Driver, Platform as _, StateMachine};
 use serde_json::{Value, json};

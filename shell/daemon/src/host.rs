@@ -3,7 +3,7 @@
 use std::path::Path;
 
 use quorate_core::base::disk::{DirEntry, DiskError};
-use quorate_core::internal::{DiskSpace, HostSyscalls};
+use quorate_core::config::host::{DiskSpace, HostSyscalls};
 use rustix::fs::statvfs;
 
 use crate::platform::list_dir;

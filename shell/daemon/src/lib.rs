@@ -54,11 +54,9 @@ use quorate_ctl::ProgramName;
 )))]
 compile_error!("enable the feature `aws-lc-rs` or `ring` of quorate, as for rustls");
 
-/// What only the binary needs. It is no part of the API.
+/// What only the benchmark needs. It is no part of the API.
 #[doc(hidden)]
-pub mod internal {
-    pub use crate::memory::limit as memory_limit;
-}
+pub use crate::memory::limit as memory_limit;
 
 /// Runs the binary. It takes over the whole process, so it is no part of the API.
 #[doc(hidden)]

@@ -14,7 +14,8 @@ use std::path::{self, Path, PathBuf};
 
 use quorate_core::base::disk::{DiskOps, Op};
 use quorate_core::base::error::Refusal;
-use quorate_core::internal::{HostSyscalls as _, wal_segment_bytes};
+use quorate_core::config::host::HostSyscalls as _;
+use quorate_core::config::storage::wal_segment_bytes;
 use quorate_core::storage::directory::{DataDirContent, DataDirWriter};
 use quorate_core::storage::disk_state::{LOCK, ROOT, is_vacant};
 use quorate_core::storage::dump::StateSnapshot;

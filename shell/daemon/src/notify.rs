@@ -1,6 +1,6 @@
 //! Notifies systemd, or a compatible service manager, with the `sd_notify(3)` protocol.
 //!
-//! `READY=1` is sent when the core [says](quorate_core::internal::has_started) that the start is
+//! `READY=1` is sent when the core [says](quorate_core::api::readiness::has_started) that the start is
 //! complete. Until then, the status line says why it is not.
 
 use std::ffi::OsStr;
@@ -12,8 +12,7 @@ use std::process;
 use std::sync::mpsc::{Receiver, RecvTimeoutError, Sender, SyncSender, channel, sync_channel};
 use std::time::{Duration, Instant};
 
-use quorate_shell::internal::ServiceStatus;
-use quorate_shell::{LivenessProbe, ReadinessListener};
+use quorate_shell::{LivenessProbe, ReadinessListener, ServiceStatus};
 use rustix::time::{ClockId, clock_gettime};
 use tracing::warn;
 

@@ -12,7 +12,7 @@ use std::sync::{Mutex, MutexGuard, PoisonError};
 use quorate_core::base::damage::DamagedValue;
 use quorate_core::base::note::RestartCause;
 use quorate_core::interface::PanicCause;
-use quorate_core::internal::PanicRemedy;
+use quorate_core::node::panic_restart::PanicRemedy;
 use quorate_shell::DamageReporter;
 
 use crate::EXIT_FAULT;

@@ -20,11 +20,9 @@ use quorate_core::config::{MemberSource, Settings};
 use quorate_core::proto::bbolt::read::Database;
 use quorate_core::state::cluster::list::InitialCluster;
 use quorate_core::storage::dump::StateSnapshot;
-use quorate_core::tools::backup::continuous::RestorePoint;
-use quorate_core::tools::backup::continuous::internal::restore;
-use quorate_core::tools::backup::internal::BackupSource;
+use quorate_core::tools::backup::continuous::{RestorePoint, restore};
 use quorate_core::tools::backup::{
-    self, BackupError, BackupHeader, BackupReader, RestoredMember, RevisionBump,
+    self, BackupError, BackupHeader, BackupReader, BackupSource, RestoredMember, RevisionBump,
 };
 
 use crate::flags::CommandLine;

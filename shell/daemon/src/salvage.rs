@@ -7,8 +7,8 @@ mod source;
 use std::path::Path;
 use std::process::ExitCode;
 
+use quorate_core::base::command_line::quote;
 use quorate_core::base::error::Refusal;
-use quorate_core::internal::shell_quote;
 use quorate_core::tools::salvage::{DirHealth, MemberFiles, Salvage};
 
 use crate::backup::BackupFile;
@@ -42,9 +42,8 @@ pub(crate) fn verify(cli: &CommandLine, dir: &str) -> Result<ExitCode, Refusal> 
             Ok(ExitCode::from(EXIT_DEGRADED))
         }
         _ => {
-            let flags = wal_dir.map(|dir| format!(" -wal-dir {}", shell_quote(dir)));
-            let command =
-                format!("quorate salvage {}{}", shell_quote(dir), flags.unwrap_or_default());
+            let flags = wal_dir.map(|dir| format!(" -wal-dir {}", quote(dir)));
+            let command = format!("quorate salvage {}{}", quote(dir), flags.unwrap_or_default());
             let (result, flag) = match is_complete {
                 Some(true) => ("saves all data as a backup, so nothing is lost", ""),
                 Some(false) => ("saves the intact data as a backup, and lists the lost keys", ""),
@@ -90,7 +89,7 @@ pub(crate) fn salvage(cli: &CommandLine, dir: &str) -> Result<ExitCode, Refusal>
     };
     console::line(format_args!(
         "{verdict}; to restore it, add the member's flags to: quorate restore -from {}",
-        shell_quote(to)
+        quote(to)
     ));
     Ok(ExitCode::from(status))
 }

@@ -8,9 +8,12 @@ use quorate_core::api::discovery_service::ServiceConfig;
 use quorate_core::base::error::Refusal;
 use quorate_core::base::note::Readiness;
 use quorate_core::config::environment_proxy::EnvironmentProxy;
-use quorate_core::config::{Config, RecordingConfig, Settings, grpc_proxy};
+use quorate_core::config::image_volume::{IMAGE_VOLUME_VARIABLE, check_image_volume};
+use quorate_core::config::root_password::load_root_password;
+use quorate_core::config::{Config, RecordingConfig, Settings, grpc_proxy, host};
 use quorate_core::interface::{Exit, PanicCause};
-use quorate_core::internal::{self, AfterExit, PanicRemedy, Succession};
+use quorate_core::node::panic_restart::PanicRemedy;
+use quorate_core::node::succession::{AfterExit, Succession};
 use quorate_shell::{Driver, DriverOptions, Platform as _, ReadinessListener, Stopper};
 use tokio::runtime::{Builder, Runtime};
 use tracing::{Instrument as _, Span, info, warn};
@@ -120,14 +123,9 @@ pub(crate) fn config(cli: &CommandLine) -> Result<Config, Refusal> {
         return grpc_proxy::config(cli.settings.clone(), given, TokioPlatform::random());
     }
     let config = member_config(&cli.settings)?;
-    if let Ok(volume) = std::env::var(internal::IMAGE_VOLUME_VARIABLE) {
+    if let Ok(volume) = std::env::var(IMAGE_VOLUME_VARIABLE) {
         let working_dir = std::env::current_dir().unwrap_or_default();
-        internal::check_image_volume(
-            &cli.settings,
-            &volume,
-            &working_dir.to_string_lossy(),
-            &LocalHost,
-        )?;
+        check_image_volume(&cli.settings, &volume, &working_dir.to_string_lossy(), &LocalHost)?;
     }
     match cli.command {
         Command::Join => {
@@ -147,7 +145,7 @@ pub(crate) fn member_config(settings: &Settings) -> Result<Config, Refusal> {
     let mut config = Config::validate(settings.clone(), TokioPlatform::random())?;
     resolve_wal_dir(&mut config);
     let read = |path: &str| std::fs::read(path).map_err(|error| error.to_string());
-    internal::load_root_password(&mut config, settings, read, TokioPlatform::random())?;
+    load_root_password(&mut config, settings, read, TokioPlatform::random())?;
     config.environment_proxy = environment_proxy();
     Ok(config)
 }
@@ -175,12 +173,12 @@ pub(crate) fn print_config(cli: &CommandLine, format: ConfigFormat) -> Result<Ex
 /// Adds facts about the host to the settings: the memory and disk size, and other directories in
 /// which the user may expect the member's data.
 pub(crate) fn probe_host(settings: &mut Settings) {
-    internal::probe_host(settings, &LocalHost);
+    host::probe_host(settings, &LocalHost);
 }
 
 /// Chooses between the default data directories, and detects the layout.
 pub(crate) fn locate_data(mut settings: Settings) -> Settings {
-    internal::locate_data(&mut settings, &LocalHost);
+    host::locate_data(&mut settings, &LocalHost);
     settings
 }
 

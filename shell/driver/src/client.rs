@@ -34,9 +34,11 @@ use hyper::Response;
 use hyper::body::Body as _;
 use quorate_core::api::audit::{AuditOutcome, AuditedRequest};
 use quorate_core::api::budget::BudgetExhausted;
+use quorate_core::api::diagnosis::relay::{RELAY_PATH, RelayedReport};
 use quorate_core::api::fair_queue::FairQueue;
 use quorate_core::api::limits::{head_bytes, too_many_connections};
 use quorate_core::api::migration::is_finish_request;
+use quorate_core::api::readiness::{CallNeeds, Handshake};
 use quorate_core::api::router::{self, ViewResource};
 use quorate_core::api::usage::{Activity, PrefixSize, is_requested as requests_usage};
 use quorate_core::api::v2::read::not_ready;
@@ -45,12 +47,10 @@ use quorate_core::api::{RenderContext, Rendered, Route, limits, route};
 use quorate_core::base::http::gate::CorsGrant;
 use quorate_core::base::http::{Method, Reply, RequestHead};
 use quorate_core::base::id::ClusterId;
+use quorate_core::base::thresholds::{Threshold, Thresholds};
 use quorate_core::base::time::{Instant, WallTime};
 use quorate_core::config::{ClientLimits, Resources};
 use quorate_core::interface::{self, Request, Task, TaskResult, View};
-use quorate_core::internal::{
-    CallNeeds, Handshake, RELAY_PATH, RelayedReport, Threshold, Thresholds,
-};
 use quorate_core::tools::backup::continuous::ChangesRequest;
 use tokio::sync::{Semaphore, oneshot};
 

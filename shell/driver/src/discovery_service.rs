@@ -13,12 +13,14 @@ use std::net::IpAddr;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
+use quorate_core::api::discovery_service::expiry::sweep_tokens;
+use quorate_core::api::discovery_service::listing::DirListing;
+use quorate_core::api::discovery_service::public_url::service_config_for;
 use quorate_core::api::discovery_service::{
     RateLimiter, ServiceConfig, ServiceRequest, TokenOp, TokenSweeper,
 };
 use quorate_core::api::{LocalRead, discovery_service as service};
 use quorate_core::base::http::{CallResponse, Reply, RequestHead};
-use quorate_core::internal::{DirListing, service_config_for, sweep_tokens};
 use quorate_core::state::v2::store::{Command, Watch};
 
 use crate::concurrency::sync::lock;

@@ -43,8 +43,8 @@ pub struct ChannelOptions {
     pub confirms: bool,
     /// The flow-control window of a stream, in bytes. It bounds the memory of a stalled reader.
     pub stream_window: u32,
-    /// Whether calls are sent only after the server's SETTINGS frame.
-    pub(crate) awaits_handshake: bool,
+    /// Whether calls are sent only after the server's SETTINGS frame, as gRPC's own libraries do.
+    pub awaits_handshake: bool,
 }
 
 impl ChannelOptions {

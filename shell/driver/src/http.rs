@@ -27,11 +27,11 @@ use std::time::Duration;
 
 use hyper::{Response, StatusCode};
 use quorate_core::api::budget::{Budget, Reservation};
+use quorate_core::api::readiness::Handshake;
 use quorate_core::base::http::Reply;
 use quorate_core::base::time::Instant;
 use quorate_core::base::tls::HandshakeError;
 use quorate_core::config::Resources;
-use quorate_core::internal::Handshake;
 use tokio::sync::{Notify, OwnedSemaphorePermit, Semaphore};
 use tracing::{debug, warn};
 

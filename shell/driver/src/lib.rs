@@ -5,11 +5,8 @@
 //! disk. The daemon and the simulator each implement it, so the simulated code is the code that
 //! ships. This crate never uses an async runtime, socket, clock or file system directly.
 //!
-//! # Supported API
-//!
-//! The supported API consists of the items re-exported at the crate root and the modules
-//! [`platform`], [`disk`] and [`run`]. The other public modules serve the daemon, the client and
-//! the simulator. They stay compatible, but may gain items.
+//! [`Driver`] runs the event loop. The items of this crate are public for the daemon, the client and
+//! the simulator, and may change with any release.
 
 mod bind;
 mod channels;
@@ -21,8 +18,6 @@ pub mod disk;
 mod gateway;
 pub mod grpc_client;
 pub mod http;
-#[doc(hidden)]
-pub mod internal;
 pub mod log;
 mod metrics;
 pub mod outbound;
@@ -37,14 +32,15 @@ mod tasks;
 mod testing;
 
 pub use channels::audit::AuditQueue;
+pub use channels::effective_config::EffectiveConfig;
 pub use concurrency::{join, timer};
-#[doc(hidden)]
-pub use control::DamageReporter;
-pub use control::readiness::ReadinessListener;
-pub use control::{LivenessProbe, Stopper};
+pub use control::readiness::{ReadinessListener, ServiceListener, ServiceStatus};
+pub use control::{DamageReporter, LivenessProbe, Stopper};
 pub use discovery_service::DiscoveryFrontend;
 pub use disk::{DiskExecutor, DiskStep, FileOps};
 pub use gateway::Gateway;
+pub use grpc_client::call::is_not_http2;
+pub use http::client::client_error_kind;
 pub use outbound::dialer::Dialer;
 pub use outbound::fetch::{FetchResult, fetch, fetch_with_head};
 pub use platform::{

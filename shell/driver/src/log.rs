@@ -12,6 +12,7 @@ mod names;
 mod repair;
 mod waiting;
 
+use quorate_core::base::command_line::quote;
 use quorate_core::base::id::MemberId;
 use quorate_core::base::member::display_name;
 use quorate_core::base::note::{Note, PeerUrlMismatch};
@@ -19,7 +20,6 @@ use quorate_core::base::secret::redact;
 use quorate_core::base::transfer::{TransferDirection, TransferStatus};
 use quorate_core::base::units::format_bytes;
 use quorate_core::base::url::Url;
-use quorate_core::internal::shell_quote;
 use tracing::{debug, error, info, trace, warn};
 
 pub(crate) use changes::view_changes;
@@ -564,8 +564,8 @@ fn log_url_mismatch(mismatch: &PeerUrlMismatch) {
             "other members connect to {label} at {registered}, but the flags set {given}. The \
              flags apply only at the first start. If this member has moved, tell the \
              cluster: curl {} -XPUT -H 'Content-Type: application/json' -d {}",
-            shell_quote(&format!("{client}/v2/members/{}", member.id)),
-            shell_quote(&format!("{{\"peerURLs\":[{}]}}", urls.join(",")))
+            quote(&format!("{client}/v2/members/{}", member.id)),
+            quote(&format!("{{\"peerURLs\":[{}]}}", urls.join(",")))
         );
     } else {
         warn!(

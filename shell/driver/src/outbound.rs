@@ -12,13 +12,14 @@ use http_body_util::BodyExt as _;
 use hyper::body::{Body as _, Frame, Incoming};
 use hyper::header::{CONNECTION, HOST, HeaderName, HeaderValue, PROXY_AUTHORIZATION};
 use hyper::{Request, Response, Uri};
+use quorate_core::base::http::call_error::{CallError, CallErrorKind};
+use quorate_core::base::http::prefer::PREFER_NO_WAIT;
 use quorate_core::base::http::{Call, CallResponse, HttpProxy, Method};
 use quorate_core::base::server_url::ServerUrl;
 use quorate_core::base::tls::TlsRole;
 use quorate_core::base::url::{
     Scheme, is_socket_path, socket_path, split_escaped_host, split_socket_url,
 };
-use quorate_core::internal::{CallError, CallErrorKind, PREFER_NO_WAIT};
 use quorate_core::proto::call::GrpcCall;
 
 use crate::concurrency::timer::with_timeout;

@@ -20,13 +20,13 @@ use hyper::http::response;
 use hyper::{Request, StatusCode};
 use quorate_core::api::budget::Account;
 use quorate_core::api::limits;
+use quorate_core::api::not_serving::is_unapplied_reply;
 use quorate_core::api::v2::keys;
 use quorate_core::api::v3::forward::{HttpPlan, PROXY_HEADER};
 use quorate_core::base::http::Reply;
 use quorate_core::base::tls::TlsRole;
 use quorate_core::base::url::Url;
 use quorate_core::interface::{Input, RouteDecision, Routes};
-use quorate_core::internal::is_unapplied_reply;
 use quorate_core::node::proxy::{FORWARDED_FOR, forwarded_for, is_end_to_end, is_retryable};
 use tracing::debug;
 

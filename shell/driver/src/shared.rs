@@ -7,11 +7,12 @@ use std::time::Duration;
 use quorate_core::Config;
 use quorate_core::api::budget::Budget;
 use quorate_core::api::discovery_service::ServiceConfig;
+use quorate_core::api::peer::access::PeerAccess;
 use quorate_core::api::v3;
 use quorate_core::base::http::gate::OriginPolicy;
+use quorate_core::base::thresholds::Thresholds;
 use quorate_core::base::url::Url;
 use quorate_core::config::{ClientLimits, Exposure, PeerLinkConfig, Resources};
-use quorate_core::internal::{PeerAccess, Thresholds};
 use quorate_core::state::v3::auth::jwt::JwtOptions;
 use quorate_core::tools::backup::continuous::ChangeFeed;
 

@@ -3,7 +3,7 @@
 use std::time::Instant;
 
 use indicatif::{ProgressBar, ProgressStyle};
-use quorate_core::internal::Threshold;
+use quorate_core::base::thresholds::Threshold;
 use sim::report::branches::{Branch, BranchCounts};
 use sim::report::stats::Stats;
 

@@ -3,9 +3,8 @@
 use std::collections::BTreeMap;
 
 use bytes::Bytes;
-use quorate_core::internal::DiskSpace;
-use quorate_core::tools::backup::continuous::Archive;
-use quorate_core::tools::backup::continuous::internal::{ArchiveDir, ArchiveFiles};
+use quorate_core::config::host::DiskSpace;
+use quorate_core::tools::backup::continuous::{Archive, ArchiveDir, ArchiveFiles};
 
 use super::disk::FileSystem;
 use crate::rng::SimRng;

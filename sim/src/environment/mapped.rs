@@ -9,8 +9,8 @@ use std::panic::{AssertUnwindSafe, catch_unwind, resume_unwind};
 
 use bytes::Bytes;
 use quorate_core::base::damage::{DamagedValue, set_copy_source, set_damage_handler};
-use quorate_core::internal::remap_segment;
 use quorate_core::state::v3::keyspace::KeyspaceImage;
+use quorate_core::state::v3::keyspace::remap::remap_segment;
 
 thread_local! {
     static IS_MEMBER: Cell<bool> = const { Cell::new(false) };

@@ -1,7 +1,7 @@
 //! Draws the thresholds of a process, so that small stores take the paths of large ones.
 
 use quorate_core::Config;
-use quorate_core::internal::{Threshold, Thresholds};
+use quorate_core::base::thresholds::{Threshold, Thresholds};
 
 use crate::options::Options;
 use crate::rng::{RngStream, SimRng};

@@ -1,6 +1,6 @@
 //! The options for the continuous backup, which follows the cluster in a third of the runs.
 
-use quorate_core::tools::backup::continuous::internal::FeedLimits;
+use quorate_core::tools::backup::continuous::FeedLimits;
 
 use super::Options;
 use crate::rng::{RngStream, SimRng};

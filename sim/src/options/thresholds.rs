@@ -1,6 +1,6 @@
 //! The options that lead a run into the paths for large stores and requests.
 
-use quorate_core::internal::Threshold;
+use quorate_core::base::thresholds::Threshold;
 
 use super::Options;
 use crate::rng::{RngStream, SimRng};

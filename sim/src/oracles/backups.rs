@@ -19,7 +19,7 @@ use quorate_core::interface::View;
 use quorate_core::state::v3::keyspace::{Keyspace, KeyspaceImage};
 use quorate_core::storage::dump::StateSnapshot;
 use quorate_core::tools::backup;
-use quorate_core::tools::backup::continuous::internal::FeedLimits;
+use quorate_core::tools::backup::continuous::FeedLimits;
 
 use super::committed_log::CommittedLog;
 use super::replicated_state::compare_with_min_ttl;

@@ -15,9 +15,9 @@ use std::sync::Arc;
 pub(crate) use error_cases::TokenState;
 use quorate_core::base::dns::DnsQuery;
 use quorate_core::base::note::Note;
+use quorate_core::base::phase::Phase;
 use quorate_core::base::tls::TlsRole;
 use quorate_core::interface::{Exit, Output, StopCause, View};
-use quorate_core::internal::Phase;
 use serde_json::{Value, json};
 pub(crate) use writes::Writes;
 

@@ -3,12 +3,12 @@
 
 use std::collections::BTreeSet;
 
+use quorate_core::api::peer::access::PeerAccess;
 use quorate_core::api::peer::secret;
 use quorate_core::base::http::{Method, RequestHead};
 use quorate_core::base::id::MemberId;
 use quorate_core::base::peer_secret::{SecretHash, SecretRecord};
 use quorate_core::interface::View;
-use quorate_core::internal::PeerAccess;
 
 use super::Violation;
 

@@ -4,10 +4,10 @@
 
 use std::collections::BTreeSet;
 
+use quorate_core::api::readiness::CallNeeds;
 use quorate_core::api::v3::RpcMethod;
 use quorate_core::base::note::Note;
 use quorate_core::interface::View;
-use quorate_core::internal::CallNeeds;
 
 use super::Violation;
 

@@ -5,11 +5,12 @@
 
 use std::collections::BTreeSet;
 
+use quorate_core::api::diagnosis::remedy::QuorumRemedy;
+use quorate_core::api::diagnosis::survey::quorum_remedy;
 use quorate_core::api::diagnosis::{ClusterStatus, MemberReport, MemberRole, Severity};
 use quorate_core::api::health::{HealthProblem, HealthVerdict};
 use quorate_core::base::id::MemberId;
 use quorate_core::interface::View;
-use quorate_core::internal::{QuorumRemedy, quorum_remedy};
 use quorate_core::raft::{Integrity, Raft};
 
 use super::Violation;

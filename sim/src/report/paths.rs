@@ -5,7 +5,7 @@
 use std::collections::BTreeMap;
 
 use quorate_core::Node;
-use quorate_core::internal::{Threshold, Thresholds};
+use quorate_core::base::thresholds::{Threshold, Thresholds};
 
 /// The share of the runs in which a swarm must take each path that its world has.
 pub const MIN_PERCENT: u64 = 2;

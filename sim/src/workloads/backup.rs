@@ -9,9 +9,8 @@ use bytes::Bytes;
 use quorate_core::base::error::Refusal;
 use quorate_core::base::http::Call;
 use quorate_core::base::time::Now;
-use quorate_core::tools::backup::continuous::RestorePoint;
-use quorate_core::tools::backup::continuous::internal::{
-    ArchiveDir as _, FollowRun, FollowerLimits, PollResponse,
+use quorate_core::tools::backup::continuous::{
+    ArchiveDir as _, FollowRun, FollowerLimits, PollResponse, RestorePoint,
 };
 use quorate_core::tools::backup::fetch::BackupSources;
 use quorate_core::tools::backup::{BackupError, BackupHeader, BackupReader};

@@ -28,7 +28,7 @@ mod restarts;
 use std::fmt::Debug;
 use std::hash::Hash;
 
-use quorate_core::internal::boot_decision::WaitCause;
+use quorate_core::base::decision::WaitCause;
 use stateright::{Checker as _, HasDiscoveries, Model};
 
 use coverage::{Kind, Reached};

@@ -15,7 +15,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use quorate_core::base::id::LogId;
-use quorate_core::internal::log_comparison::{Circumstances, MemberLog, stance};
+use quorate_core::node::replica::participation::log_comparison::rules::{
+    Circumstances, MemberLog, stance,
+};
 use quorate_core::raft::{Integrity, Message};
 use stateright::{Checker as _, HasDiscoveries, Model, Property};
 

@@ -18,9 +18,9 @@
 //! 2. An empty directory never takes the ID of a member that has had data, because it would forget
 //!    that member's votes and acknowledgements.
 
-pub(crate) mod evidence;
-pub(crate) mod facts;
-pub(crate) mod flags;
+pub mod evidence;
+pub mod facts;
+pub mod flags;
 
 use facts::{
     Application, Caller, Confirmation, Entry, Facts, Founding, ListedPeer, Listing, Offer,

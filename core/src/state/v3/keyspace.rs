@@ -52,7 +52,7 @@ mod prefetch;
 mod range;
 mod range_index;
 mod record;
-pub(crate) mod remap;
+pub mod remap;
 mod rows;
 mod sample;
 pub(crate) mod scan;
@@ -254,7 +254,7 @@ impl KeyspaceState {
 }
 
 impl KeyspaceImage {
-    /// See [`recount`](crate::internal::recount).
+    /// See [`recount`](crate::node::inspect::recount).
     pub(crate) fn recount(&self) {
         let KeyspaceState { keys, size, .. } = &*self.state;
         let live = keys.iter().filter(|record| record.is_live());

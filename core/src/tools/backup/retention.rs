@@ -8,8 +8,6 @@ use alloc::string::ToString as _;
 use alloc::vec::Vec;
 use core::fmt;
 
-use super::BackupHeader;
-use crate::base::id::ClusterId;
 use crate::base::time::WallTime;
 use crate::base::time::rfc3339::{self, Rfc3339};
 
@@ -54,23 +52,9 @@ impl fmt::Display for BackupName {
 /// Chooses the backups to delete, oldest first, so that `keep` remain with the `new` one. A `keep`
 /// of 0 keeps all.
 ///
-/// `earlier` has the other backups, each with the cluster in its header. Those of another cluster
-/// stay and do not count, because that cluster may have no newer backup. A cluster that has formed
-/// again has the same ID, so the caller must leave out the backups from before that.
-pub fn expired(
-    new: &BackupHeader,
-    earlier: &[(BackupName, ClusterId)],
-    keep: usize,
-) -> Vec<BackupName> {
-    expired_of(&new.cluster, earlier, keep)
-}
-
-/// Like [`expired`], for any value that identifies a cluster.
-pub(super) fn expired_of<C: PartialEq>(
-    new: &C,
-    earlier: &[(BackupName, C)],
-    keep: usize,
-) -> Vec<BackupName> {
+/// `earlier` has the other backups, each with the [lineage](super::Lineage) of its cluster. Those of
+/// another cluster stay and do not count, because that cluster may have no newer backup.
+pub fn expired<L: PartialEq>(new: &L, earlier: &[(BackupName, L)], keep: usize) -> Vec<BackupName> {
     let Some(keep_earlier) = keep.checked_sub(1) else { return Vec::new() };
     let own = earlier.iter().filter(|(_, cluster)| cluster == new);
     let mut names: Vec<BackupName> = own.map(|(name, _)| *name).collect();
@@ -84,11 +68,7 @@ mod tests {
     use proptest::prelude::*;
 
     use super::*;
-
-    fn header(cluster: ClusterId) -> BackupHeader {
-        let (member, last, taken) = Default::default();
-        BackupHeader { id: [0; 16], member, cluster, last, store_index: 0, taken, len: 0 }
-    }
+    use crate::base::id::ClusterId;
 
     #[test]
     fn only_exact_names_are_parsed() {
@@ -122,7 +102,7 @@ mod tests {
                 let names: Vec<BackupName> = dir.iter().map(|(name, _)| *name).collect();
                 let name = BackupName::next(&names, WallTime::from_unix_nanos(time));
                 prop_assert_eq!(BackupName::parse(&name.to_string()), Some(name));
-                let deleted = expired(&header(cluster), &dir, keep);
+                let deleted = expired(&cluster, &dir, keep);
                 dir.retain(|(name, _)| !deleted.contains(name));
                 dir.push((name, cluster));
                 written.push((name, cluster));

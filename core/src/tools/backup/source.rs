@@ -8,8 +8,7 @@ use alloc::format;
 use alloc::string::{String, ToString as _};
 use alloc::vec::Vec;
 
-use super::continuous::internal::{ArchiveFiles, LineageDir, path_of, scan};
-use super::continuous::{Archive, RestorePoint};
+use super::continuous::{Archive, ArchiveFiles, LineageDir, RestorePoint, path_of, scan};
 use super::lineage::Lineage;
 use super::retention::BackupName;
 use super::{BackupHeader, refusals};

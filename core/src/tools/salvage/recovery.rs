@@ -19,8 +19,7 @@ use crate::storage::checkpoint;
 use crate::storage::dump::StateSnapshot;
 use crate::storage::error::DecodeError;
 use crate::storage::wal::salvage::SalvagedLog;
-use crate::tools::backup::internal::Lineage;
-use crate::tools::backup::{BackupHeader, BackupWriter};
+use crate::tools::backup::{BackupHeader, BackupWriter, Lineage};
 
 /// Stands for an owner that no intact file names. In a backup, the ID 0 means etcd.
 const UNKNOWN_OWNER: LogOwner =

@@ -6,8 +6,10 @@ use std::time::Duration;
 use bytes::Bytes;
 use hyper::header::AUTHORIZATION;
 use quorate_core::api::v3::RpcError;
+use quorate_core::api::v3::unapplied::is_unapplied_call;
+use quorate_core::base::command_line::quote;
 use quorate_core::base::http::CallResponse;
-use quorate_core::internal::{CallError, CallErrorKind, is_unapplied_call, shell_quote};
+use quorate_core::base::http::call_error::{CallError, CallErrorKind};
 use quorate_core::tools::client::{EndpointError, Endpoints, is_downgrade};
 use quorate_shell::Platform;
 use quorate_shell::outbound::{HttpClient, PendingResponse};
@@ -326,10 +328,10 @@ fn all_failed(causes: &[String], retryable: bool, unreachable: bool) -> RequestE
 
 /// Formats a request as a curl command, without the credentials.
 fn curl_command(url: &str, request: &Request) -> String {
-    let url = shell_quote(&format!("{url}{}", request.path));
+    let url = quote(&format!("{url}{}", request.path));
     let mut line = format!("cURL Command: curl -X {} {url}", request.method);
     if !request.body.is_empty() {
-        line.push_str(&format!(" -d {}", shell_quote(&String::from_utf8_lossy(&request.body))));
+        line.push_str(&format!(" -d {}", quote(&String::from_utf8_lossy(&request.body))));
     }
     line.push('\n');
     line

@@ -3,11 +3,10 @@
 use std::error::Error as _;
 use std::io::ErrorKind;
 
+use quorate_core::base::http::call_error::CallErrorKind;
 use quorate_core::base::url::is_socket_path;
-use quorate_core::internal::CallErrorKind;
-use quorate_shell::Endpoint;
 use quorate_shell::http::HttpClientError;
-use quorate_shell::internal::client_error_kind;
+use quorate_shell::{Endpoint, client_error_kind};
 
 /// Why a request got no response.
 #[derive(Clone, Debug, PartialEq, Eq)]

@@ -7,13 +7,14 @@ mod render;
 
 use std::time::Duration;
 
+use quorate_core::api::diagnosis::relay::{RELAY_PATH, RelayedReport};
+use quorate_core::api::diagnosis::survey::{
+    record_peer_report, record_survey_results, take_relay_urls,
+};
 use quorate_core::api::diagnosis::{ClusterStatus, STATUS_PATHS, Survey};
 use quorate_core::base::http::CallResponse;
+use quorate_core::base::http::call_error::CallError;
 use quorate_core::base::time::rfc3339::Rfc3339;
-use quorate_core::internal::{
-    CallError, RELAY_PATH, RelayedReport, record_peer_report, record_survey_results,
-    take_relay_urls,
-};
 use quorate_shell::Platform;
 use quorate_shell::join::join_all;
 use tokio::time::sleep;

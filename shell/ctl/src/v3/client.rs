@@ -12,7 +12,7 @@ use std::time::Duration;
 
 use prost::Message;
 use quorate_core::api::v3::{RpcError, RpcMethod, RpcRequest};
-use quorate_core::internal::trim_password;
+use quorate_core::config::root_password::trim_password;
 use quorate_core::proto::auth::{AuthenticateRequest, AuthenticateResponse};
 use quorate_core::proto::cluster::{MemberListRequest, MembersResponse};
 use quorate_core::tools::client::is_downgrade;

@@ -4,11 +4,11 @@ use std::time::Duration;
 
 use quorate_core::api::v3::RpcRequest;
 use quorate_core::base::url::Url;
-use quorate_core::internal::{RolloutMember, unsafe_restart};
 use quorate_core::proto::cluster::{
     Member, MemberAddRequest, MemberAddResponse, MemberListRequest, MemberRemoveRequest,
     MembersResponse,
 };
+use quorate_core::tools::rollout::{RolloutMember, unsafe_restart};
 use quorate_shell::Platform;
 use quorate_shell::join::join_all;
 use tokio::time::timeout;

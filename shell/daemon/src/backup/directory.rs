@@ -8,9 +8,8 @@ use std::os::unix::fs::OpenOptionsExt as _;
 use std::path::{Path, PathBuf};
 
 use quorate_core::base::error::Refusal;
-use quorate_core::tools::backup::internal::{Lineage, expired};
-use quorate_core::tools::backup::retention::BackupName;
-use quorate_core::tools::backup::{self, BackupHeader};
+use quorate_core::tools::backup::retention::{BackupName, expired};
+use quorate_core::tools::backup::{self, BackupHeader, Lineage};
 use quorate_shell::FileOps as _;
 use tempfile::NamedTempFile;
 
@@ -78,7 +77,7 @@ impl BackupDir {
         let with_lineage = |name: &BackupName| Some((*name, read_lineage(&path(name))?));
         let earlier: Vec<_> = self.earlier.iter().filter_map(with_lineage).collect();
         let mut lines = Vec::new();
-        for name in expired(own, &earlier, self.keep) {
+        for name in expired(&own, &earlier, self.keep) {
             let file = path(&name).display().to_string();
             remove(&path(&name)).map_err(|error| backup::undeletable(&file, &error.to_string()))?;
             lines.push(format!("{file} was deleted"));

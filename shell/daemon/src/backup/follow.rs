@@ -13,13 +13,12 @@ use bytes::Bytes;
 use quorate_core::Config;
 use quorate_core::base::error::Refusal;
 use quorate_core::base::http::Call;
-use quorate_core::internal::{DiskSpace, HostSyscalls as _};
-use quorate_core::tools::backup::BackupHeader;
-use quorate_core::tools::backup::continuous::internal::{
+use quorate_core::config::host::{DiskSpace, HostSyscalls as _};
+use quorate_core::tools::backup::continuous::{
     ArchiveDir, ArchiveFiles, FollowRun, FollowerLimits, LineageDir, PollResponse, unwritable,
 };
 use quorate_core::tools::backup::fetch::BackupSources;
-use quorate_core::tools::backup::internal::Lineage;
+use quorate_core::tools::backup::{BackupHeader, Lineage};
 use quorate_shell::{FetchResult, Platform as _, fetch};
 use tempfile::NamedTempFile;
 use tokio::runtime::Runtime;

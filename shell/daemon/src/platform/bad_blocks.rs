@@ -8,7 +8,7 @@ use std::os::unix::fs::FileExt as _;
 use std::path::Path;
 
 use bytes::Bytes;
-use quorate_core::internal::mark_unreadable_log_end;
+use quorate_core::storage::wal::unreadable::mark_unreadable_log_end;
 
 use crate::mmap;
 

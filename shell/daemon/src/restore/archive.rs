@@ -7,9 +7,8 @@ use std::path::{Path, PathBuf};
 
 use bytes::Bytes;
 use quorate_core::base::error::Refusal;
-use quorate_core::tools::backup::continuous::Archive;
-use quorate_core::tools::backup::continuous::internal::{
-    self, ArchiveFiles, LoadedBase, RestoredState,
+use quorate_core::tools::backup::continuous::{
+    self, Archive, ArchiveFiles, LoadedBase, RestoredState,
 };
 use quorate_ctl::progress::Progress;
 
@@ -117,10 +116,10 @@ pub(super) fn load(
 /// Verifies all files. Returns the lines to print.
 pub(super) fn check(path: &str, spool: &SpoolFile<'_>) -> Result<Vec<String>, Refusal> {
     let mut dir = ContinuousDir::new(path);
-    let archive = internal::scan(&dir)?;
+    let archive = continuous::scan(&dir)?;
     let bytes: u64 = archive.change_files().iter().map(|(_, bytes)| bytes).sum();
     dir.progress = Some(("verifying changes", Some(bytes)));
-    let lines = internal::check(&dir, archive, |name| dir.load_base(name, spool));
+    let lines = continuous::check(&dir, archive, |name| dir.load_base(name, spool));
     dir.clear_bar();
     lines
 }

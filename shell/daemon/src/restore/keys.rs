@@ -2,10 +2,8 @@
 
 use quorate_core::base::error::Refusal;
 use quorate_core::state::v3::keyspace::KeyspaceImage;
-use quorate_core::tools::backup::BackupHeader;
-use quorate_core::tools::backup::continuous::RestorePoint;
-use quorate_core::tools::backup::continuous::internal::{HistoryReader, restore_keys};
-use quorate_core::tools::backup::internal::BackupSource;
+use quorate_core::tools::backup::continuous::{HistoryReader, RestorePoint, restore_keys};
+use quorate_core::tools::backup::{BackupHeader, BackupSource};
 
 use super::archive::{self, ContinuousDir};
 use super::{SpoolFile, read_at, source, temp_dir};

@@ -12,7 +12,7 @@ use quorate_core::base::http::{Call, CallResponse};
 use quorate_core::base::tls::TlsRole;
 use quorate_core::base::url::Url;
 use quorate_core::interface::ListenError;
-use quorate_core::tools::backup::internal::{Seed, SeedCaller, SeedStep};
+use quorate_core::tools::backup::{Seed, SeedCaller, SeedStep};
 use quorate_shell::{
     FetchResult, FileOps as _, Listener, PendingConnection, Platform as _, fetch_with_head,
 };

@@ -5,10 +5,8 @@ use std::io::{ErrorKind, Read as _};
 use std::path::Path;
 
 use quorate_core::base::error::Refusal;
-use quorate_core::tools::backup::BackupHeader;
-use quorate_core::tools::backup::continuous::RestorePoint;
-use quorate_core::tools::backup::continuous::internal::LineageDir;
-use quorate_core::tools::backup::internal::{BackupSource, DirContents, Lineage};
+use quorate_core::tools::backup::continuous::{LineageDir, RestorePoint};
+use quorate_core::tools::backup::{BackupHeader, BackupSource, DirContents, Lineage};
 
 use super::archive::ContinuousDir;
 

@@ -3,9 +3,9 @@
 use std::sync::Mutex;
 use std::sync::atomic::{AtomicU64, Ordering};
 
+use quorate_core::api::audit::quota::{AuditClass, AuditQuota};
 use quorate_core::api::audit::{AuditOutcome, AuditedRequest};
 use quorate_core::base::time::Instant;
-use quorate_core::internal::{AuditClass, AuditQuota};
 
 use crate::concurrency::sync::lock;
 use crate::platform::Platform;

@@ -4,7 +4,7 @@ use std::sync::{Arc, Mutex};
 
 use quorate_core::Config;
 use quorate_core::api::peer::join::JoinPolicy;
-use quorate_core::internal::with_resumed_flags;
+use quorate_core::config::resume::with_resumed_flags;
 
 use crate::concurrency::sync::lock;
 

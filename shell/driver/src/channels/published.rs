@@ -8,11 +8,13 @@ use std::time::Duration;
 use arc_swap::ArcSwapOption;
 use futures_util::FutureExt as _;
 use quorate_core::api::health::HealthVerdict;
+use quorate_core::api::readiness::CallNeeds;
 use quorate_core::api::v3::RpcMethod;
 use quorate_core::api::v3::caller::AuthVersion;
 use quorate_core::api::v3::compaction_hashes::CompactionHashes;
+use quorate_core::api::v3::defragment::is_defragmented;
+use quorate_core::base::phase::Phase;
 use quorate_core::interface::{Routes, Task, TaskResult, View};
-use quorate_core::internal::{CallNeeds, Phase, is_defragmented};
 use tokio::sync::Semaphore;
 
 use crate::concurrency::sync::lock;

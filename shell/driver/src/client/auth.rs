@@ -6,12 +6,12 @@ use std::sync::{Arc, Mutex};
 
 use bytes::Bytes;
 use quorate_core::api::password_queue::{PasswordQueue, Requester};
+use quorate_core::api::readiness::CallNeeds;
 use quorate_core::api::v2::auth::change::{AuthChange, AuthStep};
 use quorate_core::api::v2::auth::{self, AuthAction, AuthTarget};
 use quorate_core::api::v2::read::admit;
 use quorate_core::base::http::{Reply, RequestHead};
 use quorate_core::interface::{Request, Task, TaskResult, View};
-use quorate_core::internal::CallNeeds;
 use quorate_core::state::v2::auth::password::NewPassword;
 use quorate_core::state::v2::auth::{
     Access, AuthVerdict, PasswordCache, PasswordClaim, authorize_both_apis, authorize_v3_root,

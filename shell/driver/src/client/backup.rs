@@ -6,12 +6,12 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use quorate_core::api::budget::Account;
+use quorate_core::api::readiness::CallNeeds;
 use quorate_core::api::v2::read::admit;
 use quorate_core::api::v3::cost::PinnedHistory;
 use quorate_core::base::http::{Reply, RequestHead};
 use quorate_core::interface::v3::{NodeRequest, NodeResponse};
 use quorate_core::interface::{self, Request, View};
-use quorate_core::internal::CallNeeds;
 use quorate_core::state::cluster::record::MEMBERS_DIR;
 use quorate_core::state::v2::store::{Command, Verb};
 use quorate_core::tools::backup::continuous::ChangesRequest;

@@ -1,8 +1,8 @@
 //! Serves the request that finishes a migration from etcd.
 
 use quorate_core::api::migration::{self, BODY_LIMIT};
+use quorate_core::api::readiness::CallNeeds;
 use quorate_core::base::http::{Reply, RequestHead};
-use quorate_core::internal::CallNeeds;
 use quorate_core::state::v2::auth::Access;
 
 use super::ClientPort;

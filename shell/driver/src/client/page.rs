@@ -1,11 +1,11 @@
 //! Serves the status page, and surveys all members for its report.
 
 use futures_util::future::join;
+use quorate_core::api::diagnosis::survey::{record_peer_report, record_survey_results};
 use quorate_core::api::diagnosis::{STATUS_PATHS, Survey};
 use quorate_core::api::page::{self, MAX_SURVEY_URLS, PageResource, REPORT_TTL, SURVEY_TIMEOUT};
 use quorate_core::base::http::{Reply, RequestHead};
 use quorate_core::interface::View;
-use quorate_core::internal::{record_peer_report, record_survey_results};
 use quorate_core::state::v2::auth::Access;
 
 use super::ClientPort;

@@ -2,12 +2,13 @@
 
 use std::sync::Arc;
 
+use quorate_core::api::readiness::{CallNeeds, Handshake, Patience, handshake_delay};
 use quorate_core::api::v2::read::not_ready;
 use quorate_core::api::v3::{RpcError, Status};
 use quorate_core::base::http::{Reply, RequestHead};
+use quorate_core::base::phase::Phase;
 use quorate_core::base::time::Instant;
 use quorate_core::interface::View;
-use quorate_core::internal::{CallNeeds, Handshake, Patience, Phase, handshake_delay};
 
 use super::ClientPort;
 use crate::concurrency::timer::with_timeout;

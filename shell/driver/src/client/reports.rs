@@ -2,11 +2,14 @@
 
 use std::time::Duration;
 
+use quorate_core::api::diagnosis::relay::{
+    PeerSurvey, RelayedReport, report_reply, reported_paths,
+};
 use quorate_core::api::page::{self, SURVEY_TIMEOUT};
 use quorate_core::api::{Route, discovery_service, route, usage};
+use quorate_core::base::http::call_error::CallError;
 use quorate_core::base::http::{Call, CallResponse, Method, Reply, RequestHead};
 use quorate_core::base::tls::TlsRole;
-use quorate_core::internal::{CallError, PeerSurvey, RelayedReport, report_reply, reported_paths};
 use tokio::sync::oneshot;
 
 use super::ClientPort;

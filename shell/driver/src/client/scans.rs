@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use quorate_core::api::fair_queue::ClientKey;
 use quorate_core::api::v3::{GrpcCode, Status};
-use quorate_core::internal::Threshold;
+use quorate_core::base::thresholds::Threshold;
 use tokio::sync::oneshot;
 
 use super::ClientPort;

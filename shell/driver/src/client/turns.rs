@@ -7,9 +7,9 @@ use std::task::{Poll, Waker};
 use quorate_core::api::budget::Account;
 use quorate_core::api::fair_queue::{ClientKey, FairQueue, QueueTicket, write_cost};
 use quorate_core::api::v3::cost;
+use quorate_core::base::thresholds::Threshold;
 use quorate_core::base::time::Instant;
 use quorate_core::interface::{Request, RequestFailure, Response};
-use quorate_core::internal::Threshold;
 
 use super::ClientPort;
 use super::trace::RequestTrace;

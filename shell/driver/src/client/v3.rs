@@ -28,17 +28,18 @@ use std::task::{Context, Poll};
 
 use quorate_core::api::budget::Account;
 use quorate_core::api::fair_queue::ClientKey;
+use quorate_core::api::readiness::{CallNeeds, Patience};
 use quorate_core::api::usage::{RequestOutcome, RequestRecord};
 use quorate_core::api::v3::admission::admit;
 use quorate_core::api::v3::call::RangeStream;
 use quorate_core::api::v3::caller::StreamGuard;
 use quorate_core::api::v3::cost::PinnedHistory;
 use quorate_core::api::v3::observe::ElectionObserver;
+use quorate_core::api::v3::pull::{MessageFormat, SlicedRead};
 use quorate_core::api::v3::{
     Caller, GrpcCode, RpcMethod, RpcRequest, RpcResponse, Status, timeout,
 };
 use quorate_core::base::time::Instant;
-use quorate_core::internal::{CallNeeds, MessageFormat, Patience, SlicedRead};
 use quorate_core::state::v3::keyspace::watch::DeferredEvents;
 
 use super::trace::RequestTrace;

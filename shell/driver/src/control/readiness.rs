@@ -1,8 +1,10 @@
 //! Reports a node's readiness to the application, and to a service manager such as systemd.
 
+use quorate_core::api::not_serving::not_serving_cause;
+use quorate_core::api::readiness::{LastReport, has_started};
 use quorate_core::base::note::{Note, Readiness};
+use quorate_core::base::phase::Phase;
 use quorate_core::interface::View;
-use quorate_core::internal::{LastReport, Phase, has_started, not_serving_cause};
 
 use crate::channels::published::PublishedView;
 use crate::log;

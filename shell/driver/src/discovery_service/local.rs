@@ -4,12 +4,12 @@ use std::future::poll_fn;
 use std::time::Duration;
 
 use bytes::Bytes;
+use quorate_core::api::discovery_service::listing::DirListing;
 use quorate_core::api::health::HealthQuery;
 use quorate_core::api::v2::read::admit;
 use quorate_core::api::{LocalRead, Rendered, discovery_service as service};
 use quorate_core::base::http::{CallResponse, Reply};
 use quorate_core::interface::Request;
-use quorate_core::internal::DirListing;
 use quorate_core::state::v2::store::{Command, Watch};
 
 use super::{TokenStore, WaitResult, store_index};

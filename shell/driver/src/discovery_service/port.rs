@@ -2,7 +2,7 @@
 
 use quorate_core::api::discovery_service as service;
 use quorate_core::api::v2::keys;
-use quorate_core::internal::Thresholds;
+use quorate_core::base::thresholds::Thresholds;
 
 use super::{DiscoveryHandler, TokenStore};
 use crate::client::{Audience, admit_request, read_request};

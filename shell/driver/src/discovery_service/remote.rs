@@ -9,9 +9,10 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 
 use quorate_core::api::discovery_service::Backend;
+use quorate_core::api::discovery_service::backend::listing_call;
+use quorate_core::api::discovery_service::listing::{DirListing, ListingParser};
 use quorate_core::api::{LocalRead, discovery_service as service};
 use quorate_core::base::http::{Call, CallResponse, Reply};
-use quorate_core::internal::{DirListing, ListingParser, listing_call};
 use quorate_core::state::v2::store::{Command, Watch};
 use tracing::warn;
 

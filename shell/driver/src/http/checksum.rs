@@ -3,7 +3,7 @@
 use hyper::header::{HOST, HeaderValue};
 use hyper::{HeaderMap, Request, Response};
 use quorate_core::base::http::{Reply, RequestHead};
-use quorate_core::internal::{
+use quorate_core::peer::checksum::{
     BodyCheck, CHECKSUM_HEADER, ChecksumMismatch, SEALED_HEADER, StartLine, seal, verify_head,
 };
 use tracing::warn;

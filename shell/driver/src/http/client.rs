@@ -8,8 +8,8 @@ use hyper::body::Incoming;
 use hyper::client::conn::http1;
 use hyper::header::{HOST, HeaderValue, PROXY_AUTHORIZATION};
 use hyper::{Method, Request, Response};
+use quorate_core::base::http::call_error::{CallError, CallErrorKind};
 use quorate_core::base::url::{is_socket_path, server_name};
-use quorate_core::internal::{CallError, CallErrorKind};
 use tokio::sync::oneshot;
 
 use super::{ClientBody, Io};

@@ -27,8 +27,9 @@ use std::task::{Context, Poll, ready};
 
 use futures_util::FutureExt as _;
 use h2::server::{Builder, Connection};
+use quorate_core::api::budget::windows::WindowPermit;
 use quorate_core::api::budget::{Account, Reservation};
-use quorate_core::internal::{Handshake, WindowPermit};
+use quorate_core::api::readiness::Handshake;
 use tracing::debug;
 
 use super::{BodyError, ConnectionState, PortLimits, Server, Service};

@@ -11,7 +11,7 @@ use quorate_core::api::budget::Account;
 use quorate_core::api::budget::{BudgetExhausted, Reservation};
 use quorate_core::base::http::RequestHead;
 use quorate_core::base::time::Instant;
-use quorate_core::internal::BodyCheck;
+use quorate_core::peer::checksum::BodyCheck;
 
 use super::body::BodyError;
 use super::checksum::report_mismatch;

@@ -5,10 +5,10 @@
 use std::sync::Arc;
 
 use quorate_core::api::health::{HealthProblem, HealthVerdict};
+use quorate_core::api::not_serving::not_serving_cause;
 use quorate_core::base::member::display_name;
 use quorate_core::base::url::Url;
 use quorate_core::interface::View;
-use quorate_core::internal::not_serving_cause;
 use quorate_core::state::cluster::Cluster;
 use tracing::{error, info, warn};
 

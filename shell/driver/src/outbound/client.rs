@@ -9,10 +9,10 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use hyper::Request;
+use quorate_core::base::http::call_error::CallError;
 use quorate_core::base::http::{Call, CallResponse, Method};
 use quorate_core::base::time::Instant;
 use quorate_core::base::url::Scheme;
-use quorate_core::internal::CallError;
 
 use super::{PendingResponse, RequestTarget, build_request, is_keep_alive, no_response};
 use crate::concurrency::sync::lock;

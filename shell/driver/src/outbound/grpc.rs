@@ -2,8 +2,9 @@
 
 use bytes::Bytes;
 use quorate_core::base::http::CallResponse;
+use quorate_core::base::http::call_error::CallError;
+use quorate_core::base::http::prefer::PREFER_NO_WAIT;
 use quorate_core::base::url::Scheme;
-use quorate_core::internal::{CallError, PREFER_NO_WAIT};
 use quorate_core::proto::call::{GrpcCall, GrpcFailure, encode_result};
 
 use crate::concurrency::timer::with_timeout;

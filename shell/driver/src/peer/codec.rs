@@ -2,9 +2,9 @@
 
 use bytes::BytesMut;
 use hyper::Response;
+use quorate_core::api::peer::refusal::refusal_event;
 use quorate_core::base::id::MemberId;
 use quorate_core::interface::{LinkEvent, View};
-use quorate_core::internal::refusal_event;
 use quorate_core::peer::headers::StreamKind;
 use quorate_core::peer::message::PeerFrame;
 use quorate_core::peer::stream::{

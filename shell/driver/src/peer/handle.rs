@@ -6,11 +6,12 @@ use hyper::header::{HOST, HeaderName, HeaderValue};
 use hyper::{Method, Request};
 use quorate_core::api::peer::secret;
 use quorate_core::base::id::MemberId;
+use quorate_core::base::links::StreamDirection;
 use quorate_core::base::peer_secret::PeerSecret;
 use quorate_core::base::tls::TlsRole;
 use quorate_core::base::url::{Scheme, Url};
+use quorate_core::interface::peer_url::current_url;
 use quorate_core::interface::{Input, LinkEvent, View};
-use quorate_core::internal::{StreamDirection, current_url};
 use quorate_core::peer::headers::StreamKind;
 use tokio::sync::mpsc;
 

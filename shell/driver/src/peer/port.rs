@@ -4,13 +4,14 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
+use quorate_core::api::peer::access::PeerAccess;
 use quorate_core::api::peer::leases::{LeaseQuery, batch_reply, is_lease_path, read_batch};
+use quorate_core::api::peer::refusal::refusal_inputs;
 use quorate_core::api::peer::{HashQuery, secret};
 use quorate_core::api::{self, limits};
 use quorate_core::base::http::{Reply, RequestHead};
 use quorate_core::base::id::MemberId;
 use quorate_core::interface::{self, Input, View};
-use quorate_core::internal::{PeerAccess, refusal_inputs};
 use quorate_core::peer::headers::{
     LocalMember, PIPELINE_PATH, SNAPSHOT_PATH, STREAM_PREFIX, sender_intro, sender_peer_urls,
 };

@@ -16,11 +16,11 @@ use hyper::http::request::Parts;
 use hyper::{HeaderMap, Request, Response};
 use quorate_core::api::budget::{Account, Reservation};
 use quorate_core::api::v3::status::trailers;
+use quorate_core::api::v3::unapplied::is_unapplied_call;
 use quorate_core::api::v3::{RpcMethod, Status, forward};
 use quorate_core::base::tls::TlsRole;
 use quorate_core::base::url::Url;
 use quorate_core::interface::Routes;
-use quorate_core::internal::is_unapplied_call;
 use tokio::sync::Mutex;
 use tracing::debug;
 

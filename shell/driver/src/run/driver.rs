@@ -7,14 +7,13 @@ use std::task::Poll;
 
 use quorate_core::Config;
 use quorate_core::api::budget::Budget;
+use quorate_core::base::thresholds::Thresholds;
 use quorate_core::base::time::{Instant, Now};
 use quorate_core::base::timer::Timer;
 use quorate_core::config::{Exposure, Monitoring, PeerLinkConfig, Resources};
 use quorate_core::interface::{Exit, Input, Output};
-use quorate_core::internal::Thresholds;
 use quorate_core::node::Node;
-use quorate_core::tools::backup::continuous::ChangeFeed;
-use quorate_core::tools::backup::continuous::internal::FeedLimits;
+use quorate_core::tools::backup::continuous::{ChangeFeed, FeedLimits};
 
 use super::effects::Effects;
 use super::inbox::{self, Inbox, InputBatch};

@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use quorate_core::api::audit::quota::AuditClass;
 use quorate_core::api::audit::{access_lines, lease_lines};
 use quorate_core::api::peer::secret;
 use quorate_core::base::disk::Op;
@@ -10,10 +11,10 @@ use quorate_core::base::http::Call;
 use quorate_core::base::id::CallId;
 use quorate_core::base::note::Note;
 use quorate_core::base::peer_secret::PeerSecret;
+use quorate_core::base::thresholds::{Threshold, Thresholds};
 use quorate_core::base::time::{Duration, Instant, Now};
 use quorate_core::base::url::Url;
 use quorate_core::interface::{Exit, Input, LinkEvent, Output, PeerMessage, Task, View};
-use quorate_core::internal::{AuditClass, Threshold, Thresholds};
 
 use super::inbox::InputBatch;
 use super::peer_service::PeerService;

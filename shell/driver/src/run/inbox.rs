@@ -4,8 +4,8 @@ use std::sync::Arc;
 use std::task::{Context, Poll, Wake, Waker};
 
 use futures_util::task::AtomicWaker;
+use quorate_core::base::thresholds::{Threshold, Thresholds};
 use quorate_core::interface::Input;
-use quorate_core::internal::{Threshold, Thresholds};
 use quorate_core::raft::Message;
 use quorate_core::state::cluster::identity::Introduction;
 use tokio::sync::{Notify, mpsc};

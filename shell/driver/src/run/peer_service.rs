@@ -1,7 +1,7 @@
 //! The service of the peer port. It adds checksums, and the member's report, which only the client
 //! side can build.
 
-use quorate_core::internal::PEER_REPORT_PATH;
+use quorate_core::peer::report::PEER_REPORT_PATH;
 
 use crate::client::ClientPort;
 use crate::http::checksum::{report_mismatch, seal_reply, verify_request};

@@ -3,10 +3,10 @@
 use std::sync::Arc;
 
 use quorate_core::api::budget::Budget;
+use quorate_core::base::phase::Phase;
 use quorate_core::base::tls::TlsRole;
 use quorate_core::base::url::Url;
 use quorate_core::interface::{Input, ListenError};
-use quorate_core::internal::Phase;
 
 use super::peer_service::PeerService;
 use crate::bind::bind;

@@ -9,9 +9,9 @@ use std::sync::Arc;
 use bytes::Bytes;
 use quorate_core::api::{RenderContext, Rendered, render};
 use quorate_core::base::id::ClientId;
+use quorate_core::base::thresholds::{Threshold, Thresholds};
 use quorate_core::base::time::{Instant, WallTime};
 use quorate_core::interface::{Input, Response};
-use quorate_core::internal::{Threshold, Thresholds};
 use quorate_core::state::v2::store::StoreEvent;
 use tokio::sync::{mpsc, oneshot};
 

@@ -9,8 +9,8 @@ use std::sync::Arc;
 use bytes::Bytes;
 use quorate_core::Config;
 use quorate_core::base::disk::{DirEntry, DiskError, DiskErrorKind};
-use quorate_core::internal::{DirSyscalls, PathMapper, RealPath};
 use quorate_core::storage::disk_state::LOCK;
+use quorate_core::storage::path_mapper::{DirSyscalls, PathMapper, RealPath};
 
 use super::FileKind;
 use super::real_path::{join, key};

@@ -1,6 +1,6 @@
 //! The real paths of a simulated data directory, as text.
 
-use quorate_core::internal::RealPath;
+use quorate_core::storage::path_mapper::RealPath;
 
 /// `-wal-dir` is this directory in the data directory, so faults move and delete both together.
 /// Neither Quorate nor etcd looks at a name that begins with a dot.

@@ -11,7 +11,7 @@ use std::sync::{Arc, Weak};
 use bytes::Bytes;
 use quorate_core::base::digest::Digest;
 use quorate_core::base::disk::{DirEntry, DiskError, DiskErrorKind};
-use quorate_core::internal::PathMapper;
+use quorate_core::storage::path_mapper::PathMapper;
 
 use super::Rot;
 use super::file::{File, Write};

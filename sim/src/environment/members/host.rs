@@ -1,7 +1,7 @@
 //! What a process finds on its host: the memory, the disk, and the data directory.
 
 use quorate_core::base::disk::{DirEntry, DiskError};
-use quorate_core::internal::{DiskSpace, HostSyscalls};
+use quorate_core::config::host::{DiskSpace, HostSyscalls};
 
 use crate::environment::disk::FileSystem;
 use crate::options::Options;

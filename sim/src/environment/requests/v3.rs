@@ -1,8 +1,8 @@
 //! The requests of simulated v3 clients, and their outcomes.
 
+use quorate_core::api::v3::write_reads::WriteReads;
 use quorate_core::api::v3::{GrpcCode, RpcRequest, RpcResponse, Status};
 use quorate_core::interface::v3::{self, LeaseTtl, NodeError};
-use quorate_core::internal::WriteReads;
 use quorate_core::proto::kv::{RangeRequest, RangeResponse};
 use quorate_core::proto::log::Proposal;
 

@@ -7,12 +7,12 @@ use bytes::Bytes;
 use quorate_core::base::http::{Method, RequestHead};
 use quorate_core::base::time::Now;
 use quorate_core::interface::View;
-use quorate_core::tools::backup::continuous::internal::{FollowRun, FollowerLimits, PollResponse};
-use quorate_core::tools::backup::continuous::{ChangeFeed, ChangesRequest};
+use quorate_core::tools::backup::continuous::{
+    ChangeFeed, ChangesRequest, FollowRun, FollowerLimits, PollResponse,
+};
 use quorate_core::tools::backup::fetch::BackupSources;
-use quorate_core::tools::backup::internal::{Lineage, expired};
-use quorate_core::tools::backup::retention::BackupName;
-use quorate_core::tools::backup::{self, BackupHeader, BackupWriter};
+use quorate_core::tools::backup::retention::{BackupName, expired};
+use quorate_core::tools::backup::{self, BackupHeader, BackupWriter, Lineage};
 
 use crate::environment::archive::ArchiveDisk;
 use crate::rng::SimRng;
@@ -40,7 +40,7 @@ fn check_scheduled(views: [&View; 2], now: Now, rng: &mut SimRng) -> Result<(), 
         let file = BackupWriter::streaming(header, backup::state(views[cluster]));
         let (_, lineage) = Lineage::read(file).ok_or("a backup has no lineage")?;
         let name = BackupName::next(&Vec::from_iter(dir.iter().map(|it| it.0)), now.wall);
-        let (deleted, own) = (expired(lineage, &dir, keep), &mut kept[cluster]);
+        let (deleted, own) = (expired(&lineage, &dir, keep), &mut kept[cluster]);
         own.push(name);
         let expected: Vec<_> = own.drain(..own.len().saturating_sub(keep)).collect();
         if deleted != expected {

@@ -3,9 +3,8 @@
 
 use bytes::Bytes;
 use quorate_core::base::error::Refusal;
-use quorate_core::tools::backup::continuous::RestorePoint;
-use quorate_core::tools::backup::continuous::internal::{
-    self, ArchiveFiles as _, LoadedBase, RestoredState,
+use quorate_core::tools::backup::continuous::{
+    self, ArchiveFiles as _, LoadedBase, RestorePoint, RestoredState,
 };
 
 use super::catalog::{Catalog, TIME_PRECISION};
@@ -38,7 +37,7 @@ fn load_base(files: &ArchiveCopy) -> impl Fn(&str) -> LoadedBase {
 }
 
 fn check(files: &ArchiveCopy) -> Result<Vec<String>, Refusal> {
-    internal::check(files, internal::scan(files)?, load_base(files))
+    continuous::check(files, continuous::scan(files)?, load_base(files))
 }
 
 fn is_named(name: &str, refusal: &Refusal) -> bool {
@@ -54,7 +53,7 @@ impl Truth<'_> {
         stats: &mut Stats,
     ) -> Result<Option<RestoredState>, String> {
         match (
-            internal::restore(files, point, load_base(files)),
+            continuous::restore(files, point, load_base(files)),
             Catalog::of(files)?.index_of(point),
         ) {
             (Ok(restored), expected) => {
@@ -152,7 +151,7 @@ impl Truth<'_> {
             _ => {}
         }
         let end = |catalog: &Catalog| catalog.span_of(point).map(|span| span.last);
-        match internal::restore(&copy, point, load_base(&copy)) {
+        match continuous::restore(&copy, point, load_base(&copy)) {
             Ok(restored) => {
                 let expected = [intact.index_of(point), usable.index_of(point)];
                 let verdict = self.check_restored(&restored, point, &expected, stats);

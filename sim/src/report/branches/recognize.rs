@@ -1,12 +1,12 @@
 //! Maps the decisions, notes and disk operations of a process to the branches that it takes.
 
+use quorate_core::base::decision::{Decision, WaitCause};
 use quorate_core::base::decision_event::{DataLossCause, DecisionEvent, ListSource};
 use quorate_core::base::disk::{Op, Ticket};
 use quorate_core::base::error::Refusal;
 use quorate_core::base::failure::FailureKind;
 use quorate_core::base::note::Note;
 use quorate_core::interface::{Exit, Input, Output, StopCause};
-use quorate_core::internal::boot_decision::{Decision, WaitCause};
 use quorate_core::storage::disk_state::{IDENTITY, REGISTRATION, WAL};
 
 use super::{Branch, BranchCounts};

@@ -14,8 +14,8 @@ use std::collections::BTreeSet;
 
 use quorate_core::base::id::MemberId;
 use quorate_core::base::member::Member;
-use quorate_core::internal::first_damaged_value;
 use quorate_core::state::cluster::json;
+use quorate_core::state::v3::keyspace::remap::first_damaged_value;
 
 use super::interface::{Hosts, WorldParts};
 use super::lost_files::excuse_unmarked_log;

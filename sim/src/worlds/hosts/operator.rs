@@ -9,9 +9,11 @@
 use std::collections::BTreeSet;
 
 use quorate_core::api::diagnosis::ClusterStatus;
+use quorate_core::api::diagnosis::remedy::{NamedMember, QuorumRemedy};
+use quorate_core::api::diagnosis::survey::quorum_remedy;
 use quorate_core::base::id::MemberId;
 use quorate_core::base::url::Url;
-use quorate_core::internal::{NamedMember, QuorumRemedy, first_damaged_value, quorum_remedy};
+use quorate_core::state::v3::keyspace::remap::first_damaged_value;
 
 use super::interface::{FaultEvent, WorldParts};
 use super::liveness::{self, Liveness};

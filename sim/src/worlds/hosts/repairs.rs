@@ -9,11 +9,12 @@ use quorate_core::base::disk::Op;
 use quorate_core::base::note::{Note, RestartCause};
 use quorate_core::base::repair::RepairEvent;
 use quorate_core::interface::{Input, Output, PanicCause, View};
-use quorate_core::internal::{PanicRemedy, confirms_load, first_damaged_value};
+use quorate_core::node::panic_restart::{PanicRemedy, confirms_load};
 use quorate_core::peer::members::{CONFIRMED_BY_QUORUM, CONFIRMED_HEADER};
 use quorate_core::peer::records::RECORDS_PATH;
 use quorate_core::peer::transfer::FILE_PREFIX;
 use quorate_core::raft::{Body, Message};
+use quorate_core::state::v3::keyspace::remap::first_damaged_value;
 use quorate_core::storage::disk_state::IDENTITY;
 use quorate_core::tools::salvage::DirHealth;
 

@@ -4,15 +4,17 @@
 
 use std::sync::Arc;
 
+use quorate_core::api::diagnosis::relay::RelayedReport;
+use quorate_core::api::diagnosis::survey::{
+    record_peer_report, record_survey_results, take_relay_urls,
+};
 use quorate_core::api::diagnosis::{ClusterStatus, SURVEY_PATHS, Survey};
 use quorate_core::api::health::HealthVerdict;
 use quorate_core::base::http::CallResponse;
+use quorate_core::base::http::call_error::CallError;
 use quorate_core::base::id::MemberId;
 use quorate_core::base::url::Url;
 use quorate_core::interface::View;
-use quorate_core::internal::{
-    CallError, RelayedReport, record_peer_report, record_survey_results, take_relay_urls,
-};
 use quorate_core::state::cluster::Cluster;
 
 use super::HostStates;

@@ -6,7 +6,7 @@ use quorate_core::base::disk::Op;
 use quorate_core::base::http::Method;
 use quorate_core::base::note::Note;
 use quorate_core::interface::{Exit, Output, StopCause};
-use quorate_core::internal::{AfterExit, Succession};
+use quorate_core::node::succession::{AfterExit, Succession};
 
 use super::admissions::fail;
 use super::exit::ExitAction;

@@ -11,8 +11,7 @@ use quorate_core::interface::v3::{NodeRequest, NodeResponse};
 use quorate_core::interface::{Input, Request, Response, View};
 use quorate_core::state::cluster::record::MEMBERS_DIR;
 use quorate_core::state::v2::store::{Command, Verb};
-use quorate_core::tools::backup::continuous::internal::PollResponse;
-use quorate_core::tools::backup::continuous::{ChangeFeed, ChangesRequest};
+use quorate_core::tools::backup::continuous::{ChangeFeed, ChangesRequest, PollResponse};
 use quorate_core::tools::backup::{self, BackupHeader, BackupWriter};
 
 use super::http::request_head;

@@ -3,10 +3,10 @@
 use bytes::BytesMut;
 use quorate_core::api::v3::call::{CallContext, CallStep, Continuation};
 use quorate_core::api::v3::frame::FrameReader;
+use quorate_core::api::v3::pull::{MessageFormat, PulledResponse, SlicedRead};
 use quorate_core::api::v3::{RpcMethod, RpcResponse, Status};
 use quorate_core::base::time::Now;
 use quorate_core::interface::Request;
-use quorate_core::internal::{MessageFormat, PulledResponse, SlicedRead};
 
 use crate::environment::etcd::fake_hash;
 use crate::environment::members::ROOT_HASH;

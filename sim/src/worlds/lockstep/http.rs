@@ -3,14 +3,16 @@
 use bytes::Bytes;
 use quorate_core::api::peer::join::JoinStep;
 use quorate_core::api::peer::leases::is_lease_path;
+use quorate_core::api::peer::refusal::refusal_inputs;
 use quorate_core::api::peer::{self, secret};
 use quorate_core::base::dns::DnsQuery;
+use quorate_core::base::http::call_error::{CallError, CallErrorKind};
 use quorate_core::base::http::{Call, CallResponse, Reply, RequestHead};
 use quorate_core::base::id::{CallId, ClientId};
+use quorate_core::base::links::StreamDirection;
 use quorate_core::base::time::{Duration, WallTime};
 use quorate_core::base::url::Url;
 use quorate_core::interface::{Input, Request, Response};
-use quorate_core::internal::{CallError, CallErrorKind, StreamDirection, refusal_inputs};
 use quorate_core::peer::headers::STREAM_PREFIX;
 use quorate_core::peer::join::JOIN_PATH;
 use quorate_core::peer::leases::RENEWAL_BATCH_PATH;

@@ -1,12 +1,12 @@
 //! The driver's part of the peer secret in the `lockstep` world. All peer ports admit strangers, and
 //! a stranger keeps offering wrong secrets.
 
+use quorate_core::api::peer::access::PeerAccess;
 use quorate_core::api::peer::secret;
 use quorate_core::base::http::{Method, Reply, RequestHead};
 use quorate_core::base::id::MemberId;
 use quorate_core::base::peer_secret::PeerSecret;
 use quorate_core::interface::Input;
-use quorate_core::internal::PeerAccess;
 
 use super::{Event, MS, Process, World};
 

@@ -4,6 +4,7 @@
 //! no metrics, and `/health` makes no linearizable read.
 
 use quorate_core::api::diagnosis::SURVEY_PATHS;
+use quorate_core::api::diagnosis::relay::{PeerSurvey, RelayedReport, report_reply};
 use quorate_core::api::discovery_service::to_response;
 use quorate_core::api::health::HealthReport;
 use quorate_core::api::status::{self, MemberVariables, ProcessInfo};
@@ -14,7 +15,6 @@ use quorate_core::base::url::Url;
 use quorate_core::interface::condition::HostInfo;
 use quorate_core::interface::stats::MemberStats;
 use quorate_core::interface::{Input, LinkEvent, Output, PeerMessage, Response};
-use quorate_core::internal::{PeerSurvey, RelayedReport, report_reply};
 
 use super::http::not_found;
 use super::{Event, MS, World};

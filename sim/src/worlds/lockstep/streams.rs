@@ -7,9 +7,9 @@
 use std::collections::BTreeSet;
 
 use quorate_core::base::id::MemberId;
+use quorate_core::base::links::StreamDirection;
 use quorate_core::base::url::Url;
 use quorate_core::interface::{Input, LinkEvent};
-use quorate_core::internal::StreamDirection;
 
 use super::peer_secret::head_with;
 use super::{Event, MS, PeerAddr, Process, World};

@@ -5,13 +5,13 @@
 //! snapshots are not duplicated: Raft would apply both copies of a proposal, and the delivery of a
 //! snapshot is confirmed.
 
+use quorate_core::api::peer::refusal::{refusal_event, refusal_inputs};
 use quorate_core::api::peer::secret;
 use quorate_core::base::http::{Method, RequestHead};
 use quorate_core::base::id::MemberId;
 use quorate_core::base::peer_secret::PeerSecret;
 use quorate_core::base::url::Url;
 use quorate_core::interface::{Input, LinkEvent, Peer};
-use quorate_core::internal::{refusal_event, refusal_inputs};
 use quorate_core::peer::headers::StreamKind;
 use quorate_core::peer::message::{PeerFrame, decode_message, encode_message};
 use quorate_core::raft::{Body, Message};

@@ -3,7 +3,7 @@
 use std::convert::Infallible;
 
 use quorate_core::base::http::Call;
-use quorate_core::tools::backup::continuous::internal::PollResponse;
+use quorate_core::tools::backup::continuous::PollResponse;
 use quorate_shell::{FetchResult, fetch};
 
 use super::platform::SimPlatform;

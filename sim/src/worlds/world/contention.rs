@@ -16,8 +16,8 @@ use std::thread;
 pub use load::{Load, Reader, Shape, Users};
 use madsim::runtime::Runtime;
 use quorate_core::api::budget::Budget;
+use quorate_core::base::thresholds::{Threshold, Thresholds};
 use quorate_core::config::Settings;
-use quorate_core::internal::{Threshold, Thresholds};
 use quorate_core::{Config, Node};
 use quorate_shell::Driver;
 

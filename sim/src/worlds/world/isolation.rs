@@ -1,8 +1,8 @@
 //! Feeds the `isolation` oracle, and disconnects all clients for it at the end of a run.
 
 use quorate_core::Node;
+use quorate_core::base::thresholds::{Threshold, Thresholds};
 use quorate_core::interface::Input;
-use quorate_core::internal::{Threshold, Thresholds};
 
 use super::sleep::Sleep;
 use super::{Event, MS, World, WorldState};

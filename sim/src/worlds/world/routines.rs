@@ -7,7 +7,7 @@
 //! - Only a member that is starting, draining or down refuses a request.
 //! - A member that signals its start is a voter, because the operator may now stop another.
 
-use quorate_core::internal::{LastReport, has_started};
+use quorate_core::api::readiness::{LastReport, has_started};
 
 use super::sleep::Sleep;
 use super::{MS, World, WorldState};

@@ -5,8 +5,9 @@ use http_body_util::{BodyExt as _, Full};
 use hyper::Request;
 use hyper::header::HOST;
 use quorate_core::api::diagnosis::SURVEY_PATHS;
+use quorate_core::api::diagnosis::relay::RELAY_PATH;
 use quorate_core::base::http::CallResponse;
-use quorate_core::internal::{PREFER_NO_WAIT, RELAY_PATH};
+use quorate_core::base::http::prefer::PREFER_NO_WAIT;
 use quorate_shell::join::join_all;
 
 use super::http::{Connection, client_endpoint, connect};

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::sync::atomic::AtomicU64;
 use std::sync::atomic::Ordering::Relaxed;
 
-use quorate_core::internal::Thresholds;
+use quorate_core::base::thresholds::Thresholds;
 
 use super::World;
 use super::sleep::Sleep;

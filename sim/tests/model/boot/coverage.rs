@@ -9,7 +9,9 @@ use std::collections::HashSet;
 use std::fmt;
 use std::sync::{Arc, Mutex};
 
-use quorate_core::internal::boot_decision::{Decision, Facts, WaitCause, decide};
+use quorate_core::base::decision::{Decision, WaitCause};
+use quorate_core::node::boot::decision::decide;
+use quorate_core::node::boot::decision::facts::Facts;
 
 /// The variants of [`Facts`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]

@@ -13,10 +13,13 @@
 
 mod scopes;
 
+use quorate_core::base::decision::{Decision, WaitCause};
 use quorate_core::base::id::MemberId;
-use quorate_core::internal::boot_decision::{
-    Confirmation, Decision, Facts, Founding, Listed, Listing, OwnUrl, Peer, PeerState, Place,
-    Survivor, WaitCause, caller, trusted_directory, unproven_survivor,
+use quorate_core::node::boot::decision::evidence::{
+    Listed, caller, trusted_directory, unproven_survivor,
+};
+use quorate_core::node::boot::decision::facts::{
+    Confirmation, Facts, Founding, Listing, OwnUrl, Peer, PeerState, Place, Survivor,
 };
 use stateright::{Model, Property};
 

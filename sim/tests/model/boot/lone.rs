@@ -1,6 +1,7 @@
 //! Three members that have never had a peer restart with one list, and may crash at any time.
 
-use quorate_core::internal::boot_decision::{Decision, Facts, ListedPeer, WaitCause};
+use quorate_core::base::decision::{Decision, WaitCause};
+use quorate_core::node::boot::decision::facts::{Facts, ListedPeer};
 use stateright::{Model, Property};
 
 use super::check;

@@ -1,8 +1,9 @@
 //! Every combination of facts about one offer, for a process that asks for a place.
 
-use quorate_core::internal::boot_decision::{
-    Application, Decision, Entry, Facts, Founding, Offer, OfferSource, OwnUrl, Search, WaitCause,
-    decide,
+use quorate_core::base::decision::{Decision, WaitCause};
+use quorate_core::node::boot::decision::decide;
+use quorate_core::node::boot::decision::facts::{
+    Application, Entry, Facts, Founding, Offer, OfferSource, OwnUrl, Search,
 };
 
 use super::coverage::{Coverage, Kind, Reached};

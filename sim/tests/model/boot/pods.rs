@@ -10,10 +10,13 @@
 //! - The leader may take a member with data for gone, and the listening time may end at any moment.
 //! - The cluster has its own token. `offers.rs` has the rules for strangers and copies.
 
-use quorate_core::internal::boot_decision::{
-    Application, Confirmation, DataSign, Decision, Facts, Founding, Listed, Listing, Offer,
-    OfferSource, OwnUrl, Peer, PeerState, Search, WaitCause, are_founders_empty, caller,
-    has_data_after,
+use quorate_core::base::decision::{Decision, WaitCause};
+use quorate_core::node::boot::decision::evidence::{
+    DataSign, Listed, are_founders_empty, caller, has_data_after,
+};
+use quorate_core::node::boot::decision::facts::{
+    Application, Confirmation, Facts, Founding, Listing, Offer, OfferSource, OwnUrl, Peer,
+    PeerState, Search,
 };
 use stateright::{Model, Property};
 

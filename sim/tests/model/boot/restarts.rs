@@ -3,9 +3,13 @@
 //! A member of an earlier cluster may dial them. A decision sees the peer as it is, or gets no response.
 //! The model assumes that a script changes its flags only once the directory has a file of the start.
 
-use quorate_core::internal::boot_decision::{
-    Caller, Confirmation, Decision, EarlierStart, Facts, FlagChoice, Founding, GivenSource,
-    Listing, Peer, PeerState, Place, choose_flags, decide, shows_cluster,
+use quorate_core::base::decision::Decision;
+use quorate_core::node::boot::decision::decide;
+use quorate_core::node::boot::decision::facts::{
+    Caller, Confirmation, Facts, Founding, Listing, Peer, PeerState, Place,
+};
+use quorate_core::node::boot::decision::flags::{
+    EarlierStart, FlagChoice, GivenSource, choose_flags, shows_cluster,
 };
 use stateright::{Model, Property};
 

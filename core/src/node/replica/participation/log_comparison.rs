@@ -9,7 +9,7 @@
 //! disappears cannot block an election. A member with lost data stays marked on its disk until a
 //! leader has restored it, so after a crash it compares again.
 
-pub(crate) mod rules;
+pub mod rules;
 
 use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::format;

@@ -117,7 +117,7 @@ impl Leases {
         assert!(!is_checkpointing || timers.in_flight.is_some(), "checkpoints are in an entry");
     }
 
-    /// See [`recount`](crate::internal::recount).
+    /// See [`recount`](crate::node::inspect::recount).
     pub(crate) fn recount(&self) {
         let Some(LeaseTimers { by_id, by_expiry, by_checkpoint, .. }) = &self.timers else {
             return;

@@ -162,7 +162,7 @@ impl StoreHistory {
         }
     }
 
-    /// See [`recount`](crate::internal::recount).
+    /// See [`recount`](crate::node::inspect::recount).
     pub(super) fn recount(&self) {
         let events =
             (self.start..=self.last).map(|index| self.event(index).expect("it is retained"));

@@ -67,7 +67,7 @@ pub struct LeaderClock {
 }
 
 impl StoreImage {
-    /// See [`recount`](crate::internal::recount).
+    /// See [`recount`](crate::node::inspect::recount).
     pub(crate) fn recount(&self) {
         self.0.tree.recount();
         self.0.history.recount();

@@ -355,7 +355,7 @@ pub(crate) fn node_bytes(node: &TreeNode) -> u64 {
 }
 
 impl NodeTree {
-    /// Checks all invariants; see [`recount`](crate::internal::recount).
+    /// Checks all invariants; see [`recount`](crate::node::inspect::recount).
     pub(crate) fn recount(&self) {
         assert!(self.root.directory().is_some() && self.root.expires.is_none());
         let mut directories = BTreeSet::new();

@@ -3,9 +3,9 @@
 use std::time::Duration;
 
 use quorate_core::api::v3::{RpcRequest, RpcResponse};
+use quorate_core::base::http::prefer::PREFER_NO_WAIT;
 use quorate_core::base::server_url::ServerUrl;
 use quorate_core::base::tls::TlsRole;
-use quorate_core::internal::PREFER_NO_WAIT;
 use quorate_core::proto::auth::AuthenticateRequest;
 use quorate_core::proto::cluster::{MemberListRequest, MembersResponse};
 use quorate_shell::grpc_client::{ChannelOptions, GrpcChannel};

@@ -5,8 +5,8 @@
 
 use std::fmt::{self, Display};
 
+use quorate_core::api::v3::unapplied::is_unapplied_call;
 use quorate_core::api::v3::{GrpcCode, RpcError};
-use quorate_core::internal::is_unapplied_call;
 use quorate_shell::grpc_client::GrpcError;
 
 use crate::failure::{CliError, hint_line};

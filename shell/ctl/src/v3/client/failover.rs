@@ -7,13 +7,12 @@ use std::time::Duration;
 use bytes::Bytes;
 use prost::Message;
 use quorate_core::api::v3::{RpcError, RpcMethod, RpcRequest};
+use quorate_core::base::http::prefer::PREFER_NO_WAIT;
 use quorate_core::base::secret::redact;
-use quorate_core::internal::PREFER_NO_WAIT;
 use quorate_core::proto::kv::{Operation, RequestOp};
-use quorate_shell::Platform;
 use quorate_shell::grpc_client::{ChannelOptions, GrpcChannel, GrpcError};
-use quorate_shell::internal::is_not_http2;
 use quorate_shell::timer::with_timeout;
+use quorate_shell::{Platform, is_not_http2};
 use tokio::time::{Instant, sleep};
 
 use super::{

@@ -3,8 +3,8 @@
 use quorate_core::api::migration::{FINISH_PATH, MigrationReport, Software};
 use quorate_core::api::v3::RpcRequest;
 use quorate_core::base::http::CallResponse;
+use quorate_core::base::http::call_error::CallError;
 use quorate_core::base::secret::redact;
-use quorate_core::internal::CallError;
 use quorate_core::proto::cluster::{Member, MemberListRequest, MembersResponse};
 use quorate_shell::Platform;
 use quorate_shell::join::join_all;

@@ -10,7 +10,7 @@ use quorate_core::proto::maintenance::{StatusRequest, StatusResponse};
 use quorate_core::proto::watch::{
     WatchCreateRequest, WatchProgressRequest, WatchRequest, WatchRequestUnion, WatchResponse,
 };
-use quorate_core::tools::backup::continuous::internal::{HistoryEvent, HistoryReader};
+use quorate_core::tools::backup::continuous::{HistoryEvent, HistoryReader};
 use quorate_shell::Platform;
 use tokio::time::timeout;
 

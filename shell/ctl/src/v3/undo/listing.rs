@@ -6,7 +6,7 @@ use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use quorate_core::base::time::rfc3339::Rfc3339;
 use quorate_core::proto::kv::{KeyValue, RangeRequest};
-use quorate_core::tools::backup::continuous::internal::ChangeTime;
+use quorate_core::tools::backup::continuous::ChangeTime;
 use serde_json::{Value, json};
 
 use super::{has_segment, quote, selected_keys};

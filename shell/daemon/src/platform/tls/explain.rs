@@ -2,9 +2,9 @@
 
 use std::io::{self, ErrorKind};
 
+use quorate_core::base::http::call_error::{CallError, CallErrorKind};
 use quorate_core::base::time::rfc3339::Rfc3339;
 use quorate_core::base::tls::HandshakeError;
-use quorate_core::internal::{CallError, CallErrorKind};
 use rustls::pki_types::UnixTime;
 use rustls::{AlertDescription, CertificateError, Error, InvalidMessage, PeerIncompatible};
 

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use quorate_core::internal::shell_quote;
+use quorate_core::base::command_line::quote;
 use rustls::crypto::CryptoProvider;
 use rustls::pki_types::pem::PemObject;
 use rustls::pki_types::{
@@ -42,7 +42,7 @@ pub(super) fn load_identity(
             "cannot use the key in {key}: it is damaged, or not RSA with at least 2048 bits, ECDSA \
              on P-256, P-384 or P-521, or Ed25519. Inspect it with openssl pkey -in {} -noout \
              -text, or create another with openssl req -newkey rsa:2048",
-            shell_quote(key)
+            quote(key)
         )
     })?;
     let public = signing_key.public_key();
@@ -52,8 +52,8 @@ pub(super) fn load_identity(
              matching pair, openssl pkey -in {} -pubout and openssl x509 -in {} \
              -noout -pubkey print the same key",
             subjects().join("; "),
-            shell_quote(key),
-            shell_quote(certificate)
+            quote(key),
+            quote(certificate)
         ));
     };
     if leaf > 0 {
@@ -106,7 +106,7 @@ pub(crate) fn read_private_key(path: &str) -> Result<PrivateKeyDer<'static>, Str
         return Err(format!(
             "the key in {path} is encrypted, which is not supported: remove its password with \
              openssl pkey -in {} -out NEW",
-            shell_quote(path)
+            quote(path)
         ));
     }
     let found = PrivateKeyDer::pem_slice_iter(file.text.as_bytes()).next();

@@ -2,7 +2,7 @@
 
 use std::fs;
 
-use quorate_core::internal::shell_quote;
+use quorate_core::base::command_line::quote;
 use rustls::pki_types::CertificateDer;
 use x509_cert::der::asn1::AnyRef;
 use x509_cert::der::{Decode as _, SliceReader, Tag};
@@ -57,7 +57,7 @@ impl<'a> PemFile<'a> {
 
     /// Describes the actual contents and how openssl converts them, to complete "it ...".
     pub(super) fn describe_content(&self, expected: PemKind) -> String {
-        let path = shell_quote(self.path);
+        let path = quote(self.path);
         if self.bytes.iter().all(u8::is_ascii_whitespace) {
             return "is empty".to_owned();
         }

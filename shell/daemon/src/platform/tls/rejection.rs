@@ -6,7 +6,7 @@
 use std::net::IpAddr;
 use std::sync::{Arc, OnceLock};
 
-use quorate_core::internal::shell_quote;
+use quorate_core::base::command_line::quote;
 use rustls::pki_types::{CertificateDer, ServerName};
 use rustls::{CertificateError, Error};
 
@@ -123,7 +123,7 @@ impl CertRejection {
 
 /// Returns the openssl command that adds a `subjectAltName`.
 pub(super) fn san_command(name: &str) -> String {
-    let name = shell_quote(name);
+    let name = quote(name);
     format!(
         "openssl req -x509 -addext subjectAltName={name}, or with that line in the -extfile of \
          openssl x509 -req"

@@ -5,13 +5,13 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use quorate_core::api::budget::Account;
+use quorate_core::api::readiness::{CallNeeds, Patience};
 use quorate_core::api::v3::caller::{Credentials, Identification, StreamGuard};
 use quorate_core::api::v3::renewals::SessionRenewals;
 use quorate_core::api::v3::{Caller, RpcError, RpcMethod, Status};
 use quorate_core::base::time::Instant;
 use quorate_core::interface::v3::{NodeRequest, NodeResponse};
 use quorate_core::interface::{Request, Response, View};
-use quorate_core::internal::{CallNeeds, Patience};
 use quorate_core::proto::watch::WatchCreateRequest;
 use quorate_core::state::v3::auth::jwt::{Claims, JwtCache, UnverifiedJwt};
 

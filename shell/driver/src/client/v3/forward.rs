@@ -8,7 +8,7 @@ use quorate_core::api::v3::{RpcMethod, RpcRequest, Status, cost, frame, gateway}
 use quorate_core::api::{Route, route};
 use quorate_core::base::http::Reply;
 use quorate_core::interface::Routes;
-use quorate_core::internal::{PROXY_HEALTH_PATH, PROXY_METRICS_PATH};
+use quorate_core::interface::routes::{PROXY_HEALTH_PATH, PROXY_METRICS_PATH};
 
 use super::gateway::upgrade_refusal;
 use super::grpc::{refusal, success};

@@ -7,15 +7,16 @@ use std::task::{Context, Poll, ready};
 use std::time::Duration;
 
 use bytes::{Bytes, BytesMut};
+use quorate_core::api::readiness::Patience;
 use quorate_core::api::usage::RequestOutcome;
 use quorate_core::api::v3::caller::{Credentials, strip_bearer};
 use quorate_core::api::v3::client_version::ClientApiVersion;
 use quorate_core::api::v3::gateway::{body_limit, error_line, refusal, requests, stream};
 use quorate_core::api::v3::method::Streaming;
+use quorate_core::api::v3::pull::MessageFormat;
+use quorate_core::api::v3::unapplied::mark_unapplied;
 use quorate_core::api::v3::{GrpcCode, RpcMethod, RpcRequest, Status, check, cost, timeout};
 use quorate_core::base::http::{Reply, RequestHead, websocket};
-use quorate_core::internal::MessageFormat;
-use quorate_core::internal::{Patience, mark_unapplied};
 use quorate_core::state::v2::auth::V2Credentials;
 
 use super::gateway_limit::StreamPermit;

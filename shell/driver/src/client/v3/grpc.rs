@@ -6,14 +6,16 @@ use std::task::{Context, Poll};
 use bytes::{Bytes, BytesMut};
 use hyper::header::{CONTENT_TYPE, HeaderName, HeaderValue};
 use hyper::{HeaderMap, Response};
+use quorate_core::api::readiness::{Patience, is_go_away};
 use quorate_core::api::usage::RequestOutcome;
 use quorate_core::api::v3::caller::{Credentials, strip_bearer};
 use quorate_core::api::v3::client_version::ClientApiVersion;
 use quorate_core::api::v3::method::Streaming;
+use quorate_core::api::v3::pull::MessageFormat;
 use quorate_core::api::v3::status::trailers;
 use quorate_core::api::v3::{GrpcCode, RpcMethod, Status, cost, frame, gzip};
+use quorate_core::base::thresholds::Threshold;
 use quorate_core::base::time::Instant;
-use quorate_core::internal::{MessageFormat, Patience, Threshold, is_go_away};
 use quorate_core::proto::health;
 use quorate_core::state::v2::auth::V2Credentials;
 

@@ -2,9 +2,10 @@
 
 use hyper::HeaderMap;
 use hyper::header::HeaderValue;
+use quorate_core::api::readiness::Patience;
 use quorate_core::api::v3::client_version::ClientApiVersion;
 use quorate_core::api::v3::{forward, gzip, timeout};
-use quorate_core::internal::{PREFER_NO_WAIT, Patience};
+use quorate_core::base::http::prefer::PREFER_NO_WAIT;
 
 /// The first value of each header.
 #[derive(Default)]

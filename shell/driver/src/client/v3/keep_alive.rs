@@ -7,7 +7,7 @@ use std::task::{Context, Poll};
 use quorate_core::api::budget::Reservation;
 use quorate_core::api::usage::RequestOutcome;
 use quorate_core::api::v3::{RpcRequest, RpcResponse, Status};
-use quorate_core::internal::Threshold;
+use quorate_core::base::thresholds::Threshold;
 
 use super::{CallMetadata, RequestStream, ResponseStream, StreamCloser, UnaryResponse};
 use crate::client::ClientPort;

@@ -6,8 +6,9 @@ use bytes::BytesMut;
 use quorate_core::api::budget::Account;
 use quorate_core::api::fair_queue::ClientKey;
 use quorate_core::api::v3::admission::check_in_service;
+use quorate_core::api::v3::pull::{MessageFormat, PulledResponse, has_keys};
 use quorate_core::api::v3::{RpcMethod, RpcResponse, Status, gateway, timeout};
-use quorate_core::internal::{MessageFormat, PulledResponse, Threshold, Thresholds, has_keys};
+use quorate_core::base::thresholds::{Threshold, Thresholds};
 
 use super::pull::Pull;
 use super::{CallMetadata, ResponseStream};

@@ -7,8 +7,9 @@ use bytes::BytesMut;
 use quorate_core::api::budget::{Account, Reservation};
 use quorate_core::api::fair_queue::ClientKey;
 use quorate_core::api::v3::Status;
+use quorate_core::api::v3::pull::PulledResponse;
 use quorate_core::base::damage::lost_pages;
-use quorate_core::internal::{PulledResponse, Threshold};
+use quorate_core::base::thresholds::Threshold;
 
 use crate::client::ClientPort;
 use crate::client::scans::{Scan, damaged_value};

@@ -11,7 +11,7 @@ use quorate_core::api::v3::frame::FrameReader;
 use quorate_core::api::v3::gzip::GzipMessage;
 use quorate_core::api::v3::method::Streaming;
 use quorate_core::api::v3::{GrpcCode, RpcMethod, RpcRequest, Status, cost};
-use quorate_core::internal::{Threshold, Thresholds};
+use quorate_core::base::thresholds::{Threshold, Thresholds};
 use tokio::sync::mpsc;
 
 use crate::client::trace::RequestTrace;

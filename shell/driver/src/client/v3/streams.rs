@@ -5,12 +5,13 @@ use std::sync::Arc;
 use std::task::{Context, Poll};
 use std::time::Duration;
 
+use quorate_core::api::health::verdict::serving_status;
 use quorate_core::api::v3::admission::check_in_service;
 use quorate_core::api::v3::caller::StreamGuard;
 use quorate_core::api::v3::observe::ElectionObserver;
+use quorate_core::api::v3::pull::SlicedRead;
 use quorate_core::api::v3::{GrpcCode, RpcError, RpcMethod, RpcRequest, RpcResponse, Status};
 use quorate_core::interface::View;
-use quorate_core::internal::{SlicedRead, serving_status};
 use quorate_core::proto::health::{HealthCheckResponse, ServingStatus};
 
 use super::{CallMetadata, ResponseStream};

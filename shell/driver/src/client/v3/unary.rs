@@ -6,13 +6,15 @@ use std::task::Poll;
 
 use bytes::Bytes;
 use quorate_core::api::audit::{AuditOutcome, AuditedRequest};
+use quorate_core::api::readiness::CallNeeds;
 use quorate_core::api::usage::RequestRecord;
 use quorate_core::api::v3::call::{CallContext, CallStep, Continuation, PasswordClaim, begin};
+use quorate_core::api::v3::defragment::is_defragmented;
+use quorate_core::api::v3::pull::SlicedRead;
 use quorate_core::api::v3::{GrpcCode, RpcError, RpcMethod, RpcRequest, RpcResponse, Status, cost};
 use quorate_core::base::damage::DamagedValue;
 use quorate_core::interface::v3::NodeRequest;
 use quorate_core::interface::{Request, Response, View};
-use quorate_core::internal::{CallNeeds, SlicedRead, is_defragmented};
 use quorate_core::proto::watch::WatchCreateRequest;
 
 use super::CallMetadata;

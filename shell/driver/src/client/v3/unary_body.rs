@@ -6,10 +6,11 @@ use std::task::{Context, Poll, ready};
 use bytes::{Bytes, BytesMut};
 use hyper::HeaderMap;
 use quorate_core::api::budget::Reservation;
-use quorate_core::api::v3::{GrpcCode, RpcResponse, Status, cost};
-use quorate_core::internal::{
-    MessageFormat, PulledResponse, SlicedRead, Threshold, has_keys, lost_response,
+use quorate_core::api::v3::pull::{
+    MessageFormat, PulledResponse, SlicedRead, has_keys, lost_response,
 };
+use quorate_core::api::v3::{GrpcCode, RpcResponse, Status, cost};
+use quorate_core::base::thresholds::Threshold;
 
 use super::pull::Pull;
 use super::{CallMetadata, UnaryResponse};

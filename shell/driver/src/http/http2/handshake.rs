@@ -3,7 +3,7 @@
 //! gRPC sends no call before the server's SETTINGS frame. Browsers, probes and some gRPC libraries do
 //! not wait for that frame. A delay would not move those, so their first request ends it.
 
-use quorate_core::internal::Handshake;
+use quorate_core::api::readiness::Handshake;
 use tokio::io::{AsyncRead, AsyncReadExt as _};
 
 use super::frame::{FRAME_HEADER_LEN, FrameHeader, HEADERS, PING, PREFACE_LEN};

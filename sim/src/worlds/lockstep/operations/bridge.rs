@@ -4,11 +4,11 @@
 //! a stream that is accepted is a violation already.
 
 use quorate_core::api::peer;
+use quorate_core::api::peer::refusal::{refusal_event, refusal_inputs};
 use quorate_core::base::http::{Call, Reply};
 use quorate_core::base::time::{Duration, WallTime};
 use quorate_core::base::tls::TlsRole;
 use quorate_core::interface::{Input, Request};
-use quorate_core::internal::{refusal_event, refusal_inputs};
 use quorate_core::peer::headers::StreamKind;
 use quorate_core::peer::join::JOIN_PATH;
 

@@ -9,7 +9,7 @@ use quorate_core::base::timer::Timer;
 use quorate_core::config::arguments::{self, Arguments};
 use quorate_core::config::{Settings, flags};
 use quorate_core::interface::{Exit, Input, Output, StopCause};
-use quorate_core::internal::{AfterExit, Succession};
+use quorate_core::node::succession::{AfterExit, Succession};
 use quorate_core::storage::disk_state::{IDENTITY, WAL};
 use quorate_core::{Config, Node};
 use quorate_shell::{Driver, StateMachine};

@@ -8,7 +8,7 @@ use quorate_core::Node;
 use quorate_core::base::time::{Instant, Now};
 use quorate_core::base::timer::Timer;
 use quorate_core::interface::{Input, Output};
-use quorate_core::internal::unsaved_value_bytes;
+use quorate_core::state::v3::keyspace::remap::unsaved_value_bytes;
 use quorate_shell::StateMachine;
 
 /// A count visits every record, so it is repeated only after the store has grown by this much.

@@ -3,9 +3,9 @@
 use bytes::Bytes;
 use hyper::header::{CONTENT_TYPE, RETRY_AFTER};
 use hyper::{HeaderMap, Response};
+use quorate_core::api::not_serving::is_unapplied_reply;
 use quorate_core::base::time::rfc3339;
 use quorate_core::interface::IndexStamp;
-use quorate_core::internal::is_unapplied_reply;
 use quorate_core::state::v2::store::{Action, NodeView, StoreError, StoreErrorCode, StoreEvent};
 use serde_json::Value;
 

@@ -4,11 +4,10 @@ use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use quorate_core::api::v3::{RpcMethod, RpcRequest, RpcResponse};
-use quorate_core::internal::PREFER_NO_WAIT;
+use quorate_core::base::http::prefer::PREFER_NO_WAIT;
 use quorate_shell::grpc_client::{
     ChannelOptions, GrpcChannel, GrpcError, MessageReceiver, MessageSender,
 };
-use quorate_shell::internal::await_handshake;
 
 use super::super::http::{CONNECT_TIMEOUT, client_endpoint};
 use super::super::platform::SimPlatform;
@@ -103,7 +102,7 @@ impl Channels {
         let library = LIBRARIES[self.lock().attempts % LIBRARIES.len()];
         let mut options = self.options.clone();
         match library {
-            Library::Grpc => await_handshake(&mut options),
+            Library::Grpc => options.awaits_handshake = true,
             Library::Tonic => {}
             Library::Quorate => options.confirms = true,
         }

@@ -1,9 +1,10 @@
 //! Recognizes the errors of v3 calls by their code and text, as etcd's clients do.
 
+use quorate_core::api::v3::pull::lost_response;
+use quorate_core::api::v3::unapplied::is_unapplied_call;
 use quorate_core::api::v3::{GrpcCode, RpcError, RpcMethod, Status, timeout};
 use quorate_core::interface::RequestFailure;
 use quorate_core::interface::v3::NodeError;
-use quorate_core::internal::{is_unapplied_call, lost_response};
 use quorate_core::state::v3::keyspace::KeyspaceError;
 
 use super::super::routines::Unserved;

@@ -82,7 +82,7 @@ impl HeldProposals {
         released
     }
 
-    /// See [`recount`](crate::internal::recount).
+    /// See [`recount`](crate::node::inspect::recount).
     pub(crate) fn recount(&self) {
         let bytes: usize = self.held.iter().map(|held| held.bytes).sum();
         assert_eq!(self.bytes, bytes, "the held bytes are counted");

@@ -316,7 +316,7 @@ impl PendingRequests {
         );
     }
 
-    /// See [`recount`](crate::internal::recount).
+    /// See [`recount`](crate::node::inspect::recount).
     pub(crate) fn recount(&self) {
         let unproposed: usize = self.unproposed.iter().map(|(_, draft)| draft.data.len()).sum();
         assert_eq!(self.unproposed_bytes, unproposed, "the queued bytes are counted");
