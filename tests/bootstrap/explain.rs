@@ -269,6 +269,8 @@ fn explain_predicts_the_next_start_of_a_running_member() {
     assert_eq!(report["decision"], "restart", "{report:#}");
     assert_eq!(stricter_rules(&report), ["local-browsers"]);
     assert_eq!(explain(&["-listen-client-urls", "http://192.0.2.1:2379"])["decision"], "refuse");
+    let report = explain(&["-auto-compaction-mode=revision", "-auto-compaction-retention=1h"]);
+    assert_eq!(stricter_rules(&report), ["local-browsers", "retention-unit"]);
 
     cluster.put(0, "/k", "v");
     enable_auth(&cluster);

@@ -123,9 +123,7 @@ impl Config {
             || client.revoked.is_some() && client.revoked != peer.revoked;
         client.demand
             && (self.has_open_peer_port() || refuses_some && peer.allowed == AllowedCerts::All)
-            && [&self.listen_client_urls, &self.network.http_urls]
-                .iter()
-                .any(|urls| has_tls(urls))
+            && [&self.listen_client_urls, &self.network.http_urls].iter().any(|urls| has_tls(urls))
     }
 
     /// Checks the TLS settings against the listeners. `peer` is empty if there is no peer port.
