@@ -184,7 +184,7 @@ bugs! {
     /// The directory entry of a new log segment is not made durable.
     NameNotSynced,
     /// Full log segments are removed, with or without a snapshot.
-    ReleaseFull,
+    RemoveFullSegments,
     /// A record that a power loss has torn is accepted.
     AcceptTornRecord,
     /// An overwritten log entry is back after a restart.

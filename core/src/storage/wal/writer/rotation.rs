@@ -95,7 +95,7 @@ impl Wal {
                 closed.end = old.end;
             }
         }
-        plant!(ReleaseFull, {
+        plant!(RemoveFullSegments, {
             self.to_remove.extend(self.segments.drain(..).map(|segment| segment.path));
             self.remove_next(ops);
         });
