@@ -26,6 +26,8 @@ fn raise_is_no_gap_in_the_history() {
     let history = run(&cluster, "history --prefix / --from archive", 0);
     let revisions = Vec::from_iter(history.lines().filter_map(|line| line.split(' ').next()));
     assert_eq!(revisions, [before, after].map(|revision| revision.to_string()));
+    let skipped = format!("restore -from archive -rev {} -data-dir restored", before + 1);
+    assert_prints(&cluster, &skipped, 1, &format!("before the raise is {before}"));
 }
 
 #[test]

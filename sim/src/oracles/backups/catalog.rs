@@ -97,8 +97,16 @@ impl Catalog {
 
     /// The index of the last entry that a restore to `point` applies.
     pub(super) fn index_of(&self, point: RestorePoint) -> Option<u64> {
-        let span = self.span_of(point).filter(|_| !self.is_undated(point))?;
+        let span =
+            self.span_of(point).filter(|_| !self.is_undated(point) && !self.is_skipped(point))?;
         Some(self.entry_after(point).map_or(span.last, |entry| entry.index - 1))
+    }
+
+    /// Whether `point` is a revision of no base and no entry, because a raise has skipped it.
+    pub(super) fn is_skipped(&self, point: RestorePoint) -> bool {
+        let RestorePoint::Revision(wanted) = point else { return false };
+        let entries = self.changes.iter().flat_map(Batch::entries).map(|entry| entry.revision);
+        !self.bases.values().map(|base| base.revision).chain(entries).any(|it| it == wanted)
     }
 
     /// Whether `point` is a time at which the backup was out of date for too long to restore it.

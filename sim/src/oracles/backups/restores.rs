@@ -157,7 +157,7 @@ impl Truth<'_> {
                 let verdict = self.check_restored(&restored, point, &expected, stats);
                 verdict.map_err(|cause| format!("{what}: {cause}"))
             }
-            Err(_) if end(intact).is_none() => Ok(()),
+            Err(_) if end(intact).is_none() || intact.is_skipped(point) => Ok(()),
             Err(_) if intact.is_undated(point) || usable.is_undated(point) => Ok(()),
             Err(refusal)
                 if end(intact) == end(&usable) || is_damaged && !is_named(name, &refusal) =>

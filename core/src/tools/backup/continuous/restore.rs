@@ -90,6 +90,7 @@ fn restore_chosen(
         {
         }
         if replay.is_done() {
+            check_revision(path, point, replay.keys().revision())?;
             let (header, state) = replay.finish();
             let warnings = archive.problems().into_iter().chain(archive.notices()).collect();
             return Ok(RestoredState { header, state, warnings, gap_after });
@@ -101,6 +102,19 @@ fn restore_chosen(
         if !update_if_vanished(dir, &mut archive, &base)? {
             return Err(archive.refusal(format!("{path} cannot be restored to {point}")));
         }
+    }
+}
+
+/// Refuses a revision that a raise has skipped. A client may have seen it in a write that was lost, so
+/// the state before the raise is not what was asked for.
+fn check_revision(path: &str, point: RestorePoint, reached: i64) -> Result<(), Refusal> {
+    match point {
+        RestorePoint::Revision(wanted) if reached < wanted => {
+            Err(Refusal::new(format!("{path} cannot be restored to {point}"))
+                .hint("the cluster has skipped that revision when it raised its revisions")
+                .hint(format!("the last revision before the raise is {reached}")))
+        }
+        _ => Ok(()),
     }
 }
 
