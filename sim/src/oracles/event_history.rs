@@ -11,6 +11,7 @@ use std::sync::Arc;
 use quorate_core::state::v2::store::{Action, StoreEvent, StoreHistory};
 
 use super::Violation;
+use super::raise::MIN_RAISE;
 use crate::report::Subject;
 
 const NAME: &str = "event_history";
@@ -66,6 +67,13 @@ impl EventHistory {
     /// The reference event of a store index, if it is known.
     pub fn event(&self, index: u64) -> Option<&StoreEvent> {
         self.events.get(&index).map(|event| &**event)
+    }
+
+    /// Whether a raise has skipped this index: the known events around it are a whole raise apart.
+    pub(super) fn is_skipped(&self, index: u64) -> bool {
+        let before = self.events.range(..=index).next_back().map_or(0, |(at, _)| *at);
+        let after = self.events.range(index..).next().map_or(self.last, |(at, _)| *at);
+        after >= index && after - before >= MIN_RAISE
     }
 
     /// The known events with these indexes.

@@ -113,7 +113,7 @@ impl Oracles {
     /// # Errors
     /// The violation that an oracle detected.
     pub fn on_watch_error(&mut self, client: usize, error: &StoreError) -> Result<(), Violation> {
-        self.watches.on_error(client, error)
+        self.watches.on_error(client, error, &self.events)
     }
 
     /// Records that a client's watch has ended, for any reason.

@@ -13,7 +13,7 @@ use super::Violation;
 
 pub(super) const NAME: &str = "raise";
 
-const MIN_RAISE: u64 = 1_000_000_000;
+pub(super) const MIN_RAISE: u64 = 1_000_000_000;
 
 #[derive(Debug, Default)]
 pub(super) struct Raises {

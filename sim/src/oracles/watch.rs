@@ -105,9 +105,15 @@ impl WatchOracle {
     ///
     /// # Errors
     /// If the error is not 401, or the members still keep the requested events.
-    pub fn on_error(&mut self, client: usize, error: &StoreError) -> Result<(), Violation> {
+    pub fn on_error(
+        &mut self,
+        client: usize,
+        error: &StoreError,
+        history: &EventHistory,
+    ) -> Result<(), Violation> {
         let Some(Some(watch)) = self.watches.get_mut(client) else { return Ok(()) };
-        let cleared = watch.next > 0 && watch.next + HISTORY_LEN <= error.index;
+        let cleared = watch.next > 0
+            && (watch.next + HISTORY_LEN <= error.index || history.is_skipped(watch.next));
         if error.code == StoreErrorCode::EventIndexCleared && cleared {
             return Ok(());
         }

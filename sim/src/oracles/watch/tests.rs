@@ -78,9 +78,12 @@ fn error_401_is_accepted_only_for_cleared_history() {
     let (history, _) = history(3);
     let cleared =
         |index| StoreError { code: StoreErrorCode::EventIndexCleared, cause: String::new(), index };
-    assert_eq!(watch("/1", true, 5, 0).on_error(0, &cleared(1005)), Ok(()));
-    assert!(watch("/1", true, 5, 0).on_error(0, &cleared(1004)).is_err(), "event 5 is retained");
-    assert!(watch("/1", true, 0, 2000).on_error(0, &cleared(2000)).is_err());
+    assert_eq!(watch("/1", true, 5, 0).on_error(0, &cleared(1005), &history), Ok(()));
+    assert!(
+        watch("/1", true, 5, 0).on_error(0, &cleared(1004), &history).is_err(),
+        "event 5 is retained"
+    );
+    assert!(watch("/1", true, 0, 2000).on_error(0, &cleared(2000), &history).is_err());
     assert_eq!(watch("/1", true, 2, 0).missing(0, 3, &history), Some(2));
     assert_eq!(watch("/1", true, 4, 0).missing(0, 3, &history), None);
 }

@@ -26,7 +26,9 @@ impl Recorder {
             let Output::Note(Note::Applied { last, store_index }) = output else { continue };
             let entries = (self.applied + 1..=last.index).filter_map(|index| machine.entry(index));
             entries.for_each(|entry| push(Traced::Applied(describe_entry(entry))));
-            for index in self.store_index + 1..=*store_index {
+            // A raise skips billions of indexes, and the history begins after them.
+            let first = machine.history().map_or(u64::MAX, |history| history.start());
+            for index in first.max(self.store_index + 1)..=*store_index {
                 if let Some(event) = machine.history().and_then(|history| history.event(index))
                     && event.action == Action::Expire
                 {
