@@ -43,6 +43,7 @@ pub mod secret;
 pub mod server_url;
 pub(crate) mod sparse;
 pub mod status;
+pub mod text;
 pub mod thresholds;
 pub mod time;
 pub mod timer;

@@ -3,13 +3,13 @@
 //! [`Settings`] holds the flags as they were given. [`Config::validate`] fills in the defaults and
 //! refuses invalid settings, so that all later code can rely on a [`Config`].
 //!
-//! Each topic has a file with its struct, and a `read` that parses its flags. [`Config`] has a field
-//! for each of those structs, and running code never asks for a flag by its name.
+//! Each topic has a file with its flags, its struct, and a `read` that fills the struct. [`Config`] has
+//! a field for each of those structs, and running code never asks for a flag by its name.
 
 pub mod arguments;
 mod auto_join;
-mod bounds;
 mod corruption;
+mod deprecated;
 mod discovery_v3;
 pub mod effective;
 pub mod environment;
@@ -30,12 +30,15 @@ pub mod image_volume;
 mod limits;
 mod log_rotation;
 pub mod logging;
+mod member;
 mod monitoring;
 mod network;
 mod notices;
 pub mod passwords;
 mod peer_links;
+mod program;
 mod proxy;
+mod recording;
 mod refusals;
 mod resources;
 mod restrictions;
@@ -48,11 +51,11 @@ mod settings;
 mod static_pod;
 pub mod storage;
 mod suggest;
+mod unused;
 mod v3;
 mod validate;
 mod yaml;
 
-pub use bounds::{Bounds, BoundsReached};
 pub(crate) use corruption::CorruptionChecks;
 pub use discovery_v3::DiscoveryTls;
 pub use effective::Origin;
@@ -70,15 +73,16 @@ pub use monitoring::Monitoring;
 pub use network::NetworkConfig;
 pub use peer_links::PeerLinkConfig;
 pub use proxy::{ProxyConfig, ProxyMode};
-pub use refusals::not_supported;
+pub use recording::RecordingConfig;
+pub(crate) use refusals::not_supported;
 pub(crate) use resources::store_memory_limit;
 pub use resources::{Keepalive, Resources};
 pub use role::RoleConfig;
-pub use sanitize::sanitize_value;
+pub use sanitize::{sanitize_value, strip, strip_assignment};
 pub use security::Security;
 pub use settings::{GivenValue, Settings, ValueSource, variable_name};
 pub(crate) use static_pod::Container;
-pub use storage::{RecordingConfig, StorageConfig};
+pub use storage::StorageConfig;
 pub use suggest::closest;
 pub use v3::{Retention, V3Config};
 
@@ -92,11 +96,41 @@ use crate::base::http::gate::OriginPolicy;
 use crate::base::thresholds::Thresholds;
 use crate::base::time::Duration;
 use crate::base::url::Url;
+use crate::raft::RaftLimits;
 use crate::storage::layout::DirLayout;
 use crate::storage::wal;
 use environment_proxy::EnvironmentProxy;
 use first_start::BootstrapFlags;
 use host_facts::HostFacts;
+
+/// The flags of each topic, in the order of the help, and the heading under which it lists them.
+const TOPICS: &[(FlagGroup, &[Flag])] = &[
+    (FlagGroup::Member, member::FLAGS),
+    (FlagGroup::Member, network::FLAGS),
+    (FlagGroup::Member, exposure::FLAGS),
+    (FlagGroup::Storage, storage::FLAGS),
+    (FlagGroup::Storage, corruption::FLAGS),
+    (FlagGroup::Clustering, first_start::FLAGS),
+    (FlagGroup::Clustering, discovery_v3::FLAGS),
+    (FlagGroup::Clustering, role::FLAGS),
+    (FlagGroup::Clustering, peer_links::FLAGS),
+    (FlagGroup::Proxy, proxy::FLAGS),
+    (FlagGroup::Security, security::FLAGS),
+    (FlagGroup::Security, network::TLS_FLAGS),
+    (FlagGroup::Security, peer_links::TLS_FLAGS),
+    (FlagGroup::Limits, limits::FLAGS),
+    (FlagGroup::Limits, resources::FLAGS),
+    (FlagGroup::Logging, logging::FLAGS),
+    (FlagGroup::Logging, log_rotation::FLAGS),
+    (FlagGroup::Logging, monitoring::FLAGS),
+    (FlagGroup::Logging, recording::FLAGS),
+    (FlagGroup::Unsafe, role::UNSAFE_FLAGS),
+    (FlagGroup::Unsafe, unused::UNSAFE_FLAGS),
+    (FlagGroup::V3, v3::FLAGS),
+    (FlagGroup::V3, root_password::FLAGS),
+    (FlagGroup::V3, feature_gates::FLAGS),
+    (FlagGroup::V3, unused::FLAGS),
+];
 
 /// The validated, complete configuration of a member.
 #[derive(Clone, Debug, Serialize, Deserialize)]
@@ -130,10 +164,6 @@ pub struct Config {
     /// The settings of proxy mode.
     #[serde(skip)]
     pub proxying: ProxyConfig,
-    /// `-strict-reconfig-check`
-    pub strict_reconfig_check: bool,
-    /// `-force-new-cluster`
-    pub force_new_cluster: bool,
     /// etcd's default data directory, if it exists and `-data-dir` is not set.
     pub etcd_dir: Option<String>,
     /// The HTTP proxy in the environment. etcd would use it between members; Quorate does not.
@@ -164,8 +194,8 @@ pub struct Config {
     /// `-auth-token jwt,…`: how v3 auth tokens are signed. `None` for simple tokens.
     #[serde(skip)]
     pub signed_tokens: Option<JwtConfig>,
-    /// Internal limits that no flag sets.
-    pub bounds: Bounds,
+    /// The limits of Raft. No flag sets them.
+    pub raft_limits: RaftLimits,
     /// The sizes that select a code path. No flag sets them either.
     pub thresholds: Thresholds,
     pub(crate) host: HostFacts,
@@ -175,12 +205,6 @@ pub struct Config {
     pub heartbeat_interval: Duration,
     /// `-election-timeout`
     pub election_timeout: Duration,
-    /// `-snapshot-count`: applied entries between two snapshots.
-    pub snapshot_count: u64,
-    /// The number of log entries retained from before a snapshot, for slightly lagging followers.
-    pub snapshot_catch_up_entries: u64,
-    /// Bytes reserved for one segment of the write-ahead log.
-    pub wal_segment_bytes: u64,
     /// Random bytes from the platform. They provide the salt of the files that this process writes,
     /// and the incarnation (the random ID of the data directory) if this start creates it.
     pub entropy: [u8; 32],
@@ -195,7 +219,7 @@ pub(crate) enum RejoinCause {
 
 impl Config {
     /// The salt of the WAL segments that this process writes.
-    pub fn wal_entropy(&self) -> u64 {
+    pub(crate) fn wal_entropy(&self) -> u64 {
         wal::salt(&self.entropy)
     }
 

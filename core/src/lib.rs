@@ -8,7 +8,8 @@
 //! # What is promised
 //!
 //! The example below and `examples/driver.rs` keep compiling and running. All other items are public
-//! for the daemon, the simulator and the fuzz targets, and may change with any release.
+//! for the daemon, the simulator and the fuzz targets, and may change with any release. rustdoc omits the
+//! modules that a driver does not need, unless the feature `all-docs` is on.
 //!
 //! # Where to begin
 //!
@@ -18,17 +19,17 @@
 //! | module | contents |
 //! |---|---|
 //! | [`base`] | IDs, URLs, time and notes; disk operations, HTTP, DNS and TLS as data |
-//! | [`proto`] | etcd's protobuf messages, and the bbolt file format |
-//! | [`raft`] | decides who leads, and what is committed |
-//! | [`state`] | the replicated state, and the result of each log entry |
-//! | [`storage`] | the files of a data directory |
-//! | [`peer`] | etcd's peer protocol |
-//! | [`discovery`] | the client of a discovery service |
-//! | [`config`] | every flag, and its validation |
+//! | `proto` | etcd's protobuf messages, and the bbolt file format |
+//! | `raft` | decides who leads, and what is committed |
+//! | [`state`] | the replicated state (keys, users, members), and the result of each log entry |
+//! | `storage` | the files of a data directory: log, snapshots and checkpoints; also etcd's |
+//! | `peer` | etcd's peer protocol |
+//! | `discovery` | the client of a discovery service |
+//! | [`config`] | one file for each topic, with its flags and their validation |
 //! | [`interface`] | what a driver sees of a node: inputs, outputs, tasks and the view |
-//! | [`node`] | decides how a process starts, and then runs it as a member or a proxy |
-//! | [`api`] | decides how to respond to a client, and which requests need the node |
-//! | [`tools`] | the logic of the subcommands, such as `explain` and `backup` |
+//! | `node` | decides how a process starts, and then runs it as a member or a proxy |
+//! | `api` | decides how to respond to a client, and which requests need the node |
+//! | `tools` | the logic of the subcommands, such as `explain`, `backup` and `restore` |
 //!
 //! # Driving a node
 //!
@@ -97,23 +98,32 @@ extern crate std;
 extern crate self as quorate_core;
 
 #[macro_use]
+#[cfg_attr(all(doc, not(feature = "all-docs")), doc(hidden))]
 pub mod planted;
 
+#[cfg_attr(all(doc, not(feature = "all-docs")), doc(hidden))]
 pub mod api;
 pub mod base;
 pub mod config;
+#[cfg_attr(all(doc, not(feature = "all-docs")), doc(hidden))]
 pub mod discovery;
 pub mod interface;
 #[cfg(test)]
 #[allow(dead_code, reason = "some items are only for the simulator")]
 #[path = "../models/mod.rs"]
 mod models;
+#[cfg_attr(all(doc, not(feature = "all-docs")), doc(hidden))]
 pub mod node;
+#[cfg_attr(all(doc, not(feature = "all-docs")), doc(hidden))]
 pub mod peer;
+#[cfg_attr(all(doc, not(feature = "all-docs")), doc(hidden))]
 pub mod proto;
+#[cfg_attr(all(doc, not(feature = "all-docs")), doc(hidden))]
 pub mod raft;
 pub mod state;
+#[cfg_attr(all(doc, not(feature = "all-docs")), doc(hidden))]
 pub mod storage;
+#[cfg_attr(all(doc, not(feature = "all-docs")), doc(hidden))]
 pub mod tools;
 
 pub use crate::config::Config;

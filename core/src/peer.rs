@@ -28,7 +28,6 @@ mod captured;
 
 /// Decodes the offer of a checkpoint and returns its size, for a fuzz target.
 #[cfg(feature = "fuzzing")]
-#[doc(hidden)]
 pub fn offered_bytes(data: &[u8]) -> Option<u64> {
     transfer::CheckpointOffer::from_data(data).map(|offer| offer.total())
 }

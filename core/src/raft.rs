@@ -158,8 +158,6 @@ pub struct Raft {
     successor_ranks: BTreeMap<MemberId, u64>,
     /// Whether this member lets all others campaign first.
     campaigns_last: bool,
-    /// The last term that is known to begin with a leadership transfer.
-    transfer_term: u64,
     /// Whether all members run Quorate, so that the messages may differ from etcd's.
     is_pure: bool,
     pending_snapshot: Option<Snapshot>,
@@ -246,7 +244,6 @@ impl Raft {
             ineligible: BTreeSet::new(),
             successor_ranks: BTreeMap::new(),
             campaigns_last: false,
-            transfer_term: 0,
             is_pure: false,
             pending_snapshot: None,
             read_states: Vec::new(),
@@ -275,12 +272,7 @@ impl Raft {
             Body::Appended { index } => self.handle_appended(from, index),
             Body::Held { index } => self.handle_non_quorum_ack(from, index),
             Body::AppendRejected { index, hint } => self.handle_append_rejected(from, index, hint),
-            Body::Vote { pre, last, transfer } => {
-                if transfer {
-                    self.transfer_term = term;
-                }
-                self.handle_vote(now, from, term, pre, last);
-            }
+            Body::Vote { pre, last, .. } => self.handle_vote(now, from, term, pre, last),
             // A late grant of an earlier pre-vote could depose the leader elected since then.
             Body::VoteResponse { pre: true, granted: true, .. } if term != self.term + 1 => {}
             Body::VoteResponse { pre, granted, .. } => {
@@ -291,7 +283,7 @@ impl Raft {
                 self.handle_heartbeat(now, from, commit, context);
             }
             Body::HeartbeatResponse { context } => self.handle_heartbeat_response(from, &context),
-            Body::TransferLeader => self.handle_transfer_leader(now, from),
+            Body::TransferLeader => self.transfer_to(now, from),
             Body::TimeoutNow => self.handle_timeout_now(now),
             Body::ReadIndex { context } => self.handle_read_index(from, context),
             Body::ReadIndexResponse { index, context } => self.read_states.push((index, context)),
@@ -490,7 +482,7 @@ impl Raft {
     }
 
     /// Sets whether the disk is full. If so, this member neither appends nor campaigns.
-    pub fn set_disk_full(&mut self, now: Instant, disk_full: bool) {
+    pub(crate) fn set_disk_full(&mut self, now: Instant, disk_full: bool) {
         if self.disk_full && !disk_full {
             self.reset_election_timer(now);
         }
@@ -503,12 +495,12 @@ impl Raft {
     }
 
     /// The limits that this member has reached since its start.
-    pub const fn limits_reached(&self) -> LimitsReached {
+    pub(crate) const fn limits_reached(&self) -> LimitsReached {
         self.reached
     }
 
     /// Sets the etcd release whose rules apply.
-    pub const fn set_release(&mut self, release: EtcdRelease) {
+    pub(crate) const fn set_release(&mut self, release: EtcdRelease) {
         self.release = release;
     }
 

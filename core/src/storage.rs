@@ -5,15 +5,13 @@ pub mod checkpoint;
 pub mod directory;
 pub mod disk_state;
 pub mod dump;
-pub(crate) mod error;
+pub mod error;
 pub mod etcd;
 pub mod etcd_db;
 pub(crate) mod etcd_dir;
 pub(crate) mod etcd_files;
-#[doc(hidden)]
 pub mod etcd_snapshot;
 #[cfg(feature = "fuzzing")]
-#[doc(hidden)]
 pub mod fuzzing;
 pub mod identity;
 pub(crate) mod join_members;

@@ -28,7 +28,7 @@ struct Harness {
 impl Harness {
     fn start(disk: Disk, elapsed: Duration, skew_s: i64) -> Self {
         let process = Member::start(disk, now(elapsed, skew_s), |config| {
-            config.wal_segment_bytes = 1 << 20;
+            config.storage.wal_segment_bytes = 1 << 20;
         });
         let mut member = Self { process, elapsed, skew_s, responses: 0, requests: 0 };
         while !member.process.view.as_ref().is_some_and(|view| view.ready) {

@@ -33,9 +33,9 @@ impl Machine {
         let disk = core::mem::take(&mut self.disk);
         let mut member = Member::start(disk, now, |config| {
             // There are several segments between two snapshots.
-            config.wal_segment_bytes = 1 << 14;
-            config.snapshot_count = 50;
-            config.snapshot_catch_up_entries = 1;
+            config.storage.wal_segment_bytes = 1 << 14;
+            config.storage.snapshot_count = 50;
+            config.storage.snapshot_catch_up_entries = 1;
         });
         let mut requests = 0;
         let mut responses = 0;

@@ -18,8 +18,9 @@ type ReadOverride = Option<Result<OpOutput, DiskError>>;
 /// a read, given the path and how often it has been read.
 fn start(disk: &mut Disk, inject: impl Fn(&str, u32) -> ReadOverride) -> Option<Refusal> {
     let mut now = member::clocks(0, 1_000_000_000);
-    let mut member =
-        Member::start(core::mem::take(disk), now, |config| config.wal_segment_bytes = 1 << 16);
+    let mut member = Member::start(core::mem::take(disk), now, |config| {
+        config.storage.wal_segment_bytes = 1 << 16
+    });
     let mut reads = BTreeMap::new();
     let mut refusal = None;
     while refusal.is_none() && member.view.as_ref().is_none_or(|view| view.leader.is_none()) {

@@ -9,6 +9,7 @@ mod store_limits;
 mod subject;
 pub mod time;
 pub mod trigger;
+pub mod triggers;
 mod violation;
 
 use std::any::Any;

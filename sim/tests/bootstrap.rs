@@ -4,6 +4,7 @@ use sim::options::Options;
 use sim::report::Report;
 use sim::report::branches::{BOOTSTRAP_ONLY, Branch};
 use sim::report::stats::{GUIDE_PREFIX, Stats};
+use sim::report::triggers::assert_triggers_fire;
 use sim::runner::shrink::shrink;
 use sim::runner::{FailedRun, run_checked};
 use sim::scenario::Scenario;
@@ -17,6 +18,7 @@ const RUNS: u64 = 300;
 fn deployments_reach_their_outcomes_and_cover_discovery() {
     let reports = run_checked(WORLD, RUNS, &|seed| WORLD.scenario(seed))
         .unwrap_or_else(|failure| panic!("{failure}"));
+    assert_triggers_fire(reports.iter().map(|report| &report.stats.triggers));
     for branch in Branch::ALL.iter().filter(|branch| branch.exemption() == Some(BOOTSTRAP_ONLY)) {
         let runs = reports.iter().filter(|report| report.stats.branches.get(*branch) > 0).count();
         assert!(runs as u64 >= RUNS / 100, "only {runs} runs take {branch:?}");

@@ -13,6 +13,7 @@ use sim::report::paths::{MIN_PERCENT, RARE_PATHS, WORLD_PATHS};
 use sim::report::stats::{
     GUIDE_PREFIX, MIGRATION_COUNTERS, Stats, WORLD_COUNTERS, are_stats_requested,
 };
+use sim::report::triggers::assert_triggers_fire;
 use sim::runner::{FailedRun, run_checked};
 use sim::scenario::Scenario;
 use sim::worlds::WorldKind;
@@ -35,6 +36,7 @@ fn swarm_finds_no_violation_and_covers_all_counters() {
     let reports =
         run_checked(WorldKind::Lockstep, RUNS, &scenario).unwrap_or_else(|f| panic!("{f}"));
     assert_eq!(reports.len() as u64, RUNS);
+    assert_triggers_fire(reports.iter().map(|report| &report.stats.triggers));
     let runs_with = |test: &dyn Fn(&Stats) -> bool| {
         reports.iter().filter(|report| test(&report.stats)).count() as u64
     };

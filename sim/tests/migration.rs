@@ -4,6 +4,7 @@
 use sim::report::Report;
 use sim::report::branches::Branch;
 use sim::report::stats::{MIGRATION_COUNTERS, are_stats_requested};
+use sim::report::triggers::assert_triggers_fire;
 use sim::runner::run_checked;
 use sim::scenario::Scenario;
 use sim::worlds::WorldKind;
@@ -47,6 +48,7 @@ fn scenario(seed: u64) -> Scenario {
 fn swarm_finds_no_violation_and_reaches_each_phase_with_each_release() {
     let reports = run_checked(WORLD, RUNS, &scenario).unwrap_or_else(|failure| panic!("{failure}"));
     assert_eq!(reports.len() as u64, RUNS);
+    assert_triggers_fire(reports.iter().map(|report| &report.stats.triggers));
     let mut too_rare = Vec::new();
     for minor in [5, 6, 7] {
         let runs = || reports.iter().filter(|report| report.scenario.options.etcd_minor == minor);

@@ -8,6 +8,7 @@ use std::thread;
 use sim::report::Report;
 use sim::report::paths::{MIN_PERCENT, WORLD_PATHS};
 use sim::report::stats::{GUIDE_PREFIX, MIGRATION_COUNTERS, Stats, are_stats_requested};
+use sim::report::triggers::assert_triggers_fire;
 use sim::runner::FailedRun;
 use sim::scenario::Scenario;
 use sim::worlds::WorldKind;
@@ -103,6 +104,7 @@ fn run_all(runs: u64) -> Vec<Report> {
 #[ignore = "slow"]
 fn swarm_passes_is_deterministic_and_covers_counters() {
     let reports = run_all(RUNS);
+    assert_triggers_fire(reports.iter().map(|report| &report.stats.triggers));
     let runs_with = |test: &dyn Fn(&Stats) -> bool| {
         reports.iter().filter(|report| test(&report.stats)).count() as u64
     };

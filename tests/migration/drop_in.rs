@@ -7,7 +7,7 @@ use std::fmt::Write as _;
 use std::fs;
 use std::path::{Path, PathBuf};
 
-use quorate_core::config::flags::{FLAGS, find};
+use quorate_core::config::flags::{find, groups};
 use quorate_core::config::{Flag, Scope};
 
 use crate::support::client::Client;
@@ -48,7 +48,7 @@ fn etcd_flags() -> BTreeMap<&'static str, [Option<&'static str>; 5]> {
 fn generated_flag_table_is_up_to_date() {
     let etcd_flags = etcd_flags();
     let mut text = String::new();
-    for (group, flags) in FLAGS {
+    for (group, flags) in groups() {
         let heading = group.heading();
         let _ = write!(text, "\n## {heading}\n\n| flag | in etcd | etcd's default | default | |\n");
         text.push_str("|---|---|---|---|---|\n");

@@ -118,9 +118,9 @@ fn upgrade_repairs_a_cluster_that_an_earlier_release_imported_from_3_5() {
     cluster.await_ready();
     for member in [0, 1] {
         assert_eq!(cluster.terminate(member).code(), Some(0));
-        cluster.start(member);
-        cluster.await_member(member);
     }
     cluster.kill(2);
+    [0, 1].into_iter().for_each(|member| cluster.start(member));
+    [0, 1].into_iter().for_each(|member| cluster.await_member(member));
     replace_lost_member(&mut cluster);
 }

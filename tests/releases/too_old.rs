@@ -1,15 +1,18 @@
-//! Members report their version, and refuse a member that cannot apply the cluster's log.
+//! Members report their version, and refuse a member whose release is too old.
 
 use serde_json::{Value, json};
 
-use super::upgrade::{accepts_v3, previous_binary, replace, started};
+use super::upgrade::{accepts_v3, previous_binary, replace, start, started};
 use crate::support::cluster::{Cluster, clean_command};
 use crate::support::layout::make_legacy;
 use crate::support::mixed::{Kind, MixedCluster};
 use crate::support::wait::{wait_for, wait_until};
+use crate::support::writer::{ACKED_DIR, BackgroundWriter};
 use crate::support::{binary, etcd, membership, raw};
 
 const VERSION: &str = env!("CARGO_PKG_VERSION");
+const REFUSAL: &str =
+    "and this release needs 0.7.0 or later beside it. Upgrade all members to 0.9.6";
 
 /// A member with a v3 key, and the ID of a second member that is added but has not started.
 fn v3_cluster_with_a_new_member() -> (Cluster, String) {
@@ -60,62 +63,63 @@ fn leader_reports_the_version_of_a_stopped_member() {
 }
 
 #[test]
-fn peer_without_v3_is_refused_with_the_remedy() {
+fn peer_before_the_oldest_release_is_refused_with_the_remedy() {
     let (mut cluster, id) = v3_cluster_with_a_new_member();
     let members = cluster.get(0, "/v2/members");
-    // The handshake of the first release: an incarnation, but neither an API nor a version.
-    let request = format!(
-        "GET /raft/stream/message/{id} HTTP/1.1\r\nHost: h\r\nConnection: close\r\n\
-         X-Server-From: {id}\r\nX-Raft-To: {}\r\nX-Server-Version: 3.4.23\r\n\
-         X-Etcd-Cluster-ID: {}\r\nX-Quorate-Incarnation: {:032}\r\n\r\n",
-        membership::id_of(&cluster, 0, 0),
-        members.header("x-etcd-cluster-id").expect("a cluster ID"),
-        1
-    );
-    let remedy = format!("Upgrade it to Quorate {VERSION}");
-    wait_until("the stream is refused", || {
-        let response = raw::send_and_shutdown(&cluster.peer_url(0), request.as_bytes());
-        raw::status(&response) == Some(412) && response.contains(&remedy)
-    });
-    assert!(cluster.await_log(0, "is too old").contains(&remedy));
-    let status = await_version(&cluster, &id, "0.1.0");
-    assert!(status.contains("is too old"), "{status}");
-    assert_admitted_after_upgrade(&mut cluster);
-}
-
-#[test]
-#[ignore = "needs an earlier release"]
-fn first_release_is_refused_by_a_v3_cluster_until_it_is_upgraded() {
-    let (mut cluster, id) = v3_cluster_with_a_new_member();
-    let mut command = cluster.command_for(&previous_binary(), 1);
-    command.args(["-initial-cluster", &cluster.peer_list(&[0, 1])]);
-    command.args(["-initial-cluster-state", "existing"]);
-    cluster.start_with(1, command);
-    for member in [0, 1] {
-        cluster.await_log(member, "is too old");
+    // The first release sends an incarnation, but no version.
+    for (release, headers) in
+        [("0.1.0", ""), ("0.6.2", "X-Quorate-API: 3\r\nX-Quorate-Version: 0.6.2\r\n")]
+    {
+        let request = format!(
+            "GET /raft/stream/message/{id} HTTP/1.1\r\nHost: h\r\nConnection: close\r\n\
+             X-Server-From: {id}\r\nX-Raft-To: {}\r\nX-Server-Version: 3.4.23\r\n{headers}\
+             X-Etcd-Cluster-ID: {}\r\nX-Quorate-Incarnation: {:032}\r\n\r\n",
+            membership::id_of(&cluster, 0, 0),
+            members.header("x-etcd-cluster-id").expect("a cluster ID"),
+            1
+        );
+        let refusal = format!("member {id} runs Quorate {release}, {REFUSAL}");
+        wait_until("the stream is refused", || {
+            let response = raw::send_and_shutdown(&cluster.peer_url(0), request.as_bytes());
+            raw::status(&response) == Some(412) && response.contains(&refusal)
+        });
+        cluster.await_log(0, &refusal);
+        let status = await_version(&cluster, &id, release);
+        assert!(status.contains(&format!("runs Quorate {release}")), "{status}");
     }
-    await_version(&cluster, &id, "0.1.0");
-    assert_eq!(cluster.terminate(1).code(), Some(0));
     assert_admitted_after_upgrade(&mut cluster);
 }
 
 #[test]
 #[ignore = "needs an earlier release"]
-fn first_release_delays_v3_after_a_rollback() {
-    let (earlier, current) = (previous_binary(), binary());
+fn old_members_keep_serving_and_the_upgraded_one_rolls_back_in_place() {
+    let earlier = previous_binary();
     let mut cluster = started(3, &earlier);
-    for member in [0, 1] {
-        replace(&mut cluster, member, &current);
+    let writer = BackgroundWriter::start(&[cluster.url(1, ""), cluster.url(2, "")]);
+    assert_eq!(cluster.terminate(0).code(), Some(0));
+    start(&mut cluster, 0, &binary());
+    for member in 0..3 {
+        cluster.await_log(member, REFUSAL);
     }
-    while cluster.leader() == 2 {
-        replace(&mut cluster, 2, &earlier);
+    cluster.put(1, "/beside", "yes");
+    replace(&mut cluster, 0, &earlier);
+    let acknowledged = writer.stop();
+    let assert_complete = |cluster: &Cluster| {
+        for member in 0..3 {
+            let all = format!("{ACKED_DIR}?recursive=true&quorum=true");
+            acknowledged.assert_stored(&cluster.get_local(member, &all));
+            assert_eq!(cluster.get_quorum(member, "/beside").at("/node/value"), "yes");
+        }
+    };
+    assert_complete(&cluster);
+
+    // The other way that the refusal names.
+    for member in 0..3 {
+        assert_eq!(cluster.terminate(member).code(), Some(0));
     }
-    // The leader has seen each member with v3, but never all at once.
-    let leader = cluster.leader();
-    replace(&mut cluster, 1 - leader, &earlier);
-    replace(&mut cluster, 2, &current);
-    cluster.put(leader, "/later", "yes");
-    assert!(!accepts_v3(&cluster, leader));
+    (0..3).for_each(|member| start(&mut cluster, member, &binary()));
+    cluster.await_ready();
+    assert_complete(&cluster);
 }
 
 /// A migrated cluster, and the slot of its only member, which has joined after the migration.
@@ -134,33 +138,18 @@ fn migrated_cluster() -> (MixedCluster, usize) {
 }
 
 #[test]
-#[ignore = "needs etcd 3.5"]
-fn migrated_cluster_reports_a_version_that_only_later_releases_join() {
-    let (mut mixed, slot) = migrated_cluster();
-    let request = b"GET /version HTTP/1.1\r\nHost: h\r\nConnection: close\r\n\r\n";
-    let response = raw::send(&mixed.cluster.peer_url(slot), request);
-    assert!(response.contains(r#"{"etcdserver":"3.4.45","etcdcluster":"3.5.0"}"#), "{response}");
-    mixed.add_voter(Kind::Quorate);
-}
-
-#[test]
 #[ignore = "needs etcd 3.5, an earlier release"]
-fn earlier_release_neither_joins_a_migrated_cluster_nor_opens_its_data() {
+fn earlier_release_does_not_open_the_data_of_a_migrated_cluster() {
     let (mut mixed, slot) = migrated_cluster();
     let cluster = &mut mixed.cluster;
-    let new = (0..cluster.size()).rfind(|member| !cluster.is_running(*member)).expect("a slot");
-    membership::add(cluster, slot, new);
-    let list = cluster.peer_list(&[slot, new]);
     let refusal = |cluster: &mut Cluster, member, cause| {
         // The first release does not know the flags for v3.
         let mut command = clean_command(previous_binary());
         command.args(cluster.command(member).get_args().filter(|arg| *arg != "--bcrypt-cost=4"));
-        command.args(["-initial-cluster", &list, "-initial-cluster-state", "existing"]);
         cluster.start_with(member, command);
         assert_eq!(cluster.process(member).wait().code(), Some(1));
         assert!(cluster.process(member).log().contains(cause));
     };
-    refusal(cluster, new, "incompatible with current running cluster");
     cluster.kill(slot);
     refusal(cluster, slot, "was written by etcd");
     cluster.mark_exited(slot);

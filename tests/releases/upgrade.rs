@@ -30,7 +30,7 @@ pub(crate) fn previous_binary() -> PathBuf {
     require::path_in("QUORATE_EARLIER", "an earlier release")
 }
 
-fn start(cluster: &mut Cluster, member: usize, executable: &Path) {
+pub(super) fn start(cluster: &mut Cluster, member: usize, executable: &Path) {
     let mut command = cluster.command_for(executable, member);
     command.args(["-initial-cluster", &cluster.initial_cluster()]);
     cluster.start_with(member, command);
@@ -82,17 +82,12 @@ fn rolling_upgrade_from_an_earlier_release_loses_no_writes() {
     let earlier = previous_binary();
     let current = &binary();
     let mut cluster = started(3, &earlier);
-    let earlier_has_v3 = has_v3(&cluster);
     let writer = BackgroundWriter::start(&cluster.client_urls());
     cluster.put(0, "/before", "yes");
     for member in MEMBERS {
         // A rollback is possible until the last member is upgraded.
         replace(&mut cluster, member, current);
         if member < 2 {
-            assert!(
-                earlier_has_v3 || !accepts_v3(&cluster, member),
-                "v3 writes are refused while a member runs a release without v3"
-            );
             replace(&mut cluster, member, &earlier);
             replace(&mut cluster, member, current);
         }
@@ -114,7 +109,6 @@ fn releases_exchange_snapshots_during_an_upgrade_under_v3_load() {
     let earlier = previous_binary();
     let current = binary();
     let mut cluster = started(3, &earlier);
-    assert!(has_v3(&cluster), "this test needs an earlier release with the v3 API");
     let mut data = Dataset::new("data", LAG_BYTES);
     let writer = PacedWriter::start(cluster.client_urls(), 500_000);
     let leader = cluster.leader();
@@ -142,7 +136,6 @@ fn releases_exchange_snapshots_during_an_upgrade_under_v3_load() {
 fn every_member_renews_a_lease_during_an_upgrade() {
     let earlier = previous_binary();
     let mut cluster = started(3, &earlier);
-    assert!(has_v3(&cluster), "this test needs an earlier release with the v3 API");
     let post = |cluster: &Cluster, member, path| {
         let url = cluster.url(member, path);
         cluster.client.post_json(&url, r#"{"ID":1,"TTL":600}"#).expect("the member responds")

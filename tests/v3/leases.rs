@@ -179,14 +179,3 @@ fn member_does_not_invite_an_older_leader_to_renew_alone() {
     assert!(response.header("x-quorate-priority").is_some());
     assert_eq!(response.header("x-quorate-election-timeout"), None);
 }
-
-/// The followers notice the closed connections, so the election itself takes far less than a second.
-#[test]
-fn revocation_waits_while_an_older_leader_could_renew_alone() {
-    let cluster = Cluster::new(3).with_flags(&["-election-timeout", "2000"]).launch();
-    let mut cluster = with_lease(cluster, 600);
-    let (leader, since) = (cluster.leader(), Instant::now());
-    cluster.kill(leader);
-    cluster.post_v3((leader + 1) % 3, "lease/revoke", &json!({"ID": 1})).ok();
-    assert!(since.elapsed() >= Duration::from_secs(1), "{:?}", since.elapsed());
-}

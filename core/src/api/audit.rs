@@ -70,7 +70,6 @@ pub enum AuditOutcome<'a> {
 
 impl AuditOutcome<'_> {
     /// The class of the line for this outcome.
-    #[doc(hidden)]
     pub const fn class(&self) -> AuditClass {
         use GrpcCode::{Canceled, DeadlineExceeded, Internal, Unavailable, Unknown};
         match self {
@@ -180,7 +179,6 @@ pub fn lease_lines(view: &View, now: WallTime) -> impl Iterator<Item = Vec<u8>> 
 /// A line for each change of members, users or roles that was applied between two views. Some have
 /// no client, such as a join and a promotion, and their leader may fail, so every member writes
 /// these. It writes none while it starts, because it then applies its old entries again.
-#[doc(hidden)]
 pub fn access_lines(before: &View, view: &View, now: WallTime) -> Vec<Vec<u8>> {
     let applied = before.ready.then_some(&view.status.applied);
     let entries = applied.into_iter().flat_map(|it| &it.access_changes);

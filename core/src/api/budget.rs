@@ -268,7 +268,6 @@ impl Account {
     }
 
     /// The account for what the readers of the same connection pin. All get half of the budget together.
-    #[doc(hidden)]
     #[must_use]
     pub fn pins(&self) -> Self {
         Self { kind: UsageKind::Pinned, ..self.clone() }
@@ -276,7 +275,6 @@ impl Account {
 
     /// Returns how much memory the next chunk of a response may take, without waiting. So stalled
     /// readers make the chunks of others smaller, but never stop them.
-    #[doc(hidden)]
     pub fn allowance(&self) -> usize {
         let pools = self.pools();
         let (limit, budget) = (pools.all.limit, &self.connection.budget);
@@ -346,17 +344,6 @@ impl Account {
         }
         pools.all.fits(bytes, held, pools.borrowed())
             && self.inner_pools().all(|pool| pool.fits(bytes, held, 0))
-    }
-
-    /// Like [`fits`](Self::fits), for the response to a write. A connection's first one may take most
-    /// of the headroom, or requests that fill the budget would wait for each other.
-    pub fn fits_write(&self, bytes: usize) -> bool {
-        let budget = &self.connection.budget;
-        let ceiling = budget.limit() - budget.limit() / HEADROOM_DIVISOR / 2;
-        self.fits(bytes)
-            || !self.is_anonymous
-                && self.held().load(Relaxed) == 0
-                && budget.used().saturating_add(bytes) <= ceiling
     }
 
     /// Returns whether to produce another message of unknown size. Always true if nothing is held.
@@ -462,18 +449,9 @@ impl Reservation {
     }
 
     /// Like [`resize`](Self::resize), whether the bytes fit or not.
-    #[doc(hidden)]
     pub fn set(&mut self, bytes: usize) {
         self.release(self.bytes.saturating_sub(bytes));
         self.charge(bytes - self.bytes);
-    }
-
-    /// Moves the reservation into the pool of anonymous clients.
-    ///
-    /// # Errors
-    /// That pool is exhausted. The reservation is then empty.
-    pub fn make_anonymous(&mut self) -> Result<(), BudgetExhausted> {
-        self.move_to(&self.account.anonymous())
     }
 
     /// Moves the reservation to another account.
@@ -504,7 +482,7 @@ impl Drop for ConnectionUsage {
 
 impl BudgetExhausted {
     /// Returns whether the reservation would fail even on an idle member.
-    pub const fn is_permanent(&self) -> bool {
+    pub(crate) const fn is_permanent(&self) -> bool {
         self.needed > self.share
     }
 
@@ -609,8 +587,9 @@ mod tests {
         let _held: Vec<_> = (0..100).map(|_| fill(&connect(&budget).anonymous())).collect();
         assert!((16 * MIB..=32 * MIB).contains(&budget.used()), "{}", budget.used());
         assert!(connect(&budget).anonymous().reserve(4096).is_ok(), "a login must get through");
-        let mut large = connect(&budget).reserve(100 * MIB).unwrap();
-        assert!(large.make_anonymous().unwrap_err().is_permanent());
+        let account = connect(&budget);
+        let mut large = account.reserve(100 * MIB).unwrap();
+        assert!(large.move_to(&account.anonymous()).unwrap_err().is_permanent());
         assert!(budget.used() <= 32 * MIB);
     }
 

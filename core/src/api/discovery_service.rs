@@ -44,7 +44,7 @@ const VALUE_LIMIT: usize = 4 << 10;
 const DEFAULT_SIZE: u64 = 3;
 const MAX_SIZE: u64 = 1000;
 /// The length of a token before hex encoding: 160 bits.
-pub const TOKEN_BYTES: usize = 20;
+pub(crate) const TOKEN_BYTES: usize = 20;
 
 const REGISTRY_DIR: &str = "_etcd/registry";
 const ACTIVITY_DIR: &str = "_etcd/activity";

@@ -46,7 +46,7 @@ pub struct ClientKey {
 
 impl ClientKey {
     /// The key of an authenticated user. Users whose names collide share their turns.
-    pub fn of_user(name: &str) -> Self {
+    pub(crate) fn of_user(name: &str) -> Self {
         Self { user: 1 << 63 | u64::from(crc32fast::hash(name.as_bytes())), connection: 0 }
     }
 
@@ -55,7 +55,6 @@ impl ClientKey {
     }
 
     /// The key of the same connection, for the requests of an authenticated user.
-    #[doc(hidden)]
     #[must_use]
     pub fn for_user(self, name: &str) -> Self {
         Self { connection: self.connection, ..Self::of_user(name) }
@@ -132,7 +131,6 @@ impl<W: Default> FairQueue<W> {
 
     /// Creates the queue that writes pass first if their work exceeds the highest [`write_cost`]. It
     /// charges all that work and has no overdraft, so the log holds one very costly write at a time.
-    #[doc(hidden)]
     pub fn for_costly_writes() -> Self {
         Self { overdraft: 0, ..Self::new(COSTLY_WINDOW) }
     }

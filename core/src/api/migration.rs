@@ -9,6 +9,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::base::http::{Method, Reply, RequestHead, reply};
 use crate::base::id::MemberId;
+use crate::base::text;
 use crate::base::time::rfc3339::Rfc3339;
 use crate::interface::migration::{FinishError, Implementation, finish_request, finish_result};
 use crate::interface::{Request, Response, View};
@@ -122,8 +123,7 @@ struct FinishBody {
 /// # Errors
 /// The reply, if the node has nothing to do.
 pub fn parse_finish(body: &[u8], view: &View) -> Result<Request, Reply> {
-    let body = body.strip_prefix("\u{feff}".as_bytes()).unwrap_or(body);
-    match serde_json::from_slice(body) {
+    match serde_json::from_str(&text::decode(body).unwrap_or_default()) {
         Ok(FinishBody { confirm: true }) => Ok(finish_request()),
         Ok(_) if view.mode().is_pure() => Err(finished()),
         Ok(_) if view.migration().is_none() => {

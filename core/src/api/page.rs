@@ -23,7 +23,7 @@ use crate::interface::condition::RecentSeries;
 pub(super) use html::{Page, escape};
 
 /// The path of the JSON report that the page draws.
-pub const REPORT_PATH: &str = "/quorate/status";
+pub(crate) const REPORT_PATH: &str = "/quorate/status";
 /// How long a report is cached before the members are surveyed again.
 pub const REPORT_TTL: Duration = Duration::from_secs(3);
 /// The time after which a surveyed member counts as unreachable.
@@ -41,7 +41,7 @@ pub enum PageResource {
 }
 
 /// Returns whether a request comes from a browser, judging by `Accept: text/html`.
-pub fn is_for_browser(head: &RequestHead) -> bool {
+pub(crate) fn is_for_browser(head: &RequestHead) -> bool {
     let html = |accept: &str| {
         let mut types = accept.split(',').map(|kind| kind.split(';').next().unwrap_or_default());
         types.any(|kind| kind.trim().eq_ignore_ascii_case("text/html"))

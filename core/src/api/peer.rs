@@ -30,9 +30,9 @@ use crate::peer::intro::NONCE;
 use crate::peer::members as headers;
 use crate::peer::records::STATE_REPAIRING;
 use crate::peer::transfer::{FILE_PREFIX, STATUS_PATH};
-use crate::state::cluster::version::{NOT_DECIDED, Version};
+use crate::state::cluster::version::NOT_DECIDED;
 use crate::state::has_keys;
-pub use hash::{HASH_PATH, HashQuery, hash_reply, parse_hash_request};
+pub use hash::{HASH_PATH, HashQuery};
 pub use releases::check_release;
 
 /// Returns whether a request asks for a member list that a quorum confirms, and the cluster has
@@ -65,14 +65,13 @@ pub fn handle(head: &RequestHead, view: &View, now: WallTime) -> Option<Reply> {
         let (Ok(reply) | Err(reply)) = transfer::chunk(head, name, view);
         return Some(reply);
     }
-    let version = |view: &View| version_with(view, releases::version_after_migration(head, view));
-    let resource: &dyn Fn(&View) -> Reply = match head.path.as_str() {
+    let resource: fn(&View) -> Reply = match head.path.as_str() {
         "/raft/probing" => return Some(probing(now)),
-        "/members" => &members,
+        "/members" => members,
         "/version" if is_etcd(head) && view.said.boots.is_none() => return Some(no_version()),
-        "/version" => &version,
-        "/downgrade/enabled" if view.migration().is_some() => &downgrade_enabled,
-        STATUS_PATH => &transfer::status,
+        "/version" => version,
+        "/downgrade/enabled" if view.migration().is_some() => downgrade_enabled,
+        STATUS_PATH => transfer::status,
         _ => return None,
     };
     if head.method != Method::Get {
@@ -123,7 +122,7 @@ pub fn members(view: &View) -> Reply {
     body.array(view.cluster.members.values(), write_member);
     let mut reply = reply::with_cluster(reply::json(200, body.finish_line()), view.cluster_id);
     reply.headers.extend(view.member.map(|member| ("X-Quorate-Member", member.to_string())));
-    let state = if view.formed { "formed" } else { "forming" };
+    let state = if view.formed { headers::STATE_FORMED } else { headers::STATE_FORMING };
     reply.headers.push(("X-Quorate-State", state.to_string()));
     if !view.unlisted.is_empty() {
         reply.headers.push(("X-Quorate-Unlisted", headers::encode_unlisted(&view.unlisted)));
@@ -164,13 +163,8 @@ pub fn members(view: &View) -> Reply {
 
 /// `GET /version`: the etcd release whose peer protocol this member speaks, and the cluster version.
 pub fn version(view: &View) -> Reply {
-    version_with(view, None)
-}
-
-fn version_with(view: &View, cluster: Option<Version>) -> Reply {
     // The state of a joining member may show an earlier version.
-    let migrating = view.migration().map(|status| status.version);
-    let cluster = cluster.or(migrating).map(|version| version.to_string());
+    let cluster = view.migration().map(|status| status.version.to_string());
     let cluster = cluster.as_deref().or(view.cluster.version.as_deref()).unwrap_or(NOT_DECIDED);
     let mut body = JsonWriter::default();
     body.object(|fields| {

@@ -17,7 +17,7 @@ use crate::interface::v3::NodeRequest;
 use crate::interface::{Request, Response, View};
 
 /// The path at which a member serves a backup.
-pub const BACKUP_PATH: &str = "/quorate/backup";
+pub(crate) const BACKUP_PATH: &str = "/quorate/backup";
 
 /// The action that the driver takes for a request.
 #[derive(Clone, Debug, PartialEq, Eq)]

@@ -53,7 +53,7 @@ pub fn variables(view: &View, process: ProcessInfo<'_>) -> Reply {
 }
 
 /// Like [`variables`], with this member's condition in the variable `quorate`.
-pub fn all_variables(
+pub(crate) fn all_variables(
     view: &View,
     process: ProcessInfo<'_>,
     condition: Option<&MemberCondition>,
@@ -62,7 +62,7 @@ pub fn all_variables(
 }
 
 /// Like [`all_variables`], with any [unprotected access](OpenAccess).
-pub fn variables_with_openings(
+pub(crate) fn variables_with_openings(
     view: &View,
     process: ProcessInfo<'_>,
     condition: Option<&MemberCondition>,

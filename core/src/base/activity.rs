@@ -35,6 +35,4 @@ pub struct Activity {
     pub has_damaged_files: bool,
     /// The damaged files that were replaced. A discarded log counts as one.
     pub repairs: u64,
-    /// Whether this data directory takes, or took, part in a migration from etcd.
-    pub(crate) has_migrated: bool,
 }

@@ -79,7 +79,7 @@ pub enum RefusalCause {
 
 /// Why `-auto-join` ignores a cluster.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
-pub enum Doubt {
+pub(crate) enum Doubt {
     /// It runs at a URL that only another cluster has listed.
     UrlReused,
     /// It has dialled, but has nothing in common with the list.

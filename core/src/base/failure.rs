@@ -16,7 +16,7 @@ use super::error::Refusal;
 /// A decoder knows a file only by the path of its disk operations. The real path depends on the
 /// layout, so the files stay apart from the words until the text is rendered.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct Text(Vec<TextPart>);
+pub struct Text(Vec<TextPart>);
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 enum TextPart {

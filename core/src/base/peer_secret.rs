@@ -76,7 +76,7 @@ impl PeerSecret {
     }
 
     /// The secret itself, for its file and its header.
-    pub fn to_text(self) -> String {
+    pub(crate) fn to_text(self) -> String {
         BASE64_URL_SAFE_NO_PAD.encode(self.bytes)
     }
 

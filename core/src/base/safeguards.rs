@@ -34,7 +34,7 @@ pub struct Safeguards {
 
 impl Safeguards {
     /// Whether there is any record.
-    pub fn are_used(&self) -> bool {
+    pub(crate) fn are_used(&self) -> bool {
         *self != Self::default()
     }
 }

@@ -67,8 +67,6 @@ pub struct MemberStatus {
     pub activity: Activity,
     /// What this member may not do, and why.
     pub(crate) fitness: Fitness,
-    /// Whether this data directory takes, or took, part in a migration from etcd.
-    pub(crate) has_migrated: bool,
     /// The results of corruption checks.
     pub corruption: Arc<CorruptionStatus>,
     /// `None` unless the cluster is migrating.

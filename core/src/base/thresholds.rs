@@ -159,19 +159,45 @@ thresholds! {
     /// Writes wait for a checkpoint once this many bytes are unsaved, however large the memory is.
     /// They wait for a whole checkpoint, which must end well before their timeout.
     UnsavedBytes = 256 << 20,
+    /// The bytes of applied entries that trigger a snapshot, regardless of the entry count. If the
+    /// last snapshot was larger, its size is the threshold, so that snapshots cost no more than the
+    /// writes between them. A small host has a lower value.
+    LogBytes = 32 << 20,
+    /// The size up to which a snapshot is cheap. If the last one was larger, the entry count does not
+    /// trigger a new one. Above four times this size, v3 keys go into segments, and followers fetch
+    /// snapshots in chunks.
+    SmallSnapshotBytes = 64 << 10,
+    /// The bytes of applied entries that stay in memory for slightly lagging followers. A small host
+    /// has a lower value.
+    CatchUpBytes = 32 << 20,
+
+    // Queues and timers of the node.
+    /// The bytes of entries that one iteration applies. Their clients then get their responses, and
+    /// can send new requests while more entries are applied.
+    ApplyBytes = 1 << 20,
+    /// The client requests that may be pending. More are refused.
+    PendingRequests = 16_384,
+    /// The peer messages that are held until their senders are known. More are dropped.
+    HeldMessages = 256,
+    /// The leader logs the remaining TTL of a lease that was not renewed for this long, or longer if
+    /// its renewals are usually further apart. A leader change can delay the expiry by that time.
+    LeaseCheckpointSeconds = 5,
 }
 
 /// The value of each [`Threshold`] in one process, and a mark for each path that it has taken. Clones
 /// share the marks.
 ///
-/// Production uses [`DEFAULT`](Self::DEFAULT), which allocates nothing and keeps no marks.
+/// Only a small host differs from [`DEFAULT`](Self::DEFAULT), which allocates nothing and keeps no marks.
+/// [`Config`](crate::Config) has the table. The keyspace keeps a handle, because its reads and writes
+/// also run in tasks, which have nothing but an image.
 #[derive(Clone, Default, Serialize, Deserialize)]
 #[serde(from = "Option<Vec<usize>>", into = "Option<Vec<usize>>")]
 pub struct Thresholds(Option<Arc<Table>>);
 
 struct Table {
     slots: [ThresholdSlot; Threshold::ALL.len()],
-    work: AtomicU64,
+    /// All threads would contend for this counter, so production has none.
+    work: Option<AtomicU64>,
 }
 
 struct ThresholdSlot {
@@ -183,11 +209,43 @@ impl Thresholds {
     /// The values of production.
     pub const DEFAULT: Self = Self(None);
 
-    /// Creates a table with other values. It keeps marks.
-    pub fn new(mut value: impl FnMut(Threshold) -> usize) -> Self {
+    /// Creates a table with other values, for a simulated process. It keeps marks, and counts work.
+    pub fn new(value: impl FnMut(Threshold) -> usize) -> Self {
+        Self::with_values(value, Some(0.into()))
+    }
+
+    fn with_values(mut value: impl FnMut(Threshold) -> usize, work: Option<AtomicU64>) -> Self {
         let slot =
             |at: usize| ThresholdSlot { value: value(Threshold::ALL[at]), is_marked: false.into() };
-        Self(Some(Arc::new(Table { slots: core::array::from_fn(slot), work: 0.into() })))
+        Self(Some(Arc::new(Table { slots: core::array::from_fn(slot), work })))
+    }
+
+    /// The values for a process that may use `memory` bytes. The recent log, the values since the last
+    /// checkpoint and the segment being built are all on the heap, so they scale with memory. The log
+    /// since the last two checkpoints must also fit on a `disk` of this size.
+    pub(crate) fn for_host(memory: Option<u64>, disk: Option<u64>) -> Self {
+        let share = |bytes: Option<u64>, divisor: u64| {
+            bytes.and_then(|it| (it / divisor).max(1 << 20).try_into().ok()).unwrap_or(usize::MAX)
+        };
+        let mut thresholds = Self::DEFAULT;
+        let in_memory = Threshold::LogBytes.default_value().min(share(memory, 16));
+        thresholds.set(Threshold::LogBytes, in_memory.min(share(disk, 32)));
+        thresholds.set(Threshold::CatchUpBytes, in_memory);
+        thresholds
+    }
+
+    /// Changes one value. Earlier clones keep theirs.
+    pub fn set(&mut self, threshold: Threshold, value: usize) {
+        if value != self.get(threshold) {
+            let work = self.counter().map(|_| 0.into());
+            *self =
+                Self::with_values(|it| if it == threshold { value } else { self.get(it) }, work);
+        }
+    }
+
+    #[inline]
+    fn counter(&self) -> Option<&AtomicU64> {
+        self.0.as_ref()?.work.as_ref()
     }
 
     #[inline]
@@ -199,6 +257,27 @@ impl Thresholds {
     #[inline]
     pub fn get(&self, threshold: Threshold) -> usize {
         self.slot(threshold).map_or_else(|| threshold.default_value(), |slot| slot.value)
+    }
+
+    /// Returns a threshold that is compared with sizes on disk.
+    pub fn bytes(&self, threshold: Threshold) -> u64 {
+        self.get(threshold) as u64
+    }
+
+    /// The bytes of a snapshot that are encoded and synced at a time. A WAL write may have to wait
+    /// for one such chunk.
+    pub(crate) fn snapshot_chunk(&self) -> u64 {
+        self.bytes(Threshold::SmallSnapshotBytes).saturating_mul(4)
+    }
+
+    /// The size of a checkpoint segment, in bytes.
+    pub(crate) fn segment_bytes(&self) -> u64 {
+        self.bytes(Threshold::LogBytes).div_ceil(4)
+    }
+
+    /// The bytes of a segment that are synced at a time; also the smallest chunk of a transfer.
+    pub(crate) fn segment_chunk(&self) -> u64 {
+        self.segment_bytes().div_ceil(32)
     }
 
     /// Marks the path beyond a threshold if it `is_taken`, and returns that argument.
@@ -225,15 +304,15 @@ impl Thresholds {
     /// Records that this many keys or changes were visited.
     #[inline]
     pub(crate) fn record_work(&self, keys: usize) {
-        if let Some(table) = &self.0 {
-            table.work.fetch_add(keys as u64, Relaxed);
+        if let Some(work) = self.counter() {
+            work.fetch_add(keys as u64, Relaxed);
         }
     }
 
     /// Returns the visits of keys and changes so far. Only the simulator reads this, as its measure of
     /// CPU time.
     pub fn work(&self) -> u64 {
-        self.0.as_ref().map_or(0, |table| table.work.load(Relaxed))
+        self.counter().map_or(0, |work| work.load(Relaxed))
     }
 
     /// Returns the thresholds whose paths were taken. Only the simulator reads them: any thread may
@@ -288,6 +367,15 @@ mod tests {
         assert!(thresholds.marked().eq([SweepRecords]));
         assert!(Thresholds::DEFAULT.is_exceeded(ApplyKeys, 1025));
         assert_eq!(Thresholds::DEFAULT.marked().count(), 0);
+    }
+
+    #[test]
+    fn only_a_small_host_lowers_the_sizes_of_the_log() {
+        assert!(Thresholds::for_host(Some(512 << 20), Some(1 << 30)).0.is_none());
+        let small = Thresholds::for_host(Some(128 << 20), Some(128 << 20));
+        let sizes = [Threshold::LogBytes, Threshold::CatchUpBytes].map(|it| small.get(it));
+        assert_eq!(sizes, [4 << 20, 8 << 20]);
+        assert!(small.counter().is_none());
     }
 
     #[test]

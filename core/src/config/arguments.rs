@@ -33,11 +33,11 @@ pub fn read(
     let mut given: Vec<(&str, String)> = Vec::new();
     let mut args = args.iter();
     while let Some(arg) = args.next() {
-        if sanitize::is_blank(arg) {
+        // A script from Windows leaves a carriage return after the last word of a line.
+        if !arg.is_empty() && arg.trim().is_empty() {
             continue;
         }
-        let plain = sanitize_flag(arg, &flags);
-        let arg = plain.as_ref().unwrap_or(arg);
+        let arg = if arg.contains('=') { arg.trim_start() } else { arg.trim() };
         let text = match (arg.strip_prefix("--"), arg.strip_prefix('-')) {
             // After `--` there are no flags.
             (Some(""), _) => {
@@ -60,6 +60,7 @@ pub fn read(
         }
         let Some(flag) = flags.iter().find(|flag| flag.name == name) else {
             let refusal = syntax_error(format!("flag provided but not defined: -{name}"));
+            let refusal = with_stray_chars(refusal, name);
             let suggestion = closest(name, flags.iter().map(|flag| flag.name));
             return Err(match suggestion {
                 Some(suggestion) => refusal.hint(format!("did you mean -{suggestion}?")),
@@ -80,24 +81,22 @@ pub fn read(
     Ok(Arguments::Flags(given))
 }
 
-/// Recovers a known flag whose hyphens a web page turned into dashes, or which ends in a carriage
-/// return.
-fn sanitize_flag(arg: &str, flags: &[&Flag]) -> Option<String> {
-    let (name, value) = arg.split_at(arg.find('=').unwrap_or(arg.len()));
-    let plain = sanitize::clean_name(name);
-    let flag = plain.trim_start_matches('-');
-    let known =
-        plain != name && plain.starts_with('-') && flags.iter().any(|other| other.name == flag);
-    known.then(|| format!("-{flag}{value}"))
-}
-
 fn positional_error(arg: &str) -> Result<Arguments, Refusal> {
     let arg = redact(arg);
-    Err(with_help_hint(Refusal::new(format!("error verifying flags, '{arg}' is not a valid flag")))
-        .hint(
-            "flags begin with a dash; a boolean flag takes its value after \"=\", as in \
+    let refusal = Refusal::new(format!("error verifying flags, '{arg}' is not a valid flag"));
+    let name = arg.split('=').next().unwrap_or_default();
+    Err(with_help_hint(with_stray_chars(refusal, name)).hint(
+        "flags begin with a dash; a boolean flag takes its value after \"=\", as in \
          -force-new-cluster=true",
-        ))
+    ))
+}
+
+/// Web pages turn the hyphens of a flag into dashes, which look the same in a terminal.
+fn with_stray_chars(refusal: Refusal, name: &str) -> Refusal {
+    match sanitize::describe_suspicious(name) {
+        none if none.is_empty() => refusal,
+        found => refusal.hint(format!("it contains {found}; type it again, instead of pasting it")),
+    }
 }
 
 fn syntax_error(message: String) -> Refusal {

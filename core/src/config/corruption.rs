@@ -9,8 +9,27 @@ use alloc::string::String;
 use serde::{Deserialize, Serialize};
 
 use super::feature_gates::FeatureGate;
-use super::{Settings, grammar};
+use super::{Flag, Settings, grammar};
 use crate::base::time::Duration;
+
+pub(super) const FLAGS: &[Flag] = &[
+    Flag::switch_on(
+        "corrupt-check",
+        "Compare the keys, leases and users of the members after each start and every hour. A member \
+         that differs from the majority goes out of service.",
+    ),
+    Flag::duration(
+        "corrupt-check-time",
+        "0s",
+        "Time between two corruption checks. 0 means one hour, or never with -corrupt-check=false.",
+    ),
+    Flag::duration(
+        "compact-hash-check-time",
+        "1m",
+        "With the feature gate CompactHashCheck: minimum time between two corruption checks that \
+         follow a compaction.",
+    ),
+];
 
 const SWITCH: &str = "corrupt-check";
 const INTERVAL: &str = "corrupt-check-time";

@@ -5,13 +5,88 @@ use alloc::string::String;
 use alloc::vec::Vec;
 
 use super::refusals::flag_error;
-use super::{Config, Settings, flags, grammar};
+use super::{Config, Flag, Scope, Settings, flags, grammar};
 use crate::base::error::Refusal;
 use crate::base::secret::Secret;
 use crate::base::server_url::ServerUrl;
 use crate::base::time::Duration;
 use crate::base::url::Scheme;
 use crate::discovery::{DiscoveryToken, V3Options, WATCH_TIMEOUT};
+
+pub(super) const FLAGS: &[Flag] = &[
+    Flag::text(
+        "discovery-token",
+        "TOKEN",
+        "Token of the new cluster in a v3 discovery service, instead of -initial-cluster.",
+    )
+    .with_scope(Scope::FirstStart),
+    Flag::text(
+        "discovery-endpoints",
+        "URLS",
+        "List of the endpoints of the v3 discovery service, as HOST:PORT or URLs, separated by \
+         commas.",
+    )
+    .with_scope(Scope::FirstStart),
+    Flag::duration(
+        "discovery-dial-timeout",
+        "2s",
+        "Timeout for connecting to the v3 discovery service.",
+    )
+    .with_scope(Scope::FirstStart),
+    Flag::duration(
+        "discovery-request-timeout",
+        "5s",
+        "Timeout for a request to the v3 discovery service, once connected.",
+    )
+    .with_scope(Scope::FirstStart),
+    Flag::duration(
+        "discovery-keepalive-time",
+        "2s",
+        "Together with -discovery-keepalive-timeout, how long a watch may be silent before the \
+         member checks the v3 discovery service again; 0 for 20 s in total.",
+    )
+    .with_scope(Scope::FirstStart),
+    Flag::duration(
+        "discovery-keepalive-timeout",
+        "6s",
+        "Time that is added to -discovery-keepalive-time.",
+    )
+    .with_scope(Scope::FirstStart),
+    Flag::switch_on(
+        "discovery-insecure-transport",
+        "Allow connections to the v3 discovery service without TLS.",
+    )
+    .with_scope(Scope::FirstStart),
+    Flag::switch(
+        "discovery-insecure-skip-tls-verify",
+        "Accept any certificate from the v3 discovery service. Use this only for tests.",
+    )
+    .with_scope(Scope::FirstStart),
+    Flag::file(
+        "discovery-cert",
+        "Path to the certificate to present to the v3 discovery service, in PEM.",
+    )
+    .with_scope(Scope::FirstStart),
+    Flag::file("discovery-key", "Path to the key of -discovery-cert, in PEM.")
+        .with_scope(Scope::FirstStart),
+    Flag::file(
+        "discovery-cacert",
+        "Path to the trusted CAs for the v3 discovery service, in PEM (default: those of \
+         -discovery-ca-file).",
+    )
+    .with_scope(Scope::FirstStart),
+    Flag::text(
+        "discovery-server-name",
+        "NAME",
+        "Name to verify in the certificate of the v3 discovery service (default: the host of the \
+         endpoint).",
+    )
+    .with_scope(Scope::FirstStart),
+    Flag::text("discovery-user", "NAME[:PASSWORD]", "User in the v3 discovery service.")
+        .with_scope(Scope::FirstStart),
+    Flag::text("discovery-password", "PASSWORD", "Password of -discovery-user.")
+        .with_scope(Scope::FirstStart),
+];
 
 /// The flags that select v3 discovery, or that identify one of its two sides.
 const V3_FLAGS: [&str; 7] = [

@@ -10,6 +10,7 @@ use alloc::vec::Vec;
 use super::settings::check_name;
 use super::{Settings, ValueSource, flags, grammar};
 use crate::base::time::Duration;
+use crate::base::url::Url;
 
 /// Where a value comes from.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -75,6 +76,11 @@ impl Settings {
 
     pub(super) fn millis(&self, flag: &str) -> Duration {
         Duration::from_millis(self.number(flag))
+    }
+
+    /// The effective value as URLs, with their passwords; none if it is invalid.
+    pub(super) fn urls(&self, flag: &str) -> Vec<Url> {
+        grammar::urls(&self.expose(flag)).unwrap_or_default()
     }
 
     /// The effective value of a Go duration; zero if it is empty or invalid.

@@ -60,7 +60,7 @@ impl Settings {
         accepts: impl Fn(&str) -> bool,
     ) -> UnusedVariables {
         let named = variables.into_iter().filter(|(name, _)| name.contains("ETCD_"));
-        let named = named.map(|(name, text)| clean_assignment(&name, text));
+        let named = named.map(|(name, text)| sanitize::strip_assignment(&name, &text));
         let relevant = named.filter(|(name, _)| name.starts_with("ETCD_") && name != ARCH_VARIABLE);
         let mut variables: Vec<(String, String)> = relevant.collect();
         variables.sort();
@@ -103,17 +103,6 @@ fn flag_of(name: &str) -> Option<&'static Flag> {
         Box::new(settings.map(|flag| (variable_name(flag.name), flag)).collect())
     };
     BY_VARIABLE.get_or_init(table).get(name).copied()
-}
-
-/// Strips `export `, a byte-order mark, and quotation marks around the whole assignment.
-fn clean_assignment(name: &str, text: String) -> (String, String) {
-    let plain = sanitize::clean_name(name);
-    let quote = name.trim_start_matches('\u{feff}').chars().next().filter(|c| "\"'".contains(*c));
-    let text = match quote.and_then(|quote| text.trim_end().strip_suffix(quote)) {
-        Some(inner) => inner.into(),
-        None => text,
-    };
-    (plain, text)
 }
 
 fn similar_flag(name: &str) -> Option<&'static Flag> {

@@ -1,6 +1,13 @@
 //! The table of etcd's feature gates.
 
-use super::Scope;
+use super::{Flag, Scope};
+
+pub(super) const FLAGS: &[Flag] = &[Flag::text(
+    FLAG,
+    "NAME=BOOL,...",
+    "List of etcd's feature gates to turn on or off, such as InitialCorruptCheck=true. The flag \
+         may be repeated.",
+)];
 
 /// The name of the flag.
 pub(super) const FLAG: &str = "feature-gates";

@@ -9,7 +9,7 @@ mod restrictions;
 
 use alloc::borrow::{Cow, ToOwned as _};
 use alloc::format;
-use alloc::string::String;
+use alloc::string::{String, ToString as _};
 use alloc::vec::Vec;
 
 use saphyr_parser::{Event, Marker, ScalarStyle};
@@ -20,6 +20,7 @@ use super::yaml::Events;
 use super::{Config, Flag, GivenValue, Scope, Settings, ValueSource, closest, flags};
 use crate::base::error::Refusal;
 use crate::base::secret::{REDACTED, redact};
+use crate::base::text::{self, MalformedText};
 
 /// The sections of a file, each with the prefix of its flags on the command line.
 const SECTIONS: [(&str, &str); 3] = [
@@ -85,9 +86,7 @@ impl Settings {
     /// The file is not YAML, or a value is invalid for its key. The refusal names the line. Or a
     /// setting that restricts access would be ignored.
     pub fn from_file(&self, path: &str, bytes: &[u8]) -> Result<(Self, Vec<String>), Refusal> {
-        let text = decode(bytes).ok_or_else(|| {
-            read_error(path, "the encoding is neither UTF-8 nor UTF-16").hint("save it as UTF-8")
-        })?;
+        let text = decode(bytes).map_err(|cause| read_error(path, &cause.to_string()))?;
         let read = entries(&text).and_then(|entries| ConfigFile::from_entries(&entries));
         let mut contents = read.map_err(|error| error.into_refusal(path, &text))?;
         if let Some((key, line, meant)) = &contents.misspelt {
@@ -268,21 +267,12 @@ fn is_null(text: &str) -> bool {
     matches!(text, "" | "~" | "null" | "Null" | "NULL")
 }
 
-/// The text of a file, in UTF-16 with a byte-order mark, or in UTF-8 with or without one.
-pub(super) fn decode(bytes: &[u8]) -> Option<Cow<'_, str>> {
-    let unit: fn([u8; 2]) -> u16 = match bytes {
-        [0xff, 0xfe, ..] => u16::from_le_bytes,
-        [0xfe, 0xff, ..] => u16::from_be_bytes,
-        _ => {
-            let text = core::str::from_utf8(bytes).ok()?;
-            let text = text.strip_prefix('\u{feff}').unwrap_or(text);
-            // JSON may be indented with tabs, and has none in its strings.
-            let is_json = text.trim_start().starts_with('{');
-            return Some(if is_json { text.replace('\t', " ").into() } else { text.into() });
-        }
-    };
-    let units = bytes[2..].as_chunks().0.iter().map(|pair| unit(*pair));
-    char::decode_utf16(units).collect::<Result<String, _>>().ok().map(Cow::Owned)
+/// The text of a file in YAML or JSON.
+pub(super) fn decode(bytes: &[u8]) -> Result<Cow<'_, str>, MalformedText> {
+    let text = text::decode(bytes)?;
+    // JSON may be indented with tabs, and has none in its strings.
+    let is_json = text.trim_start().starts_with('{');
+    Ok(if is_json { text.replace('\t', " ").into() } else { text })
 }
 
 fn read_error(path: &str, cause: &str) -> Refusal {

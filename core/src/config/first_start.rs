@@ -11,10 +11,12 @@ use core::fmt;
 use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
 use serde::{Deserialize, Serialize};
 
+use super::grammar::Grammar;
 use super::refusals::{check_conflict, check_value, flag_error};
 use super::settings::{GivenFlags, display_name};
 use super::{
-    Config, DiscoveryTls, GivenValue, ProxyMode, Scope, Settings, discovery_v3, flags, grammar,
+    Config, DiscoveryTls, Flag, GivenValue, ProxyMode, Scope, Settings, discovery_v3, flags,
+    grammar,
 };
 use crate::base::error::Refusal;
 use crate::base::http::HttpProxy;
@@ -24,6 +26,121 @@ use crate::base::time::Duration;
 use crate::base::url::{Scheme, Url};
 use crate::discovery::DiscoveryToken;
 use crate::state::entry::redactor::Redactor;
+
+/// The default of `-initial-cluster-token`, which unrelated clusters share.
+pub(crate) const DEFAULT_CLUSTER_TOKEN: &str = "etcd-cluster";
+
+/// As in etcd's clustering guide, those that begin with `initial` or `discovery` apply only to the
+/// first start.
+pub(super) const FLAGS: &[Flag] = &[
+    Flag::new(
+        "initial-advertise-peer-urls",
+        "URLS",
+        Grammar::Urls,
+        "http://localhost:2380",
+        "List of this member's peer URLs to advertise to the other members, separated by commas.",
+    )
+    .with_scope(Scope::FirstStart),
+    Flag::new(
+        "initial-cluster",
+        "NAME=URL,...",
+        Grammar::Members,
+        "",
+        "List of the members of the cluster, including this one (default: only this one, with its \
+         -initial-advertise-peer-urls).",
+    )
+    .with_scope(Scope::FirstStart),
+    Flag::new(
+        "initial-cluster-state",
+        "STATE",
+        Grammar::OneOf(&["new", "existing", "auto"]),
+        "new",
+        "Initial cluster state: 'new' to form a cluster, 'existing' to join a running cluster to \
+         which this member was added, 'auto' to detect which.",
+    )
+    .with_scope(Scope::FirstStart),
+    Flag::new(
+        "initial-cluster-token",
+        "TOKEN",
+        Grammar::Text,
+        DEFAULT_CLUSTER_TOKEN,
+        "Token that distinguishes this cluster from others with the same member list.",
+    )
+    .with_scope(Scope::FirstStart),
+    Flag::new(
+        "initial-cluster-form",
+        "FORM",
+        Grammar::OneOf(&["unanimous", "majority"]),
+        "unanimous",
+        "When to form the cluster: 'unanimous' once all listed members have responded, 'majority' \
+         without waiting for them.",
+    )
+    .with_scope(Scope::FirstStart),
+    Flag::switch(
+        "auto-join",
+        "Without usable data, join the running cluster as a learner, in place of this member's old \
+         ID. Admit others that do so with the same -initial-cluster-token.",
+    ),
+    Flag::new(
+        "discovery",
+        "URL",
+        Grammar::Service,
+        "",
+        "Discovery URL used to form the cluster, instead of -initial-cluster.",
+    )
+    .with_scope(Scope::FirstStart),
+    Flag::new(
+        "discovery-fallback",
+        "ACTION",
+        Grammar::OneOf(&["proxy", "exit"]),
+        "proxy",
+        "What to do if the discovered cluster is full: 'proxy' to run as a proxy, or 'exit', which \
+         is the default with -discovery-endpoints.",
+    )
+    .with_scope(Scope::FirstStart),
+    Flag::text(
+        "discovery-proxy",
+        "URL",
+        "HTTP proxy to use for traffic to the discovery service: [USER:PASSWORD@]HOST:PORT.",
+    )
+    .with_scope(Scope::FirstStart),
+    Flag::file(
+        "discovery-ca-file",
+        "Path to the trusted CAs for an https discovery service, in PEM (default: those of the \
+         system).",
+    )
+    .with_scope(Scope::FirstStart),
+    Flag::new(
+        "discovery-srv",
+        "DOMAIN",
+        Grammar::Domain,
+        "",
+        "DNS domain whose SRV records list the members, instead of -initial-cluster.",
+    )
+    .with_scope(Scope::FirstStart),
+    Flag::text(
+        "discovery-srv-name",
+        "NAME",
+        "Suffix of the SRV records, if the domain has several clusters: looks up \
+         _etcd-server-ssl-NAME and _etcd-server-NAME.",
+    )
+    .with_scope(Scope::FirstStart),
+    Flag::new(
+        "discovery-srv-resolver",
+        "IP:PORT",
+        Grammar::Socket,
+        "",
+        "DNS server to use for all names, instead of those of the system.",
+    )
+    .with_scope(Scope::FirstStart),
+    Flag::millis(
+        "discovery-srv-timeout",
+        "60000",
+        "Time to wait for missing SRV records, and for targets that do not resolve, in \
+         milliseconds.",
+    )
+    .with_scope(Scope::FirstStart),
+];
 
 /// The other flags on which the meaning or the default of a bootstrap flag depends.
 const RELATED_FLAGS: [&str; 4] = ["name", "auto-join", "peer-addr", "peer-cert-file"];
@@ -307,7 +424,7 @@ impl Config {
     }
 
     /// The given flags that are ignored because the data directory already holds a member.
-    pub fn ignored_with_data(&self) -> impl Iterator<Item = &'static str> {
+    pub(crate) fn ignored_with_data(&self) -> impl Iterator<Item = &'static str> {
         let first_start = |flag: &str| {
             let flag = flags::find(flag).filter(|flag| flag.scope == Scope::FirstStart)?;
             let ignored = flag.is_ignored_with_data() || self.resolver.is_none();

@@ -116,6 +116,20 @@ impl Flag {
         Self::new(name, value, Grammar::Text, "", help)
     }
 
+    /// A flag whose value is the path of a file.
+    pub(super) const fn file(name: &'static str, help: &'static str) -> Self {
+        Self::text(name, "FILE", help)
+    }
+
+    /// A count that etcd declares as a signed integer.
+    pub(super) const fn integer(
+        name: &'static str,
+        default: &'static str,
+        help: &'static str,
+    ) -> Self {
+        Self::new(name, "N", Grammar::Integer, default, help)
+    }
+
     /// A flag whose value is a count or a number of bytes.
     pub(super) const fn count(
         name: &'static str,
@@ -155,6 +169,11 @@ impl Flag {
     pub(super) const fn with_scope(mut self, scope: Scope) -> Self {
         self.scope = scope;
         self
+    }
+
+    /// See [`Scope::NoEffect`].
+    pub(super) const fn without_effect(self, why: &'static str) -> Self {
+        self.with_scope(Scope::NoEffect { why })
     }
 
     /// Whether the value follows `=` or is omitted, and so is never the next argument.

@@ -1,54 +1,33 @@
-//! The table of all server flags: those of etcd 2.0 to 3.7, and a few that Quorate adds.
-
-mod clustering;
-mod deprecated;
-mod experimental;
-mod limits;
-mod logging;
-mod member;
-mod program;
-mod proxy;
-mod security;
-mod storage;
-mod v3;
+//! Lists and finds the flags of all topics: those of etcd 2.0 to 3.7, and a few that Quorate adds.
 
 use alloc::boxed::Box;
 use alloc::collections::BTreeMap;
+use alloc::vec::Vec;
 
-pub use clustering::CLUSTERING;
-pub(crate) use clustering::DEFAULT_CLUSTER_TOKEN;
-pub use deprecated::DEPRECATED;
-pub(super) use deprecated::{former_name, renamings};
-pub use limits::LIMITS;
-pub use logging::LOGGING;
-pub use member::MEMBER;
 use once_cell::race::OnceBox;
-pub use program::{PROGRAM, UNSAFE};
-pub use proxy::PROXY;
-pub use security::SECURITY;
-pub use storage::STORAGE;
-pub use v3::V3;
 
-use super::{Flag, FlagGroup};
+use super::{Flag, FlagGroup, TOPICS, deprecated, program};
 
-/// All flags of a member, by the heading under which the help lists them.
-pub const FLAGS: [(FlagGroup, &[Flag]); 11] = [
-    (FlagGroup::Member, MEMBER),
-    (FlagGroup::Storage, STORAGE),
-    (FlagGroup::Clustering, CLUSTERING),
-    (FlagGroup::Proxy, PROXY),
-    (FlagGroup::Security, SECURITY),
-    (FlagGroup::Limits, LIMITS),
-    (FlagGroup::Logging, LOGGING),
-    (FlagGroup::Unsafe, UNSAFE),
-    (FlagGroup::V3, V3),
-    (FlagGroup::Deprecated, DEPRECATED),
-    (FlagGroup::Program, PROGRAM),
-];
+fn tables() -> impl Iterator<Item = (FlagGroup, &'static [Flag])> {
+    let others = [(FlagGroup::Deprecated, deprecated::FLAGS), (FlagGroup::Program, program::FLAGS)];
+    TOPICS.iter().copied().chain(others)
+}
 
 /// All flags of a member, in the order of the help.
 pub fn all() -> impl Iterator<Item = &'static Flag> {
-    FLAGS.iter().flat_map(|(_, flags)| flags.iter())
+    tables().flat_map(|(_, flags)| flags)
+}
+
+/// All flags of a member, by the heading under which the help lists them.
+pub fn groups() -> Vec<(FlagGroup, Vec<&'static Flag>)> {
+    let mut groups: Vec<(FlagGroup, Vec<&Flag>)> = Vec::new();
+    for (group, flags) in tables() {
+        match groups.last_mut() {
+            Some((last, listed)) if *last == group => listed.extend(flags),
+            _ => groups.push((group, flags.iter().collect())),
+        }
+    }
+    groups
 }
 
 /// Finds a flag by its name.

@@ -53,11 +53,11 @@ impl Settings {
 
 /// Parses `NAME=BOOL` in any letter case, and returns the name as etcd spells it.
 fn parse_item(item: &str) -> Result<(&'static str, bool), String> {
-    let (name, value) = item.split_once('=').unwrap_or((item, ""));
-    let (name, value) = (sanitize::clean_name(name), sanitize::clean_name(value));
+    let (name, value) = sanitize::strip(item).split_once('=').unwrap_or((item, ""));
+    let (name, value) = (sanitize::strip(name), sanitize::strip(value));
     let names = || GATES.iter().map(|spec| spec.name).chain([ALL_ALPHA, ALL_BETA]);
-    let Some(known) = names().find(|known| known.eq_ignore_ascii_case(&name)) else {
-        let suggestion = closest(&name, names()).map(|other| format!(", perhaps {other}"));
+    let Some(known) = names().find(|known| known.eq_ignore_ascii_case(name)) else {
+        let suggestion = closest(name, names()).map(|other| format!(", perhaps {other}"));
         return Err(format!("unrecognized feature gate{}", suggestion.unwrap_or_default()));
     };
     let is_on = grammar::boolean(&value.to_ascii_lowercase());

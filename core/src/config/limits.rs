@@ -5,10 +5,52 @@ use alloc::string::String;
 
 use serde::{Deserialize, Serialize};
 
-use super::Settings;
 use super::refusals::flag_error;
+use super::{Flag, Settings};
 use crate::base::error::Refusal;
 use crate::base::time::Duration;
+
+/// A request over a limit gets an error, never a silent drop.
+pub(super) const FLAGS: &[Flag] = &[
+    Flag::count(
+        "max-client-connections",
+        "16384",
+        "Maximum number of simultaneous client connections.",
+    ),
+    Flag::count(
+        "max-watchers",
+        "10000",
+        "Maximum number of simultaneous v2 watches. If it is given, v3 watches have the same limit, \
+         counted separately.",
+    ),
+    Flag::count(
+        "max-header-bytes",
+        "65536",
+        "Maximum size of the headers of a request, in bytes; at least 8192.",
+    ),
+    Flag::count(
+        "max-url-bytes",
+        "32768",
+        "Maximum size of the path and query of a request, in bytes.",
+    ),
+    Flag::count("max-body-bytes", "10485760", "Maximum size of the body of a request, in bytes."),
+    Flag::millis(
+        "header-timeout",
+        "30000",
+        "Timeout for receiving the headers of a request, from its first byte, in milliseconds.",
+    ),
+    Flag::millis(
+        "body-timeout",
+        "60000",
+        "Timeout for receiving the body of a request, in milliseconds.",
+    ),
+    Flag::millis(
+        "idle-timeout",
+        "600000",
+        "Time after which an idle client connection is closed, in milliseconds. Clients keep \
+         connections in pools, and expect them to stay open.",
+    ),
+];
 
 /// The lowest allowed limit on the size of a request head, in bytes.
 const MIN_HEAD_BYTES: u64 = 8192;
@@ -47,8 +89,6 @@ pub struct ClientLimits {
     pub body_timeout: Duration,
     /// `-idle-timeout`: between two requests on one connection.
     pub idle_timeout: Duration,
-    /// `-status-page`: whether browsers get the status page.
-    pub status_page: bool,
 }
 
 impl ClientLimits {
@@ -79,7 +119,6 @@ impl ClientLimits {
             head_timeout: time("header-timeout")?,
             body_timeout: time("body-timeout")?,
             idle_timeout: time("idle-timeout")?,
-            status_page: settings.is_on("status-page"),
         })
     }
 

@@ -8,9 +8,25 @@ use alloc::vec::Vec;
 
 use serde_json::{Map, Value};
 
-use super::{LogOutput, Settings, closest};
+use super::grammar::Grammar;
+use super::{Flag, LogOutput, Settings, closest};
 use crate::base::error::Refusal;
 use crate::base::time::Duration;
+
+pub(super) const FLAGS: &[Flag] = &[
+    Flag::switch(
+        "enable-log-rotation",
+        "Rotate the files of -log-outputs and -audit-log when they are full.",
+    ),
+    Flag::new(
+        "log-rotation-config-json",
+        "JSON",
+        Grammar::Text,
+        r#"{"maxsize": 100, "maxage": 0, "maxbackups": 0, "localtime": false, "compress": false}"#,
+        "Limits of log rotation: the size of a file in MiB, and the age in days and the number of \
+         its backups, where 0 keeps all.",
+    ),
+];
 
 const ENABLE_FLAG: &str = "enable-log-rotation";
 const JSON_FLAG: &str = "log-rotation-config-json";

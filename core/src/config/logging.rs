@@ -3,7 +3,50 @@
 use alloc::string::String;
 use alloc::vec::Vec;
 
-use super::{Settings, grammar};
+use super::grammar::Grammar;
+use super::{Flag, Settings, grammar};
+
+pub(super) const FLAGS: &[Flag] = &[
+    Flag::new(
+        "log-level",
+        "LEVEL",
+        Grammar::OneOf(&["debug", "info", "warn", "error", "dpanic", "panic", "fatal"]),
+        "info",
+        "Log level: 'debug', 'info', 'warn' or 'error'. etcd's other levels mean 'error'.",
+    ),
+    Flag::switch("debug", "Enable debug logging, like -log-level debug."),
+    Flag::new(
+        "log-outputs",
+        "OUTPUT,...",
+        Grammar::Text,
+        "default",
+        "List of log outputs, separated by commas: 'stderr', 'stdout', 'systemd/journal' or paths \
+         to files. 'default' is 'stderr'.",
+    ),
+    Flag::text("log-output", "OUTPUT,...", "Old name of -log-outputs."),
+    Flag::new(
+        "log-format",
+        "FORMAT",
+        Grammar::OneOf(&["text", "json", "console"]),
+        "text",
+        "Log format: 'text', or one of etcd's: 'json' with one object per line, or 'console' with \
+         tab-separated columns.",
+    ),
+    Flag::new(
+        "logger",
+        "LOGGER",
+        Grammar::OneOf(&["capnslog", "zap"]),
+        "capnslog",
+        "etcd's name for -log-format: 'capnslog' for text, 'zap' for JSON.",
+    ),
+    Flag::text("log-package-levels", "LEVELS", "Log levels of etcd's packages.")
+        .without_effect("this server does not have etcd's packages; use -log-level"),
+    Flag::file(
+        "audit-log",
+        "Append a JSON line to this file for each write, change of users or members, and refused \
+         login that this member receives. It has keys, but no values or secrets.",
+    ),
+];
 
 /// The logging settings.
 #[derive(Clone, Debug, PartialEq, Eq)]

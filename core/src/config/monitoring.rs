@@ -2,9 +2,39 @@
 
 use serde::{Deserialize, Serialize};
 
+use super::grammar::Grammar;
 use super::resources::store_memory_limit;
-use super::{Settings, flags, grammar};
+use super::{Flag, Settings, flags, grammar};
 use crate::base::time::Duration;
+
+pub(super) const FLAGS: &[Flag] = &[
+    Flag::duration(
+        "warning-unary-request-duration",
+        "300ms",
+        "Log a request that takes longer than this, with a breakdown of its latency. 0 selects the \
+         default.",
+    ),
+    Flag::duration(
+        "warning-apply-duration",
+        "100ms",
+        "Log a warning if applying entries or reading keys takes longer than this. 0 selects the \
+         default.",
+    ),
+    Flag::switch_on(
+        "trace-requests",
+        "Log slow requests, and sample requests to show the busiest clients, prefixes and methods.",
+    ),
+    Flag::new(
+        "metrics",
+        "LEVEL",
+        Grammar::OneOf(&["basic", "extensive"]),
+        "basic",
+        "Level of detail of the metrics: 'basic', or 'extensive' with histograms of the v3 API.",
+    )
+    .without_effect("/metrics always has all metrics"),
+    Flag::switch("enable-pprof", "Serve profiles of the Go runtime.")
+        .without_effect("this server has no Go runtime to profile"),
+];
 
 /// How a member observes its requests and its store.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]

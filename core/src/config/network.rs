@@ -7,15 +7,53 @@ use core::net::IpAddr;
 use serde::{Deserialize, Serialize};
 
 use super::feature_gates::FeatureGate;
+use super::grammar::Grammar;
 use super::peer_links::{PeerLinkConfig, slack};
 use super::refusals::flag_error;
 use super::security::{CertSource, has_tls, incomplete_pair};
-use super::{Config, Security, Settings, grammar};
+use super::{Config, Flag, Security, Settings};
 use crate::base::error::Refusal;
 use crate::base::listen::{differ_only_in_tls, is_same_address};
 use crate::base::time::Duration;
 use crate::base::tls::{AllowedCerts, TlsRole};
 use crate::base::url::{Scheme, Url};
+
+pub(super) const FLAGS: &[Flag] = &[
+    Flag::new(
+        "listen-client-http-urls",
+        "URLS",
+        Grammar::Urls,
+        "",
+        "List of URLs for HTTP requests, so that -listen-client-urls serve only gRPC.",
+    ),
+    Flag::switch(
+        "socket-reuse-port",
+        "Let other processes listen on the same ports (SO_REUSEPORT).",
+    ),
+    Flag::switch(
+        "socket-reuse-address",
+        "Listen on ports with closing connections (SO_REUSEADDR).",
+    )
+    .without_effect("listeners always set SO_REUSEADDR"),
+];
+
+pub(super) const TLS_FLAGS: &[Flag] = &[
+    Flag::file(
+        "client-cert-file",
+        "Path to the certificate for connections to client URLs (default: -cert-file).",
+    ),
+    Flag::file("client-key-file", "Path to the private key of -client-cert-file."),
+    Flag::file(
+        "peer-client-cert-file",
+        "Path to the certificate for connections to other members (default: -peer-cert-file).",
+    ),
+    Flag::file("peer-client-key-file", "Path to the private key of -peer-client-cert-file."),
+    Flag::count(
+        "self-signed-cert-validity",
+        "1",
+        "Validity of a new certificate of -auto-tls or -peer-auto-tls, in years.",
+    ),
+];
 
 const CLIENT_URLS: &str = "listen-client-urls";
 const HTTP_URLS: &str = "listen-client-http-urls";
@@ -56,7 +94,7 @@ impl NetworkConfig {
     /// Reads the flags, whose syntax must already have been checked.
     pub(super) fn read(settings: &Settings) -> Self {
         let years = u32::try_from(settings.number(VALIDITY)).unwrap_or(u32::MAX);
-        let (client_urls, http_urls) = (urls(settings, CLIENT_URLS), http_urls(settings));
+        let (client_urls, http_urls) = (settings.urls(CLIENT_URLS), settings.urls(HTTP_URLS));
         let shared_urls = [&client_urls, &http_urls].into_iter().flat_map(|urls| {
             let is_shared = |url: &&Url| urls.iter().any(|other| differ_only_in_tls(url, other));
             urls.iter().filter(|url| url.scheme() == Scheme::Https).filter(is_shared).cloned()
@@ -80,7 +118,7 @@ impl NetworkConfig {
 
     /// As in etcd, the source is the first advertised IP address that is not local to this machine.
     pub(super) fn choose_peer_source(&mut self, settings: &Settings) {
-        let advertised = urls(settings, "initial-advertise-peer-urls");
+        let advertised = settings.urls("initial-advertise-peer-urls");
         let address = advertised.iter().filter(|url| !url.is_local()).find_map(Url::ip);
         self.peer_source = address.filter(|_| self.sets_peer_source);
     }
@@ -138,14 +176,6 @@ impl Config {
     }
 }
 
-pub(super) fn http_urls(settings: &Settings) -> Vec<Url> {
-    urls(settings, HTTP_URLS)
-}
-
-fn urls(settings: &Settings, flag: &str) -> Vec<Url> {
-    grammar::urls(&settings.expose(flag)).unwrap_or_default()
-}
-
 fn client_certificate(settings: &Settings, prefix: &str) -> Result<CertSource, Refusal> {
     let certificate_flag = format!("{prefix}client-cert-file");
     let key_flag = format!("{prefix}client-key-file");
@@ -178,7 +208,7 @@ pub(super) fn check(settings: &Settings, security: &Security) -> Result<(), Refu
 fn check_addresses(settings: &Settings) -> Result<(), Refusal> {
     let all: Vec<(&str, Url)> = ["listen-peer-urls", CLIENT_URLS, HTTP_URLS, METRICS_URLS]
         .into_iter()
-        .flat_map(|flag| urls(settings, flag).into_iter().map(move |url| (flag, url)))
+        .flat_map(|flag| settings.urls(flag).into_iter().map(move |url| (flag, url)))
         .collect();
     for (at, (flag, url)) in all.iter().enumerate() {
         for (first, other) in &all[..at] {
@@ -222,7 +252,7 @@ fn address_in_use(url: &Url, first: &str, second: &str) -> Refusal {
 
 /// The URLs of `flag` are served with the certificate for clients, so those with TLS need one.
 fn check_tls(settings: &Settings, flag: &str, security: &Security) -> Result<(), Refusal> {
-    let https = urls(settings, flag).into_iter().find(|url| url.scheme() == Scheme::Https);
+    let https = settings.urls(flag).into_iter().find(|url| url.scheme() == Scheme::Https);
     let (Some(url), CertSource::Nothing) = (https, &security.client.own) else { return Ok(()) };
     Err(Refusal::new(format!(
         "cannot listen on TLS for {url}: KeyFile and CertFile are not presented"

@@ -6,7 +6,7 @@ use alloc::string::String;
 use alloc::vec::Vec;
 
 use super::settings::display_name;
-use super::{Scope, Settings, V3Config, ValueSource, flags};
+use super::{Scope, Settings, V3Config, ValueSource, deprecated, flags};
 
 impl Settings {
     /// The warnings to log: one for each ignored setting, one for each reason why given flags have
@@ -44,7 +44,7 @@ impl Settings {
 
     /// etcd refuses a flag together with its former name. Earlier releases of Quorate accepted that.
     fn renaming_notices(&self) -> impl Iterator<Item = String> {
-        flags::renamings().filter_map(|(former, successor)| {
+        deprecated::renamings().filter_map(|(former, successor)| {
             let ignored =
                 if self.former_name_in_use(successor).is_some() { successor } else { former };
             let ignored = display_name(ignored, self.given_as(ignored)?.source);

@@ -2,8 +2,26 @@
 
 use serde::{Deserialize, Serialize};
 
-use super::{Config, Settings};
+use super::{Config, Flag, Settings};
 use crate::base::time::Duration;
+
+pub(super) const FLAGS: &[Flag] = &[
+    Flag::duration(
+        "raft-read-timeout",
+        "5s",
+        "Idle time after which a stream from another member is dialed again; at least 5s.",
+    ),
+    Flag::duration(
+        "raft-write-timeout",
+        "5s",
+        "Timeout for sending a message to another member outside a stream; at least 5s.",
+    ),
+];
+
+pub(super) const TLS_FLAGS: &[Flag] = &[Flag::switch(
+    "peer-skip-client-san-verification",
+    "Accept a connecting member whose certificate is not valid for its peer URLs.",
+)];
 
 /// As in etcd, shorter timeouts are raised to this: an idle peer sends only three link heartbeats
 /// in this time.

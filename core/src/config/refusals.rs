@@ -1,8 +1,6 @@
 //! The errors for invalid flags. Where etcd has the same error, the message is etcd's.
 
 use alloc::format;
-use alloc::string::String;
-use alloc::vec::Vec;
 
 use super::grammar::{self, Grammar};
 use super::settings::display_name;
@@ -34,12 +32,15 @@ fn invalid(flag: &Flag, given: &GivenValue, cause: &str) -> Refusal {
     }
 }
 
-/// The error for a value that can be read in two ways.
-fn ambiguous_value(flag: &Flag, given: &GivenValue, ambiguous: char) -> Refusal {
-    let cause =
-        format!("it is unclear whether the value includes {}", sanitize::describe_char(ambiguous));
-    let location = display_name(flag.name, given.source);
-    invalid(flag, given, &cause)
+/// The error for a value with a character that was probably pasted by mistake.
+fn stray_char(flag: &Flag, given: &GivenValue, stray: char) -> Refusal {
+    let (stray, location) = (sanitize::describe_char(stray), display_name(flag.name, given.source));
+    if flag.grammar != Grammar::Text {
+        return invalid(flag, given, &format!("it contains {stray}"))
+            .hint(format!("type that part of {location} again, instead of pasting it"))
+            .hint(flag.grammar.remedy(flag.name));
+    }
+    invalid(flag, given, &format!("it is unclear whether the value includes {stray}"))
         .hint(format!("if it was copied by mistake, remove it from {location}"))
         .hint("if it belongs to the value, put the whole value in quotation marks of another kind")
 }
@@ -50,8 +51,8 @@ pub(super) fn check_value(
     flag: &Flag,
     given: &GivenValue,
 ) -> Result<(), Refusal> {
-    if let Some(&ambiguous) = settings.flags.ambiguities.get(flag.name) {
-        return Err(ambiguous_value(flag, given, ambiguous));
+    if let Some(&stray) = settings.flags.stray_chars.get(flag.name) {
+        return Err(stray_char(flag, given, stray));
     }
     // The URL parsers need the password, and never quote it in their errors.
     let text = match flag.grammar {
@@ -63,7 +64,7 @@ pub(super) fn check_value(
     }
     let Err(cause) = flag.grammar.check(&text) else { return Ok(()) };
     let mut refusal = invalid(flag, given, &cause);
-    let suspicious = describe_suspicious(&given.text);
+    let suspicious = sanitize::describe_suspicious(&given.text);
     if !suspicious.is_empty() {
         refusal = refusal.hint(format!("the value contains {suspicious}"));
     }
@@ -76,11 +77,6 @@ pub(super) fn check_value(
     Err(refusal)
 }
 
-fn describe_suspicious(text: &str) -> String {
-    let characters = sanitize::suspicious_chars(text).into_iter();
-    characters.map(sanitize::describe_char).collect::<Vec<_>>().join(", ")
-}
-
 /// The error if a data directory exists under the unsanitized name.
 pub(super) fn ambiguous_data_dir(literal: &str, cleaned: &str) -> Refusal {
     Refusal::new(format!(
@@ -89,7 +85,7 @@ pub(super) fn ambiguous_data_dir(literal: &str, cleaned: &str) -> Refusal {
     .hint(format!(
         "earlier releases treated {} as part of the name, and may have stored this member's data \
          there",
-        describe_suspicious(literal)
+        sanitize::describe_suspicious(literal)
     ))
     .hint(format!(
         "to keep that data, rename {literal:?} to {cleaned:?}; to start without it, rename it to \
@@ -144,6 +140,6 @@ pub(super) fn check_supported(settings: &Settings) -> Result<(), Refusal> {
 }
 
 /// The error for a feature that this version does not support.
-pub fn not_supported(feature: &str) -> Refusal {
+pub(crate) fn not_supported(feature: &str) -> Refusal {
     Refusal::new(format!("{feature} is not supported by this version"))
 }

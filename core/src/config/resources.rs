@@ -3,8 +3,44 @@
 use serde::{Deserialize, Serialize};
 
 use super::host_facts::HostFacts;
-use super::{Settings, grammar};
+use super::{Flag, Settings, grammar};
 use crate::base::time::Duration;
+
+pub(super) const FLAGS: &[Flag] = &[
+    Flag::count(
+        "max-client-memory-bytes",
+        "0",
+        "Memory for the connections, requests, responses and watches of all clients, in bytes; at \
+         least 16 MiB. With 0, a quarter of the usable memory.",
+    ),
+    Flag::millis(
+        "send-timeout",
+        "60000",
+        "Time after which a response that the client does not read is dropped, in milliseconds. With \
+         0, never. A v3 watch is exempt until its events are compacted.",
+    ),
+    Flag::count(
+        "max-concurrent-streams",
+        "4294967295",
+        "Maximum number of simultaneous streams of an HTTP/2 connection, and of the JSON gateway.",
+    ),
+    Flag::duration(
+        "grpc-keepalive-min-time",
+        "5s",
+        "Minimum time between two keepalive pings from a client.",
+    )
+    .without_effect("clients may send pings as often as they like"),
+    Flag::duration(
+        "grpc-keepalive-interval",
+        "2h",
+        "Idle time after which an HTTP/2 client gets a keepalive ping. With 0, never.",
+    ),
+    Flag::duration(
+        "grpc-keepalive-timeout",
+        "20s",
+        "Timeout for the response to a keepalive ping.",
+    ),
+];
 
 /// By default, clients get the usable memory divided by this. The store takes up to 40 %.
 const MEMORY_DIVISOR: u64 = 4;
@@ -110,7 +146,7 @@ impl Resources {
     }
 
     /// The maximum bytes that one connection may hold, for its requests or for its responses.
-    pub const fn connection_bytes(&self) -> usize {
+    pub(crate) const fn connection_bytes(&self) -> usize {
         self.memory_bytes / 2
     }
 }

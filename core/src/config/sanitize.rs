@@ -1,10 +1,9 @@
-//! Removes stray characters that were pasted along with a flag value.
+//! Removes what an environment file or an editor has added around a value.
 //!
 //! systemd strips the quotation marks in an environment file, but Docker passes them on. Files from
-//! other systems have carriage returns and byte-order marks. Web pages and chats turn hyphens and
-//! quotation marks into typographic ones. If the intended value is clear, it is used, and the
-//! change is logged. If a character might belong to the value, the value is refused, and the error
-//! names the character.
+//! other systems have carriage returns and byte-order marks. So one rule applies to each name, value
+//! and item of a list: outer blanks and one pair of quotation marks are removed. Any other character
+//! that may have been pasted by mistake is refused, and the error names it.
 
 use alloc::borrow::ToOwned as _;
 use alloc::format;
@@ -46,16 +45,6 @@ const DEFAULT_IF_EMPTY: [&str; 13] = [
     "tls-min-version",
 ];
 
-/// The result of sanitizing a value.
-#[derive(Clone, Debug, PartialEq, Eq)]
-enum Sanitized {
-    Unchanged,
-    /// The value without its stray characters.
-    Cleaned(String),
-    /// This character may or may not belong to the value.
-    Ambiguous(char),
-}
-
 impl Settings {
     /// Strips pasted quotation marks, carriage returns and the like from every value, and
     /// normalizes the case of keywords. An empty value is dropped, unless it is on the command line
@@ -69,11 +58,11 @@ impl Settings {
         for (name, given) in &mut values {
             let Some(flag) = flags::find(name) else { continue };
             match clean(flag.grammar, &given.text, given.source) {
-                Sanitized::Unchanged => {}
-                Sanitized::Ambiguous(ambiguous) => {
-                    self.flags.ambiguities.insert(name.clone(), ambiguous);
+                Err(stray) => {
+                    self.flags.stray_chars.insert(name.clone(), stray);
                 }
-                Sanitized::Cleaned(cleaned) => {
+                Ok(cleaned) if cleaned == given.text => {}
+                Ok(cleaned) => {
                     let text = core::mem::replace(&mut given.text, cleaned);
                     let retained = suspicious_chars(&given.text);
                     let removed: Vec<char> = suspicious_chars(&text)
@@ -120,46 +109,79 @@ impl Settings {
     }
 }
 
-fn clean(grammar: Grammar, text: &str, source: ValueSource) -> Sanitized {
-    let cleaned = match grammar {
-        Grammar::Text => {
-            let (bare, quoted) = strip(text);
-            if let Some(ambiguous) = ambiguous_char(bare, quoted, source) {
-                return Sanitized::Ambiguous(ambiguous);
-            }
-            bare.to_owned()
+/// Returns the clean form of a value, or a character that is probably not meant as part of it.
+fn clean(grammar: Grammar, text: &str, source: ValueSource) -> Result<String, char> {
+    let bare = strip(text);
+    let value = match grammar {
+        Grammar::Text => return stray_in_text(text, source).map_or_else(|| Ok(bare.into()), Err),
+        Grammar::Bool => bare.to_ascii_lowercase(),
+        Grammar::OneOf(words) => words
+            .iter()
+            .copied()
+            .find(|word| word.eq_ignore_ascii_case(bare))
+            .unwrap_or(bare)
+            .into(),
+        Grammar::Urls | Grammar::Origins => Vec::from_iter(bare.split(',').map(strip)).join(","),
+        Grammar::Members => {
+            let pairs = bare.split(',').map(strip).filter(|pair| !pair.is_empty());
+            let pairs = pairs.map(|pair| Vec::from_iter(pair.splitn(2, '=').map(strip)).join("="));
+            Vec::from_iter(pairs).join(",")
         }
-        Grammar::Members => normalize_members(text),
-        _ if grammar.check(text).is_ok() && !text.contains(is_suspicious) => {
-            return Sanitized::Unchanged;
-        }
-        _ => {
-            let plain = normalize(grammar, text);
-            // An invalid value is refused as it was written.
-            let is_valid = plain.is_empty() || grammar.check(&plain).is_ok();
-            if is_valid { plain } else { text.to_owned() }
-        }
+        _ => bare.into(),
     };
-    if cleaned == text { Sanitized::Unchanged } else { Sanitized::Cleaned(cleaned) }
+    // A password in a URL may have any printable character of ASCII.
+    let stray = suspicious_chars(&value).into_iter().find(|c| !c.is_ascii_graphic());
+    stray.map_or(Ok(value), Err)
 }
 
-/// Returns the sanitized value of a flag, or the original text if it is ambiguous.
-pub fn sanitize_value(flag: &Flag, text: &str) -> String {
-    match clean(flag.grammar, text, ValueSource::Flag) {
-        Sanitized::Cleaned(cleaned) => cleaned,
-        Sanitized::Unchanged | Sanitized::Ambiguous(_) => text.to_owned(),
+/// Free text may have any visible character, but a quotation mark at its end needs a pair around it.
+fn stray_in_text(text: &str, source: ValueSource) -> Option<char> {
+    let bare = strip(text);
+    // A JSON object may span several lines.
+    let is_json = bare.starts_with('{') && bare.ends_with('}');
+    let is_blank = |c: char| c == ' ' || is_json && c.is_ascii_whitespace();
+    let invisible = bare.chars().find(|c| !is_blank(*c) && is_invisible(*c));
+    if bare != text.trim_matches(is_invisible) && unquote(bare).is_none() {
+        return invisible;
     }
+    let ends = [bare.chars().next(), bare.chars().next_back()];
+    let quote = ends.into_iter().flatten().find(|c| is_quote(*c));
+    // For systemd and Docker, only whole lines are comments. People also write them after values.
+    let comment = source == ValueSource::Environment && bare.contains(" #");
+    invisible.or(quote).or_else(|| comment.then_some('#'))
 }
 
-/// Strips quotation marks, invisible characters and `export ` from a variable or flag name.
-pub(super) fn clean_name(text: &str) -> String {
-    let name = text.trim_matches(|c| is_invisible(c) || is_quote(c));
-    let name = name.strip_prefix("export ").unwrap_or(name).trim_start();
-    with_hyphens(name)
+/// Returns the clean form of a flag's value, or the original text if that will be refused.
+pub fn sanitize_value(flag: &Flag, text: &str) -> String {
+    clean(flag.grammar, text, ValueSource::Flag).unwrap_or_else(|_| text.into())
+}
+
+/// Removes the outer blanks of a text, and one pair of quotation marks.
+pub fn strip(text: &str) -> &str {
+    let text = text.trim_matches(is_invisible);
+    unquote(text).map_or(text, |inner| inner.trim_matches(is_invisible))
+}
+
+/// Returns the name and the value of a variable, without `export ` and without quotation marks
+/// around the whole line. Docker keeps both, and splits the line at its first `=`.
+pub fn strip_assignment(name: &str, value: &str) -> (String, String) {
+    let line = format!("{name}={value}");
+    let inner = unquote(line.trim_matches(is_invisible)).and_then(|line| line.split_once('='));
+    let (name, value) = inner.unwrap_or((name, value));
+    let name = name.trim_matches(|c| is_invisible(c) || is_quote(c));
+    (strip(name.strip_prefix("export ").unwrap_or(name)).into(), value.into())
+}
+
+/// The text between two matching quotation marks.
+fn unquote(text: &str) -> Option<&str> {
+    let mut chars = text.chars();
+    let (first, last) = (chars.next()?, chars.next_back()?);
+    let is_pair = QUOTES.iter().any(|(begin, ends)| *begin == first && ends.contains(last));
+    Some(chars.as_str()).filter(|inner| is_pair && !inner.contains([first, last]))
 }
 
 /// The distinct characters of `text` that are invisible or easily mistaken for others.
-pub(super) fn suspicious_chars(text: &str) -> Vec<char> {
+fn suspicious_chars(text: &str) -> Vec<char> {
     let mut found = Vec::new();
     for c in text.chars() {
         if c != ' ' && (is_invisible(c) || is_quote(c) || is_hyphen(c)) && !found.contains(&c) {
@@ -167,6 +189,11 @@ pub(super) fn suspicious_chars(text: &str) -> Vec<char> {
         }
     }
     found
+}
+
+/// Names the characters of `text` which are invisible or easily mistaken for others.
+pub(super) fn describe_suspicious(text: &str) -> String {
+    Vec::from_iter(suspicious_chars(text).into_iter().map(describe_char)).join(", ")
 }
 
 /// The name of a character in messages.
@@ -184,98 +211,6 @@ pub(super) fn describe_char(c: char) -> String {
     format!("{name} (U+{:04X})", u32::from(c))
 }
 
-/// Whether an argument is left over from a line that ended in a carriage return.
-pub(super) fn is_blank(text: &str) -> bool {
-    !text.is_empty() && text.chars().all(is_invisible)
-}
-
-/// Strips surrounding whitespace and quotation marks. Also returns whether the text was quoted.
-fn strip(text: &str) -> (&str, bool) {
-    let mut bare = text.trim_matches(is_invisible);
-    let mut quoted = false;
-    while let Some(inner) = unquoted(bare) {
-        bare = inner.trim_matches(is_invisible);
-        quoted = true;
-    }
-    (bare, quoted)
-}
-
-/// The text between two matching quotation marks.
-fn unquoted(text: &str) -> Option<&str> {
-    let first = text.chars().next()?;
-    let (_, ends) = QUOTES.iter().find(|(begin, _)| *begin == first)?;
-    let inner = text.strip_prefix(first)?;
-    let last = inner.chars().next_back().filter(|last| ends.contains(*last))?;
-    let inner = inner.strip_suffix(last)?;
-    (!inner.contains([first, last])).then_some(inner)
-}
-
-fn ambiguous_char(text: &str, quoted: bool, source: ValueSource) -> Option<char> {
-    // A JSON object may span several lines.
-    let is_json = text.starts_with('{') && text.ends_with('}');
-    let is_blank = |c: char| c == ' ' || is_json && c.is_ascii_whitespace();
-    if let Some(invisible) = text.chars().find(|c| !is_blank(*c) && is_invisible(*c)) {
-        return Some(invisible);
-    }
-    if quoted {
-        return None;
-    }
-    let ends = [text.chars().next(), text.chars().next_back()];
-    let unmatched = ends.into_iter().flatten().find(|c| is_quote(*c));
-    // For systemd and Docker, only whole lines are comments. People also write them after values.
-    let comment = source == ValueSource::Environment && text.contains(" #");
-    unmatched.or_else(|| comment.then_some('#'))
-}
-
-/// Normalizes a value that is not free text.
-fn normalize(grammar: Grammar, text: &str) -> String {
-    let (bare, _) = strip(text);
-    match grammar {
-        Grammar::Bool => bare.to_ascii_lowercase(),
-        Grammar::OneOf(words) => {
-            let word = words.iter().find(|word| word.eq_ignore_ascii_case(bare));
-            word.map_or_else(|| bare.to_owned(), |word| (*word).to_owned())
-        }
-        Grammar::Urls | Grammar::Origins => {
-            let items = bare.split(',').flat_map(|item| {
-                let blank = item.trim_matches(is_invisible).is_empty();
-                blank.then_some("").into_iter().chain(item.split_whitespace())
-            });
-            items.map(normalize_item).collect::<Vec<_>>().join(",")
-        }
-        _ => normalize_item(bare),
-    }
-}
-
-/// Normalizes a member list, whose pairs may be on separate lines. A URL has no whitespace, so the
-/// next pair starts after the first whitespace.
-fn normalize_members(text: &str) -> String {
-    let mut pairs = Vec::new();
-    for item in strip(text).0.split([',', '\n', '\r']) {
-        let mut rest = strip(item).0;
-        while let Some((name, after)) = rest.split_once('=') {
-            let after = after.trim_start();
-            let (url, next) = after.split_at(after.find(is_invisible).unwrap_or(after.len()));
-            pairs.push(format!("{}={}", strip(name).0, normalize_item(url)));
-            rest = next.trim_matches(is_invisible);
-        }
-        if !rest.is_empty() {
-            pairs.push(rest.to_owned());
-        }
-    }
-    pairs.join(",")
-}
-
-/// Strips quotation marks and invisible characters from a list item, and restores its hyphens.
-fn normalize_item(text: &str) -> String {
-    with_hyphens(strip(text).0)
-}
-
-fn with_hyphens(text: &str) -> String {
-    let visible = text.chars().filter(|c| *c == ' ' || !is_invisible(*c));
-    visible.map(|c| if is_hyphen(c) { '-' } else { c }).collect()
-}
-
 /// Whether a character is invisible at the beginning or end of a line.
 fn is_invisible(c: char) -> bool {
     c.is_whitespace()
@@ -285,11 +220,6 @@ fn is_invisible(c: char) -> bool {
 
 fn is_quote(c: char) -> bool {
     QUOTES.iter().any(|(begin, ends)| *begin == c || ends.contains(c))
-}
-
-/// Whether a character is unlikely to be typed on purpose, although a name may contain it.
-fn is_suspicious(c: char) -> bool {
-    is_hyphen(c) || is_quote(c) || (is_invisible(c) && !c.is_whitespace())
 }
 
 const fn is_hyphen(c: char) -> bool {
@@ -302,11 +232,7 @@ mod tests {
     use crate::config::grammar;
 
     fn sanitized(grammar: Grammar, text: &str) -> String {
-        match clean(grammar, text, ValueSource::Environment) {
-            Sanitized::Unchanged => text.to_owned(),
-            Sanitized::Cleaned(cleaned) => cleaned,
-            Sanitized::Ambiguous(ambiguous) => panic!("{text:?}: {ambiguous:?}"),
-        }
+        clean(grammar, text, ValueSource::Environment).unwrap()
     }
 
     #[test]
@@ -321,7 +247,6 @@ mod tests {
             " infra0 ",
             "\u{201c}infra0\u{201d}",
             "\u{201e}infra0\u{201c}",
-            "\"'infra0'\"",
             "infra0\u{a0}",
             "' infra0'",
             "\u{2018}infra0\u{2019}",
@@ -329,7 +254,7 @@ mod tests {
             assert_eq!(sanitized(Grammar::Text, text), "infra0", "{text:?}");
         }
         for text in ["", "a b", "it's", "/srv/a–b", "Bob \"the\" node x", "a#b"] {
-            assert_eq!(clean(Grammar::Text, text, ValueSource::Environment), Sanitized::Unchanged);
+            assert_eq!(sanitized(Grammar::Text, text), text);
         }
         assert_eq!(sanitized(Grammar::Text, "\"\""), "");
         // Quotation marks that belong to the value are inside others.
@@ -342,6 +267,7 @@ mod tests {
         for (text, ambiguous) in [
             ("\"infra0", '"'),
             ("infra0'", '\''),
+            ("\"'infra0'\"", '\''),
             ("\"", '"'),
             ("\"a\" and \"b\"", '"'),
             ("infra0\u{201d}", '\u{201d}'),
@@ -349,13 +275,10 @@ mod tests {
             ("infra0\r\nETCD_DATA_DIR=x", '\r'),
             ("infra0 # the first", '#'),
         ] {
-            assert_eq!(
-                clean(Grammar::Text, text, ValueSource::Environment),
-                Sanitized::Ambiguous(ambiguous)
-            );
+            assert_eq!(clean(Grammar::Text, text, ValueSource::Environment), Err(ambiguous));
         }
         let from_flag = clean(Grammar::Text, "infra0 # 1", ValueSource::Flag);
-        assert_eq!(from_flag, Sanitized::Unchanged, "the shell has already removed comments");
+        assert_eq!(from_flag.unwrap(), "infra0 # 1", "the shell has already removed comments");
     }
 
     #[test]
@@ -372,39 +295,43 @@ mod tests {
         ] {
             assert_eq!(sanitized(grammar, text), value, "{text:?}");
         }
-        // Invalid values are refused as they were written.
-        for (grammar, text) in
-            [(Grammar::Bool, "\"yes\""), (states, "'old'"), (Grammar::Number, "1 0")]
-        {
-            assert_eq!(clean(grammar, text, ValueSource::Flag), Sanitized::Unchanged, "{text:?}");
-        }
     }
 
     #[test]
-    fn lists_are_normalized_from_any_layout() {
+    fn typographic_and_invisible_characters_are_refused_in_a_value_with_a_grammar() {
+        for (grammar, text, stray) in [
+            (Grammar::Urls, "http://a\u{2013}b:1", '\u{2013}'),
+            (Grammar::Members, "a=http://h:1,b\u{2011}1=http://i:2", '\u{2011}'),
+            (Grammar::Members, "a=http://h:1\nb=http://i:2", '\n'),
+            (Grammar::Domain, "exam\u{ad}ple.com", '\u{ad}'),
+            (Grammar::Number, "\u{201c}5", '\u{201c}'),
+        ] {
+            assert_eq!(clean(grammar, text, ValueSource::Flag), Err(stray), "{text:?}");
+        }
+        assert_eq!(sanitized(Grammar::Urls, "http://u:it's@h:1"), "http://u:it's@h:1");
+    }
+
+    #[test]
+    fn each_item_of_a_list_is_stripped() {
         for text in [
             "http://a-b:1,http://c:2",
             "\"http://a-b:1,http://c:2\"",
             "\"http://a-b:1\",\"http://c:2\"",
             "http://a-b:1,\r\n  http://c:2\r\n",
-            "http://a-b:1 http://c:2",
-            "http://a\u{2013}b:1,http://c:2",
         ] {
             let urls = grammar::urls(&sanitized(Grammar::Urls, text)).unwrap();
             let texts: Vec<&str> = urls.iter().map(crate::base::url::Url::as_str).collect();
             assert_eq!(texts, ["http://a-b:1", "http://c:2"], "{text:?}");
         }
         // An empty item is preserved.
-        assert_eq!(clean(Grammar::Urls, "http://a:1,", ValueSource::Flag), Sanitized::Unchanged);
+        assert_eq!(sanitized(Grammar::Urls, "http://a:1,"), "http://a:1,");
         for text in [
             "a=http://h:1,b=http://h-i:2",
             "\"a=http://h:1,b=http://h-i:2\"",
             "a=http://h:1, b=http://h-i:2",
             "a=http://h:1,\n\tb=http://h-i:2,\n",
-            "a=http://h:1\nb=http://h-i:2",
-            "a=http://h:1 b=http://h-i:2",
             "'a=http://h:1','b=http://h-i:2'",
-            "a = http://h:1, \"b\"=\"http://h\u{2011}i:2\"",
+            "a = http://h:1, \"b\"=\"http://h-i:2\"",
         ] {
             assert_eq!(
                 sanitized(Grammar::Members, text),

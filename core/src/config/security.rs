@@ -10,11 +10,105 @@ use alloc::vec::Vec;
 
 use serde::{Deserialize, Serialize};
 
+use super::grammar::Grammar;
 use super::refusals::flag_error;
-use super::{Settings, grammar};
+use super::{Flag, Settings, grammar};
 use crate::base::error::Refusal;
 use crate::base::tls::{AllowedCerts, CipherSuites, TlsRole, TlsVersion};
 use crate::base::url::{Scheme, Url};
+
+/// Files are in PEM format, and are reloaded when they change or on SIGHUP.
+pub(super) const FLAGS: &[Flag] = &[
+    Flag::file("cert-file", "Path to the certificate for client traffic, including its chain."),
+    Flag::file("key-file", "Path to the private key of -cert-file."),
+    Flag::switch(
+        "client-cert-auth",
+        "Require clients to present a certificate from a CA in -trusted-ca-file, and take its \
+         common name as their user. Needs an https listen URL.",
+    ),
+    Flag::file(
+        "client-crl-file",
+        "Path to the certificate revocation lists (CRLs). Clients with a revoked certificate are \
+         rejected.",
+    ),
+    Flag::text(
+        "client-cert-allowed-cn",
+        "NAME,...",
+        "Accept only clients whose certificate has one of these common names.",
+    ),
+    Flag::text(
+        "client-cert-allowed-hostname",
+        "HOST,...",
+        "Accept only clients whose certificate is valid for one of these hosts.",
+    ),
+    Flag::file(
+        "trusted-ca-file",
+        "Path to the trusted CAs for clients. If the client port has a certificate, clients must \
+         present one too.",
+    ),
+    Flag::file(
+        "ca-file",
+        "Deprecated: use -trusted-ca-file with -client-cert-auth, which has the same effect.",
+    ),
+    Flag::switch(
+        "auto-tls",
+        "Use a self-signed certificate for client traffic, kept in fixtures/client in the data \
+         directory.",
+    ),
+    Flag::file("peer-cert-file", "Path to the certificate for peer traffic, including its chain."),
+    Flag::file("peer-key-file", "Path to the private key of -peer-cert-file."),
+    Flag::switch(
+        "peer-client-cert-auth",
+        "Require other members to present a certificate from a CA in -peer-trusted-ca-file that is \
+         valid for one of their peer URLs. Needs an https listen URL.",
+    ),
+    Flag::file(
+        "peer-crl-file",
+        "Path to the certificate revocation lists (CRLs). Members with a revoked certificate are \
+         rejected.",
+    ),
+    Flag::text(
+        "peer-cert-allowed-cn",
+        "NAME,...",
+        "Accept only members whose certificate has one of these common names.",
+    ),
+    Flag::text(
+        "peer-cert-allowed-hostname",
+        "HOST,...",
+        "Accept only members whose certificate is valid for one of these hosts.",
+    ),
+    Flag::file(
+        "peer-trusted-ca-file",
+        "Path to the trusted CAs for members (default: those of the system). If the peer port has \
+         a certificate, members must present one too.",
+    ),
+    Flag::file(
+        "peer-ca-file",
+        "Deprecated: use -peer-trusted-ca-file with -peer-client-cert-auth, which has the same \
+         effect.",
+    ),
+    Flag::switch(
+        "peer-auto-tls",
+        "Use a self-signed certificate for peer traffic, kept in fixtures/peer in the data \
+         directory. The certificates of other members are not verified.",
+    ),
+    Flag::text(
+        "cipher-suites",
+        "NAME,...",
+        "List of TLS 1.2 cipher suites in order of preference, by their names in Go, separated by \
+         commas (default: all secure ones).",
+    ),
+    version("tls-min-version", "TLS1.2", "Lowest version of TLS: 'TLS1.2' or 'TLS1.3'."),
+    version(
+        "tls-max-version",
+        "",
+        "Highest version of TLS: 'TLS1.2' or 'TLS1.3' (default: the latest).",
+    ),
+];
+
+const fn version(name: &'static str, default: &'static str, help: &'static str) -> Flag {
+    Flag::new(name, "VERSION", Grammar::OneOf(&["TLS1.2", "TLS1.3"]), default, help)
+}
 
 /// The TLS settings of both ports and of outgoing connections.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -156,7 +250,7 @@ impl Security {
     }
 
     /// The plaintext listen URLs whose port has a certificate, each with that certificate's flag.
-    pub fn plaintext_urls_with_certificate<'a>(
+    pub(crate) fn plaintext_urls_with_certificate<'a>(
         &'a self,
         peer: &'a [Url],
         client: &'a [Url],

@@ -8,7 +8,7 @@ use alloc::vec::Vec;
 use serde::{Deserialize, Serialize};
 
 use super::host_facts::HostFacts;
-use super::{Flag, feature_gates, flags};
+use super::{Flag, deprecated, feature_gates, flags};
 use crate::base::disk::{DirEntry, DiskError};
 use crate::base::secret::{REDACTED, Secret, redact};
 use crate::state::entry::redactor::Redactor;
@@ -35,8 +35,8 @@ pub(super) struct GivenFlags {
     secrets: BTreeMap<String, Secret>,
     /// The original text of the values that were sanitized.
     pub(super) originals: BTreeMap<String, String>,
-    /// For each value that can be read in two ways, the ambiguous character.
-    pub(super) ambiguities: BTreeMap<String, char>,
+    /// For each value with a character that was probably pasted by mistake, that character.
+    pub(super) stray_chars: BTreeMap<String, char>,
 }
 
 /// A value that was given.
@@ -117,7 +117,7 @@ impl Settings {
     /// The former name of a flag, if the value that counts was given under it. If both names are
     /// given, the command line overrides the environment, and otherwise the new name counts.
     pub(super) fn former_name_in_use(&self, flag: &str) -> Option<&'static str> {
-        let former = flags::former_name(flag)?;
+        let former = deprecated::former_name(flag)?;
         let is_argument = |given: &GivenValue| given.source == ValueSource::Flag;
         let old = self.flags.given.get(former)?;
         let counts =
@@ -165,15 +165,10 @@ impl Settings {
         self.non_empty("data-dir").is_none().then(|| format!("{}.etcd", self.value("name")))
     }
 
-    /// Records that the directory of [`Settings::etcd_dir`] exists.
-    pub fn etcd_dir_found(&mut self, dir: String) {
-        self.host.etcd_dir = Some(dir);
-    }
-
     /// Chooses the default data directory, if that of [`Settings::etcd_dir`] exists: it may be the
     /// only volume of a container. `list` lists a path in it, and `has_own_dir` says whether
     /// `NAME.quorate` exists too.
-    pub fn choose_default_dir(
+    pub(crate) fn choose_default_dir(
         &mut self,
         has_own_dir: bool,
         mut list: impl FnMut(&str) -> Result<Vec<DirEntry>, DiskError>,
@@ -188,7 +183,7 @@ impl Settings {
     }
 
     /// Records how many bytes of memory this process may use, as reported by the system.
-    pub const fn memory_found(&mut self, bytes: u64) {
+    pub(crate) const fn memory_found(&mut self, bytes: u64) {
         self.host.memory = Some(bytes);
     }
 
@@ -209,13 +204,13 @@ impl Settings {
     ///
     /// For a takeover in [`DirLayout::Member`], `Op::Remove` must remove an empty directory too, and
     /// a second `Op::Lock` must lock a new file if the first one was moved.
-    pub const fn layout_found(&mut self, layout: DirLayout) {
+    pub(crate) const fn layout_found(&mut self, layout: DirLayout) {
         self.host.layout = layout;
     }
 
     /// Records the size in bytes of the file system with the data directory. The default quota then
     /// follows it. Pass no more than the process can map.
-    pub const fn disk_found(&mut self, bytes: u64) {
+    pub(crate) const fn disk_found(&mut self, bytes: u64) {
         self.host.disk = Some(bytes);
     }
 
@@ -225,14 +220,14 @@ impl Settings {
 
     /// Records how many bytes this process may still write to the file system with the data
     /// directory. `-migrate-from-etcd` refuses to begin if they are too few.
-    pub const fn free_disk_found(&mut self, bytes: u64) {
+    pub(crate) const fn free_disk_found(&mut self, bytes: u64) {
         self.host.free_disk = Some(bytes);
     }
 
     /// The data directory that the unsanitized values name; `None` if sanitizing did not change it.
     /// Earlier releases did not sanitize, and may have stored the member's data there. The shell
     /// checks whether it exists.
-    pub fn literal_dir(&self) -> Option<String> {
+    pub(crate) fn literal_dir(&self) -> Option<String> {
         let original = |flag| self.flags.originals.get(flag);
         match (self.non_empty("data-dir"), original("data-dir"), original("name")) {
             (Some(_), Some(original), _) => Some(original.clone()),
@@ -242,7 +237,7 @@ impl Settings {
     }
 
     /// Records that the directory of [`Settings::literal_dir`] exists.
-    pub fn literal_dir_found(&mut self, dir: String) {
+    pub(crate) fn literal_dir_found(&mut self, dir: String) {
         self.host.literal_dir = Some(dir);
     }
 
@@ -273,7 +268,7 @@ fn redact_token(flag: &str, text: &mut String, redactor: &Redactor) {
 /// Whether `keep` accepts a flag, or the flag that has replaced it.
 fn is_selected(flag: &str, keep: &impl Fn(&str) -> bool) -> bool {
     keep(flag)
-        || flags::renamings().any(|(former, successor)| former == flag && keep(successor))
+        || deprecated::renamings().any(|(former, successor)| former == flag && keep(successor))
         || feature_gates::is_former_flag(flag) && keep(feature_gates::FLAG)
 }
 

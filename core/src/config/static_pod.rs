@@ -39,7 +39,7 @@ impl Container {
             Refusal::new(format!("cannot read the manifest {path}: {cause}"))
                 .hint("name the manifest of etcd's pod, or pass etcd's command line after --")
         };
-        let text = decode(bytes).ok_or_else(|| refuse("it is neither UTF-8 nor UTF-16"))?;
+        let text = decode(bytes).map_err(|cause| refuse(&cause.to_string()))?;
         let pod = parse(&text).map_err(|cause| refuse(&cause))?;
         let containers = pod.get("spec").get("containers").items();
         let named = containers.iter().position(|it| it.get("name").text() == Some("etcd"));

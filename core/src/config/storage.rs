@@ -1,11 +1,60 @@
-//! The settings for data on disk: WAL location, retention, quota and recordings.
+//! The settings for data on disk: its location, snapshots, retention and quota.
 
 use alloc::string::String;
 
 use serde::{Deserialize, Serialize};
 
-use super::{Config, Settings, grammar};
+use super::grammar::Grammar;
+use super::{Config, Flag, Settings, grammar};
+use crate::base::thresholds::Threshold;
 use crate::storage::wal;
+
+pub(super) const FLAGS: &[Flag] = &[
+    Flag::text("data-dir", "DIR", "Path to the data directory (default: NAME.quorate)."),
+    Flag::text(
+        "wal-dir",
+        "DIR",
+        "Path to a separate directory for the log, such as one on another disk (default: inside \
+         the data directory).",
+    ),
+    Flag::count(
+        "snapshot-count",
+        "10000",
+        "Number of applied entries between two snapshots. Once they are larger than 64 KiB, they are \
+         made less often: after 32 MiB of writes, or as much as the last one holds.",
+    ),
+    Flag::count(
+        "snapshot-catchup-entries",
+        "5000",
+        "Number of log entries to keep in memory after a snapshot, so that a lagging follower can \
+         catch up without one. At most 32 MiB of them are kept.",
+    ),
+    Flag::count("max-snapshots", "3", "Number of snapshots to keep, at least 2; 0 keeps all."),
+    Flag::count(
+        "max-wals",
+        "",
+        "Number of log files to keep, even if they are no longer needed; 0 keeps all (default: \
+         only needed files). Needed files are never deleted.",
+    ),
+    Flag::new(
+        "quota-backend-bytes",
+        "N",
+        Grammar::Integer,
+        "0",
+        "Maximum size of the store, in bytes. Writes that would exceed it are refused. 0 means a \
+         quarter of the file system with the data directory, up to 64 GiB, or of the usable memory if that is \
+         more and fits on the disk; a negative number means no limit. \
+         In any case, the part of the store that stays in \
+         memory may take 40 percent of the usable memory.",
+    ),
+    Flag::switch(
+        "memory-mlock",
+        "Lock the files of the v3 keys in RAM, up to a quarter of the usable memory.",
+    ),
+];
+
+/// Also used if the flag is 0.
+const DEFAULT_SNAPSHOT_COUNT: u64 = 10_000;
 
 /// The newest snapshot, and the one before it in case the newest cannot be read.
 const MIN_SNAPSHOTS: usize = 2;
@@ -17,8 +66,14 @@ pub struct StorageConfig {
     /// messages, and is recorded in `quorate/wal-dir`. Disk operations always use
     /// [`wal::DIR`].
     pub wal_dir: Option<String>,
+    /// `-snapshot-count`: applied entries between two snapshots.
+    pub snapshot_count: u64,
+    /// The number of log entries retained from before a snapshot, for slightly lagging followers.
+    pub snapshot_catch_up_entries: u64,
     /// `-max-snapshots`: how many snapshots are kept.
     pub snapshots: usize,
+    /// Bytes reserved for one segment of the write-ahead log.
+    pub wal_segment_bytes: u64,
     /// `-max-wals`: how many WAL segments are kept, even if they are no longer needed.
     pub segments: usize,
     /// `-quota-backend-bytes`: how many bytes the store may take, in memory and on disk together;
@@ -39,7 +94,16 @@ impl StorageConfig {
         };
         Self {
             wal_dir: settings.non_empty("wal-dir").map(String::from),
+            snapshot_count: match settings.number("snapshot-count") {
+                0 => DEFAULT_SNAPSHOT_COUNT,
+                count => count,
+            },
+            snapshot_catch_up_entries: settings.number("snapshot-catchup-entries"),
             snapshots: count("max-snapshots").max(MIN_SNAPSHOTS),
+            wal_segment_bytes: wal_segment_bytes(
+                settings.host.memory,
+                settings.host.smallest_disk(),
+            ),
             segments: count("max-wals"),
             quota: quota_bytes(settings.given_quota(), settings.host.memory, settings.host.disk),
             has_default_quota: settings.given_quota() == 0,
@@ -127,30 +191,7 @@ impl Config {
     /// The bytes that a repair may take for the entries that this member offers to its peers. They
     /// always include two checkpoint intervals, although a copy takes up to twice the entry's weight.
     pub(crate) fn offered_entry_bytes(&self) -> u64 {
-        self.host.repair_bytes().max(self.bounds.log_bytes.saturating_mul(4))
-    }
-}
-
-/// The settings for recording a member's inputs, so that they can be replayed for debugging.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct RecordingConfig {
-    /// `-record`: the directory to record to from startup. Without it, a signal starts a recording
-    /// in the data directory.
-    pub dir: Option<String>,
-    /// `-record-bytes`: the maximum size of a recording.
-    pub bytes: u64,
-    /// `-record-values`: whether keys and values are recorded.
-    pub values: bool,
-}
-
-impl Settings {
-    /// The recording settings. [`Config::validate`](super::Config::validate) refuses invalid ones.
-    pub fn recording(&self) -> RecordingConfig {
-        RecordingConfig {
-            dir: self.non_empty("record").map(String::from),
-            bytes: self.number("record-bytes"),
-            values: self.is_on("record-values"),
-        }
+        self.host.repair_bytes().max(self.thresholds.bytes(Threshold::LogBytes).saturating_mul(4))
     }
 }
 
@@ -162,12 +203,6 @@ impl Settings {
             Some(memory) => memory / LOCKED_DIVISOR,
             None => FALLBACK_QUOTA,
         }
-    }
-}
-
-impl Default for RecordingConfig {
-    fn default() -> Self {
-        Settings::new().recording()
     }
 }
 

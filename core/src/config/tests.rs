@@ -52,12 +52,12 @@ fn defaults_form_a_single_member_cluster() {
     assert_eq!(texts(&config.listen_peer_urls), ["http://localhost:2380"]);
     assert_eq!(texts(&config.listen_client_urls), ["http://localhost:2379"]);
     assert_eq!(texts(&config.advertise_client_urls), ["http://localhost:2379"]);
-    assert!(config.proxying.mode == ProxyMode::Off && !config.force_new_cluster);
+    assert!(config.proxying.mode == ProxyMode::Off && !config.role.force_new_cluster);
     assert_eq!(config.heartbeat_interval, Duration::from_millis(100));
     assert_eq!(config.election_timeout, Duration::from_secs(1));
-    assert_eq!(config.snapshot_count, 10_000);
-    assert_eq!(config.snapshot_catch_up_entries, 5_000);
-    assert_eq!(config.wal_segment_bytes, 64 << 20);
+    assert_eq!(config.storage.snapshot_count, 10_000);
+    assert_eq!(config.storage.snapshot_catch_up_entries, 5_000);
+    assert_eq!(config.storage.wal_segment_bytes, 64 << 20);
     assert_eq!(config.entropy, [7; 32]);
     let bootstrap = config.bootstrap().unwrap();
     assert_eq!(bootstrap.members, MemberSource::New("default=http://localhost:2380".into()));

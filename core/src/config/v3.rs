@@ -2,12 +2,62 @@
 
 use serde::{Deserialize, Serialize};
 
+use super::grammar::Grammar;
 use super::refusals::flag_error;
-use super::{Settings, grammar};
+use super::{Flag, Settings, grammar};
 use crate::base::error::Refusal;
 use crate::base::time::Duration;
 use crate::state::v2::auth::password::{COST_MAX, COST_MIN, DEFAULT_COST};
 use alloc::format;
+
+pub(super) const FLAGS: &[Flag] = &[
+    Flag::new(
+        "auto-compaction-mode",
+        "MODE",
+        Grammar::OneOf(&["periodic", "revision"]),
+        "periodic",
+        "Unit of a number in -auto-compaction-retention: 'periodic' for hours, 'revision' for \
+         revisions. A duration such as 1h is always periodic.",
+    ),
+    Flag::new(
+        "auto-compaction-retention",
+        "LENGTH",
+        Grammar::Duration,
+        "0",
+        "How much history of the v3 keys to keep: a duration, or a number of hours or revisions. \
+         With 0, only clients compact it.",
+    ),
+    Flag::count(
+        "max-request-bytes",
+        "",
+        "Maximum size of a write of the v3 API, in bytes; by default 1572864. It can also raise \
+         -max-body-bytes, but not lower it.",
+    ),
+    Flag::count("max-txn-ops", "128", "Maximum number of operations in a transaction."),
+    Flag::duration(
+        "watch-progress-notify-interval",
+        "10m",
+        "Time between two progress notifications of a watch.",
+    ),
+    Flag::new(
+        "auth-token",
+        "TYPE",
+        Grammar::Tokens,
+        "simple",
+        "Type of the authentication tokens of the v3 API: 'simple', or 'jwt' with its options, as in \
+         'jwt,sign-method=RS256,priv-key=FILE,pub-key=FILE,ttl=5m'.",
+    ),
+    Flag::count(
+        "auth-token-ttl",
+        "300",
+        "TTL of the authentication tokens of the v3 API after their last use, in seconds.",
+    ),
+    Flag::count(
+        "bcrypt-cost",
+        "10",
+        "Cost of the bcrypt hashes of new passwords of the v3 API, from 4 to 16. A lower number counts as 10.",
+    ),
+];
 
 /// etcd's default for [`V3Config::request_bytes`].
 const DEFAULT_REQUEST_BYTES: usize = 3 << 19;

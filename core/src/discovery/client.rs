@@ -21,6 +21,7 @@ use super::v2::V2Session;
 use super::v3::V3Session;
 use super::{DiscoveryStatus, DiscoveryToken, Registration, TokenListing};
 use crate::base::error::Refusal;
+use crate::base::failure::Failure;
 use crate::base::http::call_error::CallError;
 use crate::base::http::{Call, CallResponse, HttpProxy};
 use crate::base::id::CallId;
@@ -142,7 +143,7 @@ impl DiscoveryClient {
         recorded: Option<Registration>,
     ) -> Result<Self, Refusal> {
         let name = local.iter().next().map(|(name, _)| name.to_string()).unwrap_or_default();
-        local.check(&name, self.token.as_str())?;
+        local.check(&name, self.token.as_str()).map_err(Failure::into_refusal)?;
         let registration = Registration::new(&self.token, local);
         if InitialCluster::parse(&registration.value).as_ref() != Ok(local) {
             return Err(Refusal::new(format!("the name {name:?} cannot be registered"))
@@ -180,7 +181,7 @@ impl DiscoveryClient {
 
     /// Whether the persisted registration is wrong, because its key belongs to another member. The
     /// caller must then remove the record, or the next start would claim that key.
-    pub fn record_is_wrong(&self) -> bool {
+    pub(crate) fn record_is_wrong(&self) -> bool {
         self.may_register && self.local.as_ref().is_some_and(|local| !local.may_own_key)
     }
 

@@ -13,6 +13,7 @@ use super::{
     DiscoveryEntry, DiscoveryStatus, DiscoveryToken, Registration, TokenListing, refusals,
 };
 use crate::base::error::Refusal;
+use crate::base::failure::Failure;
 use crate::base::secret::redact;
 use crate::base::url::Url;
 use crate::state::cluster::list::InitialCluster;
@@ -48,7 +49,9 @@ pub(super) fn evaluate(
         }
         let Registration { key, value, .. } = local.registration.clone();
         let with_local = [founders, &[DiscoveryEntry { key, value, created: u64::MAX }]].concat();
-        build_list(token, &with_local)?.check(&local.name, token.as_str())?;
+        build_list(token, &with_local)?
+            .check(&local.name, token.as_str())
+            .map_err(Failure::into_refusal)?;
         return Ok(DiscoveryStatus::Register);
     };
     if entry.value != local.registration.value {
@@ -59,7 +62,7 @@ pub(super) fn evaluate(
         return Err(refusals::already_registered(local, token, data_dir));
     }
     let list = build_list(token, founders)?;
-    list.check(&local.name, token.as_str())?;
+    list.check(&local.name, token.as_str()).map_err(Failure::into_refusal)?;
     Ok(if complete { DiscoveryStatus::Complete(list) } else { DiscoveryStatus::Wait })
 }
 

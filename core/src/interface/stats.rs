@@ -20,12 +20,11 @@ pub use traffic::Traffic;
 use crate::base::http::RequestHead;
 use crate::base::id::MemberId;
 use crate::base::note::Note;
-use crate::base::release::{RELEASE, UNREPORTED_RELEASE};
+use crate::base::release::RELEASE;
 use crate::base::time::rfc3339::Rfc3339;
 use crate::base::time::{Now, WallTime};
 use crate::base::version::Version;
 use crate::interface::condition::{HostInfo, LeaderLoss, MemberCondition};
-use crate::peer::intro::RELEASE_HEADER;
 use crate::raft::{Body, Message};
 use crate::state::cluster::identity::Introduction;
 use events::EventHistory;
@@ -113,9 +112,7 @@ impl MemberStats {
 
     /// Records the release of Quorate that `peer` reports in its request for a stream.
     pub fn record_release(&mut self, peer: MemberId, head: &RequestHead) {
-        let runs_quorate = Introduction::read(|name| head.header(name)).incarnation.is_some();
-        let reported = head.header(&RELEASE_HEADER.to_ascii_lowercase()).and_then(Version::parse);
-        self.releases.insert(peer, runs_quorate.then_some(reported.unwrap_or(UNREPORTED_RELEASE)));
+        self.releases.insert(peer, Introduction::read(|name| head.header(name)).release);
     }
 
     /// The release of Quorate that a member runs, as far as this member knows.

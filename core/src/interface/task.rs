@@ -15,6 +15,7 @@ use crate::state::v2::store;
 use crate::state::v3::keyspace::{self, KvHash, Prefetch};
 use crate::storage::checkpoint::{ResultKind, StorageTask, StorageTaskResult, TaskKind};
 use crate::storage::dump::StateSnapshot;
+use crate::storage::error::DecodeError;
 use crate::storage::etcd_db;
 use crate::storage::snap::{SnapshotChunk, SnapshotEncoder};
 
@@ -79,7 +80,7 @@ pub enum TaskResult {
     /// The encoded state snapshot.
     Encoded(#[serde(with = "crate::base::sparse")] Bytes),
     /// The decoded state snapshot, or why the bytes are invalid.
-    Decoded(Result<StateSnapshot, String>),
+    Decoded(Result<StateSnapshot, DecodeError>),
     /// The hash of a password.
     Hashed(String),
     /// Whether the password was correct.

@@ -26,7 +26,6 @@
 mod deciding;
 pub mod decision;
 pub(crate) mod directory;
-pub mod forming;
 mod inputs;
 mod outcome;
 pub(crate) mod refusals;

@@ -9,6 +9,7 @@ use alloc::sync::Arc;
 use super::boot_progress::BootProgress;
 use crate::base::fitness::Fitness;
 use crate::base::id::{ClientId, LogOwner, MemberId};
+use crate::base::release::THIS_RELEASE;
 use crate::base::status::MemberStatus;
 use crate::base::time::{Duration, Instant};
 use crate::config::Config;
@@ -149,8 +150,7 @@ fn view_before_start(boot: &BootSequence, fitness: Fitness) -> View {
         said: Introduction {
             incarnation: boot.incarnation(),
             nonce: boot.lone_member().and_then(|lone| lone.nonce),
-            knows_v3: true,
-            knows_safeguards: true,
+            release: Some(THIS_RELEASE),
             ..Introduction::default()
         },
         formed: boot.has_cluster(),

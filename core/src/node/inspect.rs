@@ -2,9 +2,8 @@
 
 use super::{Node, NodePhase};
 use crate::base::thresholds::Thresholds;
-use crate::config::BoundsReached;
 use crate::interface::progress::Progress;
-use crate::raft::{Message, Raft};
+use crate::raft::{LimitsReached, Message, Raft};
 use crate::state::cluster::Cluster;
 use crate::state::v2::store::StoreImage;
 use crate::state::v3::keyspace;
@@ -22,8 +21,8 @@ pub struct Inspection<'a> {
     pub cluster: &'a Cluster,
     /// Whether the member serves serializable (v3) and non-quorum (v2) reads.
     pub ready: bool,
-    /// Which of its internal limits the member has reached since it started.
-    pub reached: BoundsReached,
+    /// Which limits of Raft the member has reached since it started.
+    pub reached: LimitsReached,
 }
 
 impl Thresholds {
@@ -43,7 +42,7 @@ impl Node {
                 keys: replica.cx.state.keys.as_image(),
                 cluster: &replica.cx.state.cluster,
                 ready: replica.cx.ready,
-                reached: replica.cx.bounds_reached(),
+                reached: replica.cx.raft.limits_reached(),
             }),
             NodePhase::Booting(..) | NodePhase::Proxying(_) | NodePhase::Halted(None) => None,
         }

@@ -24,7 +24,6 @@ pub(crate) use machine::Proxy;
 
 /// Decodes the file in which a proxy records the members, for a fuzz target.
 #[cfg(feature = "fuzzing")]
-#[doc(hidden)]
 pub fn check_record(file: &[u8]) -> Option<crate::base::error::Refusal> {
     record::decode(file).err().map(crate::base::failure::Failure::into_refusal)
 }

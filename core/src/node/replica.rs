@@ -52,6 +52,7 @@ use crate::base::id::CallId;
 use crate::base::note::Note;
 use crate::base::owner::{Owner, PendingResults};
 use crate::base::phase::OutageEvidence;
+use crate::base::release::THIS_RELEASE;
 use crate::base::rng::{Rng, RngStream};
 use crate::base::status::{LoneStart, MemberStatus};
 use crate::base::time::{Duration, Instant, Now};
@@ -160,7 +161,7 @@ impl Replica {
         let applied = log.base().index;
         let saved = snapshot.as_ref().map_or(0, |snapshot| snapshot.last.index);
         let mut snapshots =
-            Snapshots::new(booted.snap_dir, booted.segments, saved, config.snapshot_count);
+            Snapshots::new(booted.snap_dir, booted.segments, saved, config.storage.snapshot_count);
         snapshots.resume(snapshot, dropped, applied, replayed_bytes);
         let start = if fresh { Start::First } else { Start::Restart };
         let ack_baseline = AckPosition::from_log(hard.term, log.last());
@@ -169,7 +170,7 @@ impl Replica {
             Lifecycle::new(&config, now.mono, start, &log, hard.commit.max(applied));
         let initial = InitialState { hard, log, conf, applied };
         let mut raft = Raft::new(settings, initial, Rng::new(seed, RngStream::Election), now.mono);
-        raft.set_limits(config.bounds.raft);
+        raft.set_limits(config.raft_limits);
         let join_members = booted.join_members.into_iter().collect();
         let mut cx =
             Context::new(config, owner, now, raft, state, join_members, booted.join_version);
@@ -209,7 +210,7 @@ impl Replica {
             priorities: Priorities::default(),
             clients: Clients::default(),
             journal: AppliedEntries::default(),
-            leases: Leases::new(&config.bounds),
+            leases: Leases::new(&config.thresholds),
             expiry: KeyExpiry::new(now),
             sessions: SessionExpiry::default(),
             space: Space::new(config, now.mono, fx.ops),
@@ -396,8 +397,7 @@ impl Replica {
             incarnation: Some(self.data_loss.incarnation()),
             nonce: self.cx.state.cluster.nonce,
             server: None,
-            knows_v3: true,
-            knows_safeguards: true,
+            release: Some(THIS_RELEASE),
             boots: self.data_loss.durable_boots(),
             evidence: None,
         }
@@ -538,9 +538,8 @@ impl Replica {
     }
 
     fn publish_view(&mut self, fx: &mut Effects<'_>) {
-        let has_migrated = self.data_loss.is_marked_migrating;
         self.cx.fitness = self.assess_fitness();
-        self.cx.update_status(self.snapshots.is_rewriting(), has_migrated);
+        self.cx.update_status(self.snapshots.is_rewriting());
         let has_lost_data = self.data_loss.has_lost_data();
         self.log_comparison.refresh_summary(&mut self.cx, has_lost_data);
         self.cx.view_dirty |= self.peers.current_refusals.update(self.cx.now);
@@ -566,7 +565,7 @@ impl Replica {
             leader_priority: Some(cx.config.role.leader_priority),
             learner_serves: cx.config.role.learner_serves,
             election_timeout_ms: cx.config.election_timeout.as_millis() as u64,
-            has_force_flag: cx.config.force_new_cluster,
+            has_force_flag: cx.config.role.force_new_cluster,
             // Until the member is ready, it may not have applied the addition of its peers.
             stray_flags: self
                 .stray_flags
@@ -578,7 +577,6 @@ impl Replica {
             transfers: self.snapshots.transfers().unwrap_or_default(),
             activity: cx.activity,
             fitness: cx.visible_fitness,
-            has_migrated,
             corruption: self.corruption.status(),
             migration: cx.migration_status(self.corruption.comparison.last_match()),
             is_survivor: cx.is_survivor(),

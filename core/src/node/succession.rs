@@ -81,7 +81,7 @@ pub(crate) fn successor_config(config: &Config, exit: &Exit, entropy: [u8; 32]) 
         MemberSource::Srv(srv) => is_automatic || srv.state == ClusterState::Existing,
         MemberSource::Discovery(_) => false,
     };
-    let is_ordinary = config.proxying.mode == ProxyMode::Off && !config.force_new_cluster;
+    let is_ordinary = config.proxying.mode == ProxyMode::Off && !config.role.force_new_cluster;
     (can_ask && is_ordinary).then(|| config.successor(entropy, Some(cause)))
 }
 

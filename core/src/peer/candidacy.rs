@@ -1,7 +1,7 @@
 //! What a member tells its leader about its wish and its ability to lead, in `GET /version`.
 //!
-//! The header `X-Quorate-Election-Timeout` must stay unused. A leader of 0.5 or 0.6 renews leases
-//! without a quorum if all its peers send it.
+//! The header `X-Quorate-Election-Timeout` must stay unused. A leader of 0.5 or 0.6 polls even a peer
+//! that refuses it, and renews leases without a quorum if all its peers send that header.
 
 use alloc::collections::BTreeSet;
 use alloc::string::{String, ToString as _};

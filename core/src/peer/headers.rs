@@ -22,23 +22,23 @@ use crate::state::cluster::identity::{Introduction, Nonce};
 use crate::state::cluster::version::{DEFAULT_VERSION, Version, VersionProfile};
 
 /// The ID of the sender; on every request.
-pub const SERVER_FROM: &str = "X-Server-From";
+pub(crate) const SERVER_FROM: &str = "X-Server-From";
 /// The version of the sender; on every request, and on replies that open a stream.
-pub const SERVER_VERSION: &str = "X-Server-Version";
+pub(crate) const SERVER_VERSION: &str = "X-Server-Version";
 /// The lowest cluster version that the sender supports; on every request.
-pub const MIN_CLUSTER_VERSION: &str = "X-Min-Cluster-Version";
+pub(crate) const MIN_CLUSTER_VERSION: &str = "X-Min-Cluster-Version";
 /// The ID of the cluster; on every request and every reply.
-pub const CLUSTER_ID: &str = "X-Etcd-Cluster-ID";
+pub(crate) const CLUSTER_ID: &str = "X-Etcd-Cluster-ID";
 /// The ID of the receiver; on requests for a stream.
-pub const RAFT_TO: &str = "X-Raft-To";
+pub(crate) const RAFT_TO: &str = "X-Raft-To";
 /// The peer URLs of the sender; on every request, if they are known.
 pub const PEER_URLS: &str = "X-PeerURLs";
-/// Replaces [`PEER_URLS`] in a dial to [`NO_RECEIVER`]. Releases before 0.6.1 would ask the sender for a
-/// place, although its cluster may be a copy.
+/// Replaces [`PEER_URLS`] in a dial to [`NO_RECEIVER`]. The receiver must not ask the sender for a
+/// place, because its cluster may be a copy.
 pub(crate) const CALLER_URLS: &str = "X-Quorate-Caller-URLs";
 /// The incarnation (the random ID of a data directory) that the receiver has on record for the
 /// sender; on a 412, if the sender has presented another one.
-pub const KNOWN_INCARNATION: &str = "X-Quorate-Known-Incarnation";
+pub(crate) const KNOWN_INCARNATION: &str = "X-Quorate-Known-Incarnation";
 /// The member list, by name and URL; exchanged to explain a cluster ID mismatch.
 pub const MEMBERS: &str = "X-Quorate-Members";
 

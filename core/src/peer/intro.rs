@@ -3,48 +3,48 @@
 use alloc::string::{String, ToString as _};
 use alloc::vec::Vec;
 
-use crate::base::release::{FIRST_WITH_SAFEGUARDS, RELEASE};
+use crate::base::release::UNREPORTED_RELEASE;
 use crate::state::cluster::boots::{BootHistory, KnownPeer};
 use crate::state::cluster::identity::{Incarnation, Introduction, Nonce};
 use crate::state::cluster::version::Version;
 
 /// The sender's incarnation: the random ID of its data directory. etcd never sends this header.
-pub const INCARNATION: &str = "X-Quorate-Incarnation";
+pub(crate) const INCARNATION: &str = "X-Quorate-Incarnation";
 /// The nonce (random ID) of the sender's cluster, which exists once all members run Quorate.
-pub const NONCE: &str = "X-Quorate-Nonce";
-/// Set to `3` if the sender supports the v3 API.
-pub const API: &str = "X-Quorate-API";
+pub(crate) const NONCE: &str = "X-Quorate-Nonce";
+/// Always `3`. No member reads it any more, but releases up to 0.9.6 refuse a peer without it.
+const API: &str = "X-Quorate-API";
 /// The recent boot IDs of the sender's data directory.
-pub const BOOTS: &str = "X-Quorate-Boots";
+pub(crate) const BOOTS: &str = "X-Quorate-Boots";
 /// The sender's record of the receiver, from which the receiver can detect its own data loss.
-pub const EVIDENCE: &str = "X-Quorate-Evidence";
+pub(crate) const EVIDENCE: &str = "X-Quorate-Evidence";
 /// The sender's version of Quorate. etcd and Quorate 0.1.0 neither send nor read it.
-pub(crate) const RELEASE_HEADER: &str = "X-Quorate-Version";
+const RELEASE_HEADER: &str = "X-Quorate-Version";
 
 impl Introduction {
     /// Parses an introduction. `header` looks up a header by its lower-case name.
     pub fn read<'a>(header: impl Fn(&str) -> Option<&'a str>) -> Self {
+        let incarnation = header("x-quorate-incarnation").and_then(Incarnation::parse);
+        let reported = header("x-quorate-version").and_then(Version::parse);
         Self {
-            incarnation: header("x-quorate-incarnation").and_then(Incarnation::parse),
+            incarnation,
             nonce: header("x-quorate-nonce").and_then(Nonce::parse),
             server: header("x-server-version").and_then(Version::parse),
-            knows_v3: header("x-quorate-api") == Some("3"),
-            knows_safeguards: header("x-quorate-version").and_then(Version::parse)
-                >= Some(FIRST_WITH_SAFEGUARDS),
+            release: incarnation.map(|_| reported.unwrap_or(UNREPORTED_RELEASE)),
             boots: header("x-quorate-boots").and_then(BootHistory::parse),
             evidence: header("x-quorate-evidence").and_then(KnownPeer::parse),
         }
     }
 
-    /// Encodes the introduction as headers, with the release of Quorate. The server version is left
-    /// out, because it has etcd's own header.
+    /// Encodes the introduction as headers. The server version is left out, because it has etcd's own
+    /// header.
     pub fn headers(self) -> Vec<(&'static str, String)> {
         let incarnation = self.incarnation.map(|it| (INCARNATION, it.to_string()));
         let nonce = self.nonce.map(|it| (NONCE, it.to_string()));
         let boots = self.boots.map(|it| (BOOTS, it.to_string()));
         let evidence = self.evidence.map(|it| (EVIDENCE, it.text()));
-        let api = self.knows_v3.then(|| (API, "3".to_string()));
-        let release = self.incarnation.map(|_| (RELEASE_HEADER, RELEASE.to_string()));
+        let api = self.release.map(|_| (API, "3".to_string()));
+        let release = self.incarnation.and(self.release).map(|it| (RELEASE_HEADER, it.to_string()));
         [incarnation, nonce, boots, evidence, api, release].into_iter().flatten().collect()
     }
 }
@@ -59,8 +59,7 @@ mod tests {
             incarnation: Some(Incarnation::new(&[1; 32])),
             nonce: Some(Nonce::new(&[2; 32])),
             server: None,
-            knows_v3: true,
-            knows_safeguards: true,
+            release: Some(Version::new(0, 7, 3)),
             boots: Some(BootHistory::first(&[3; 32]).next(&[4; 32])),
             evidence: KnownPeer::parse("00000000000000000000000000000001:2:0000000000000003:4:5"),
         };

@@ -32,16 +32,16 @@ pub const CONFIRMED_HEADER: &str = "x-quorate-confirmed";
 pub const CONFIRMED_BY_QUORUM: &str = "quorum";
 
 /// The cluster may have etcd members, which cannot confirm a response.
-pub const UNCONFIRMED_AS_MIXED: &str = "mixed";
+pub(crate) const UNCONFIRMED_AS_MIXED: &str = "mixed";
 
 /// The header that says whether a Quorate member has formed its cluster.
 pub const STATE_HEADER: &str = "x-quorate-state";
 
 /// The state while the member is still waiting for the other members.
-pub const STATE_FORMING: &str = "forming";
+pub(crate) const STATE_FORMING: &str = "forming";
 
 /// The state once the member has a log.
-pub const STATE_FORMED: &str = "formed";
+pub(crate) const STATE_FORMED: &str = "formed";
 
 /// The state while a start with `-force-new-cluster` asks its peers, or rewrites its log.
 pub(crate) const STATE_FORCING: &str = "forcing";
@@ -77,16 +77,16 @@ pub const MEMBER_HEADER: &str = "x-quorate-member";
 
 /// The header with the incarnation (the random ID of the data directory) that is on record for each
 /// peer, as comma-separated `ID=INCARNATION` pairs.
-pub const KNOWN_HEADER: &str = "x-quorate-known";
+pub(crate) const KNOWN_HEADER: &str = "x-quorate-known";
 
 /// Encodes the value of [`KNOWN_HEADER`].
-pub fn encode_known(known: impl IntoIterator<Item = (MemberId, Incarnation)>) -> String {
+pub(crate) fn encode_known(known: impl IntoIterator<Item = (MemberId, Incarnation)>) -> String {
     let pairs = known.into_iter().map(|(id, incarnation)| format!("{id}={incarnation}"));
     pairs.collect::<Vec<_>>().join(",")
 }
 
 /// Looks up the incarnation of a member in the value of [`KNOWN_HEADER`].
-pub fn find_incarnation(member: MemberId, header: &str) -> Option<Incarnation> {
+pub(crate) fn find_incarnation(member: MemberId, header: &str) -> Option<Incarnation> {
     let mut known = header.split(',').filter_map(|pair| pair.split_once('='));
     let found = known.find(|(id, _)| MemberId::parse_hex(id) == Some(member));
     found.and_then(|(_, incarnation)| Incarnation::parse(incarnation))
@@ -94,13 +94,13 @@ pub fn find_incarnation(member: MemberId, header: &str) -> Option<Incarnation> {
 
 /// The header with the comma-separated IDs of members that contact a forming member, although they
 /// are not in its initial cluster.
-pub const UNLISTED_HEADER: &str = "x-quorate-unlisted";
+pub(crate) const UNLISTED_HEADER: &str = "x-quorate-unlisted";
 
 /// Set while a founder has not listened long enough to know that no such member contacts it.
 pub(crate) const LISTENING_HEADER: &str = "x-quorate-listening";
 
 /// Encodes the value of [`UNLISTED_HEADER`].
-pub fn encode_unlisted(members: &BTreeSet<MemberId>) -> String {
+pub(crate) fn encode_unlisted(members: &BTreeSet<MemberId>) -> String {
     members.iter().map(MemberId::to_string).collect::<Vec<_>>().join(",")
 }
 

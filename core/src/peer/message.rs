@@ -61,11 +61,6 @@ pub fn encode_message(message: &Message) -> Bytes {
     to_raw(message).encode_to_vec().into()
 }
 
-/// Encodes the `raftpb.Message` that keeps a connection alive.
-pub fn encode_link_heartbeat() -> Bytes {
-    raw_link_heartbeat().encode_to_vec().into()
-}
-
 pub(super) fn raw_link_heartbeat() -> raftpb::Message {
     raftpb::Message { kind: kind::HEARTBEAT, ..raftpb::Message::default() }
 }

@@ -30,7 +30,7 @@ use crate::state::v3::keyspace::segment::SegmentId;
 use crate::storage::snap::SnapshotDataInfo;
 
 /// The path at which a member reports on its last transfer, in JSON.
-pub const STATUS_PATH: &str = "/quorate/transfer";
+pub(crate) const STATUS_PATH: &str = "/quorate/transfer";
 
 /// The prefix of the paths of offered files.
 pub const FILE_PREFIX: &str = "/quorate/checkpoint/";

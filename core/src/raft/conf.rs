@@ -35,7 +35,7 @@ impl Conf {
     }
 
     /// Whether there is only one member.
-    pub fn is_single(&self) -> bool {
+    pub(crate) fn is_single(&self) -> bool {
         self.voters.len() + self.learners.len() == 1
     }
 

@@ -85,9 +85,6 @@ impl Raft {
             self.vote = Some(self.settings.id);
             self.clear_reordered();
         }
-        if transfer {
-            self.transfer_term = self.term;
-        }
         self.leader = None;
         self.timeout_now_pending = false;
         self.reset_election_timer(now);

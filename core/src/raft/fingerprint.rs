@@ -44,7 +44,6 @@ impl Hash for Raft {
             successor_ranks,
             is_pure,
             campaigns_last: _,
-            transfer_term: _,
             pending_snapshot,
             read_states,
             outbox,

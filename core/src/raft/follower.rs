@@ -220,7 +220,7 @@ impl Raft {
     }
 
     /// Records that the snapshot was unusable. The leader will send another.
-    pub fn not_installed(&mut self, now: Instant) {
+    pub(crate) fn not_installed(&mut self, now: Instant) {
         self.installing = false;
         self.reset_election_timer(now);
     }

@@ -56,7 +56,6 @@ impl Raft {
     }
 
     /// The entry that the log of a candidate must reach.
-    #[doc(hidden)]
     pub const fn vote_floor(&self) -> LogId {
         self.vote_floor
     }
@@ -70,7 +69,6 @@ impl Raft {
     }
 
     /// Whether an election skips a random number of terms.
-    #[doc(hidden)]
     pub const fn skips_terms(&self) -> bool {
         self.skips_terms
     }

@@ -47,7 +47,7 @@ pub enum LagReason {
 
 impl Raft {
     /// Whether this member leads and has accepted a configuration change that is not applied yet.
-    pub fn change_is_pending(&self) -> bool {
+    pub(crate) fn change_is_pending(&self) -> bool {
         let RaftRole::Leader(leader) = &self.role else { return false };
         leader.pending_change > self.applied || !leader.queued_changes.is_empty()
     }
@@ -85,7 +85,7 @@ impl FollowerStatus {
     }
 
     /// Like [`lag`](Self::lag), for a learner that may lag by `max_lag` entries.
-    pub const fn lag_beyond(&self, max_lag: u64) -> Option<LagReason> {
+    pub(crate) const fn lag_beyond(&self, max_lag: u64) -> Option<LagReason> {
         match self.feed {
             _ if !self.heard => Some(LagReason::Silent),
             // The learner's acknowledgements do not count, because it has lost data.

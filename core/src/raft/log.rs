@@ -195,7 +195,7 @@ impl Log {
 
     /// Returns the last position at or before `index` whose term is at most `term`. A log that has
     /// `term` at `index` cannot match this one beyond that position.
-    pub fn find_conflict_by_term(&self, index: u64, term: u64) -> LogId {
+    pub(crate) fn find_conflict_by_term(&self, index: u64, term: u64) -> LogId {
         let mut at = index.min(self.last().index);
         while let Some(local_term) = self.term_at(at) {
             if local_term <= term || at == 0 {
@@ -229,7 +229,7 @@ impl Log {
     }
 
     /// Takes the entries that were not yet submitted to the disk, if any, with an ID for the write.
-    pub fn take_unwritten(&mut self) -> Option<(Vec<Entry>, WriteId)> {
+    pub(crate) fn take_unwritten(&mut self) -> Option<(Vec<Entry>, WriteId)> {
         let last = self.last().index;
         if self.submitted == last {
             return None;

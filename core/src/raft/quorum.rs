@@ -13,7 +13,10 @@ pub fn majority(n: usize) -> usize {
 }
 
 /// The highest index that a majority of `voters` has `matched`; 0 if there are no voters.
-pub fn committed_index(voters: &BTreeSet<MemberId>, matched: impl Fn(MemberId) -> u64) -> u64 {
+pub(crate) fn committed_index(
+    voters: &BTreeSet<MemberId>,
+    matched: impl Fn(MemberId) -> u64,
+) -> u64 {
     if voters.is_empty() {
         return 0;
     }
@@ -26,7 +29,7 @@ pub fn committed_index(voters: &BTreeSet<MemberId>, matched: impl Fn(MemberId) -
 
 /// The state of an election.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum VoteResult {
+pub(crate) enum VoteResult {
     /// A majority has granted its vote.
     Won,
     /// So many voters have rejected the candidate that it cannot win.
@@ -36,7 +39,10 @@ pub enum VoteResult {
 }
 
 /// Tallies the responses so far, ignoring those of non-voters.
-pub fn vote_result(voters: &BTreeSet<MemberId>, votes: &BTreeMap<MemberId, bool>) -> VoteResult {
+pub(crate) fn vote_result(
+    voters: &BTreeSet<MemberId>,
+    votes: &BTreeMap<MemberId, bool>,
+) -> VoteResult {
     let needed = majority(voters.len());
     let count = |wanted| voters.iter().filter(|id| votes.get(id) == Some(&wanted)).count();
     if count(true) >= needed {

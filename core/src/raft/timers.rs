@@ -26,7 +26,7 @@ impl Raft {
     /// Handles a peer closing its connection. If the peer was the leader, its process has probably
     /// exited, so this member campaigns soon and gives up its leader lease. If the leader is alive
     /// after all, the other members reject the pre-vote.
-    pub fn handle_peer_closed(&mut self, now: Instant, peer: MemberId) {
+    pub(crate) fn handle_peer_closed(&mut self, now: Instant, peer: MemberId) {
         let follows = self.leader == Some(peer) && matches!(self.role, RaftRole::Follower);
         if !follows || !self.release.has_pre_votes() {
             return;

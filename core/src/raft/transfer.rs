@@ -21,13 +21,8 @@ impl Raft {
         matches!(&self.role, RaftRole::Leader(leader) if leader.transfer.is_some())
     }
 
-    /// Whether the current term is known to have begun with a transfer.
-    pub(crate) const fn is_transfer_term(&self) -> bool {
-        self.transfer_term == self.term && self.term > 0
-    }
-
-    /// Tells a follower that a client has chosen it as the next leader. Earlier releases ignore
-    /// this. It must not reach etcd, which would pass it on.
+    /// Tells a follower that a client has chosen it as the next leader. This must not reach etcd,
+    /// which would pass it on.
     pub(crate) fn announce_choice(&mut self, to: MemberId) {
         self.send(to, Gate::HardState, Body::TransferLeader);
     }
@@ -64,13 +59,6 @@ impl Raft {
         matches!(&self.role, RaftRole::Leader(leader) if leader.transfer.is_some_and(|it| it.to == to))
     }
 
-    pub(super) fn handle_transfer_leader(&mut self, now: Instant, from: MemberId) {
-        if self.leader == Some(from) && !self.conf.is_voter(self.settings.id) {
-            self.transfer_term = self.term + 1;
-        }
-        self.transfer_to(now, from);
-    }
-
     pub(super) fn transfer_to(&mut self, now: Instant, to: MemberId) {
         let expires_at = now + self.settings.election_timeout;
         let can_lead = self.conf.is_voter(to) && self.is_eligible(to);
@@ -94,14 +82,6 @@ impl Raft {
         if ready && !transfer.timeout_now_sent {
             transfer.timeout_now_sent = true;
             self.send(to, Gate::HardState, Body::TimeoutNow);
-            self.transfer_term = self.term + 1;
-            // The voters learn of the transfer from the request for their votes. etcd would pass this
-            // message on.
-            if self.is_pure {
-                for learner in self.conf.learners.clone() {
-                    self.send(learner, Gate::HardState, Body::TransferLeader);
-                }
-            }
         }
     }
 }

@@ -1,6 +1,5 @@
 //! The contents of log entries, in etcd's encoding.
 
-#[doc(hidden)]
 pub mod check;
 pub mod command;
 pub mod conf_change;

@@ -13,25 +13,23 @@ pub const ROOT: &str = "quorate";
 /// The segments of the write-ahead log.
 pub const WAL: &str = "quorate/wal";
 /// The snapshots.
-pub const SNAP: &str = "quorate/snap";
+pub(crate) const SNAP: &str = "quorate/snap";
 /// The identity of this data directory.
 pub const IDENTITY: &str = "quorate/identity";
 /// The member's registration with a discovery service.
 pub const REGISTRATION: &str = "quorate/registration";
 /// Marks the data directory of a proxy. It is outside [`ROOT`], which only a member creates.
-pub const PROXY: &str = "quorate.proxy";
+pub(crate) const PROXY: &str = "quorate.proxy";
 /// The last known incarnation (random ID of the data directory) and boot ID of each peer.
 pub const PEERS: &str = "quorate/peers";
 /// The member list received when joining, kept until the log contains it.
-pub const JOIN_MEMBERS: &str = "quorate/told";
+pub(crate) const JOIN_MEMBERS: &str = "quorate/told";
 /// Reserves disk space for a start on a full disk. Only a running member creates it.
 pub(crate) const RESERVE: &str = "quorate/reserve";
 /// Exists while the member is out of service, and holds the cause.
 pub(crate) const OUT_OF_SERVICE: &str = "quorate/out-of-service";
 /// The directory with the files of a state that differed from the majority's.
 pub(crate) const DIVERGED: &str = "quorate/diverged";
-/// A new password for root, placed there by an operator.
-pub const NEW_ROOT: &str = crate::state::v2::auth::new_root::PATH;
 /// The lock file. It is outside [`ROOT`], so that taking the lock does not create a member.
 pub const LOCK: &str = "quorate.lock";
 /// The certificates of `-auto-tls` and `-peer-auto-tls`, at the same place as in etcd.

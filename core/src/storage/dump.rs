@@ -118,7 +118,7 @@ impl StateSnapshot {
     }
 
     /// Encodes the state, redacted for a recording of the node's inputs.
-    pub fn encode_redacted(&self, redactor: &Redactor) -> Bytes {
+    pub(crate) fn encode_redacted(&self, redactor: &Redactor) -> Bytes {
         let mut bytes = Vec::from(self.encode_with(Some(redactor)));
         redactor.scrub(&mut bytes);
         bytes.into()
@@ -148,21 +148,18 @@ impl StateSnapshot {
     /// Decodes a state that Quorate or etcd has encoded.
     ///
     /// # Errors
-    /// Returns a message if the data is damaged or was written by a later release.
-    pub fn decode(dump: &[u8]) -> Result<Self, String> {
-        Self::try_decode(dump, None).map_err(|error| error.to_string())
+    /// The data is damaged, or was written by a later release.
+    pub fn decode(dump: &[u8]) -> Result<Self, DecodeError> {
+        Self::decode_in(dump, None)
     }
 
     /// Like [`decode`](Self::decode), but long v3 values stay in `dump`, which may be mapped.
-    ///
-    /// # Errors
-    /// As for [`decode`](Self::decode).
-    pub fn decode_shared(dump: &Bytes) -> Result<Self, String> {
-        Self::try_decode(dump, Some(dump)).map_err(|error| error.to_string())
+    pub(crate) fn decode_shared(dump: &Bytes) -> Result<Self, DecodeError> {
+        Self::decode_in(dump, Some(dump))
     }
 
-    /// Decodes a state, with a typed error. Long v3 values stay in `file`, which contains `dump`.
-    pub(crate) fn try_decode(dump: &[u8], file: Option<&Bytes>) -> Result<Self, DecodeError> {
+    /// Long v3 values stay in `file`, which contains `dump`.
+    fn decode_in(dump: &[u8], file: Option<&Bytes>) -> Result<Self, DecodeError> {
         match dump.split_first() {
             Some((&SECTIONS_TAG, sections)) => {
                 Self::decode_sections(sections, b"keys", |section| {
@@ -293,7 +290,7 @@ mod tests {
         let decode = |name: &str, content: &[u8]| {
             let len = (content.len() as u64).to_le_bytes();
             let data = [&dump().encode()[..], &[name.len() as u8], name.as_bytes(), &len, content];
-            StateSnapshot::try_decode(&data.concat(), None).unwrap_err()
+            StateSnapshot::decode(&data.concat()).unwrap_err()
         };
         for name in ["keys", "users", "future"] {
             assert!(matches!(decode(name, &[2]), DecodeError::LaterFormat(_)), "{name}");

@@ -11,7 +11,7 @@ use crate::base::failure::Text;
 ///
 /// There is no conversion from a string: each decoder must say which of the two it has found.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, thiserror::Error)]
-pub(crate) enum DecodeError {
+pub enum DecodeError {
     /// The data is corrupt or incomplete.
     #[error("{0}")]
     Corrupt(Text),

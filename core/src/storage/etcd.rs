@@ -4,7 +4,7 @@ mod header;
 
 use alloc::collections::BTreeMap;
 use alloc::format;
-use alloc::string::{String, ToString as _};
+use alloc::string::String;
 
 use bytes::Bytes;
 use prost::Message as _;
@@ -53,13 +53,8 @@ impl EtcdDatabaseState {
 /// Reads an etcd database.
 ///
 /// # Errors
-/// Returns a message if the database is damaged, or has the format of a later etcd than 3.7.
-pub fn read(file: &Bytes) -> Result<EtcdDatabaseState, String> {
-    try_read(file).map_err(|error| error.to_string())
-}
-
-/// Like [`read`], with a typed error.
-pub(crate) fn try_read(file: &Bytes) -> Result<EtcdDatabaseState, DecodeError> {
+/// The database is damaged, or has the format of a later etcd than 3.7.
+pub fn read(file: &Bytes) -> Result<EtcdDatabaseState, DecodeError> {
     read_with(file, RecordImporter::new, |_| Ok(()))
 }
 

@@ -57,9 +57,9 @@ const BUCKETS: [&str; 10] = [
 ];
 
 /// The page layout of the database, before any byte is written.
-pub type DatabaseFile = write::FileLayout<BucketRows>;
+pub(crate) type DatabaseFile = write::FileLayout<BucketRows>;
 /// The bytes of the database.
-pub type DatabaseChunks = write::FileChunks<BucketRows>;
+pub(crate) type DatabaseChunks = write::FileChunks<BucketRows>;
 
 /// The state to write to the database.
 #[derive(Clone, Debug)]
@@ -84,7 +84,7 @@ impl DatabaseContents {
 
     /// Computes the layout of the snapshot for a client, which also has the v2 data in `store`.
     /// Without such data, the file has only etcd's buckets.
-    pub fn compute_snapshot_layout(&self, store: StoreImage) -> DatabaseFile {
+    pub(crate) fn compute_snapshot_layout(&self, store: StoreImage) -> DatabaseFile {
         let v2 = has_v2_data(&store).then(|| BucketSource {
             name: v2_bucket::NAME,
             rows: BucketRows::V2(V2Rows::new(store, self.keys.revision())),

@@ -22,7 +22,7 @@ const V1_RECORD_LEN: usize = 8 + 16;
 const RECORD_LEN: usize = V1_RECORD_LEN + 4 * 8;
 
 /// The history that a member has recorded for each peer.
-pub type PeerRecords = BTreeMap<MemberId, KnownPeer>;
+pub(crate) type PeerRecords = BTreeMap<MemberId, KnownPeer>;
 
 pub(crate) fn write(peers: &PeerRecords, ops: &mut DiskOps) -> AtomicWrite {
     FILE.write(&encode(peers), ops)

@@ -64,7 +64,7 @@ pub const MIN_SEGMENT_BYTES: u64 = 16 * 1024;
 pub const SEGMENT_BYTES: u64 = 64 * 1024 * 1024;
 
 /// The number of snapshot marks that the log keeps, and so of retained snapshot files.
-pub const MAX_MARKS: usize = 3;
+pub(crate) const MAX_MARKS: usize = 3;
 
 /// Derives the seed for this process's segment salts from the platform's entropy.
 pub fn salt(entropy: &[u8; 32]) -> u64 {

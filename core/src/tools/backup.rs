@@ -131,11 +131,6 @@ pub fn no_id_response() -> Reply {
     reply::text(503, "this member has no ID yet: try again once it has joined its cluster\n")
 }
 
-/// The response if the store cannot be encoded.
-pub fn encode_error_response() -> Reply {
-    reply::text(500, "this member could not encode its store\n")
-}
-
 /// Whether a request asks for this member's local state, without a quorum confirming it is current.
 pub fn requests_local_state(request: &RequestHead) -> bool {
     form_urlencoded::parse(request.query.as_bytes())

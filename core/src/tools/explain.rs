@@ -134,7 +134,6 @@ impl Explainer {
     }
 
     /// The URLs of the peers whose calls have timed out.
-    #[doc(hidden)]
     pub fn silent_peers(&self) -> Vec<String> {
         self.survey.iter().flat_map(|survey| survey.silent.clone()).collect()
     }

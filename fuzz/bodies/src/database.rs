@@ -43,7 +43,7 @@ fn check_file(file: &[u8]) {
     }
     let found = match with_alloc_limit(file.len(), || etcd::read(&file)) {
         Ok(found) => found,
-        Err(cause) => return assert!(!cause.is_empty()),
+        Err(cause) => return assert!(!cause.to_string().is_empty()),
     };
     let V3State { keys, users, alarms } = found.v3.clone();
     let alarms = Arc::new(alarms);

@@ -1,6 +1,6 @@
 //! Fuzzes command lines, environment variables and YAML files, up to the decision of how to start.
 
-use quorate_core::base::error::Refusal;
+use quorate_core::base::failure::Failure;
 use quorate_core::config::arguments::{self, Arguments};
 use quorate_core::config::{Config, GivenValue, MemberSource, Settings, ValueSource, flags};
 use quorate_core::node::boot::table::{BootPlan, decide};
@@ -55,8 +55,8 @@ fn check_start(settings: &Settings, len: usize) {
     let checked = with_alloc_limit(len, || {
         let config = Config::validate(settings.clone(), [0; 32])?;
         let start = decide(&DiskState::Member, &config);
-        assert!(config.force_new_cluster || start == Ok(BootPlan::Restart), "{settings:?}");
-        check_first_start(&config)
+        assert!(config.role.force_new_cluster || start == Ok(BootPlan::Restart), "{settings:?}");
+        check_first_start(&config).map_err(Failure::into_refusal)
     });
     if let Err(refusal) = &checked {
         assert_explained(refusal);
@@ -77,7 +77,7 @@ fn assert_round_trip(given: &[(&'static str, String)]) {
 }
 
 /// Runs the checks of a first start that need no other machine.
-fn check_first_start(config: &Config) -> Result<(), Refusal> {
+fn check_first_start(config: &Config) -> Result<(), Failure> {
     decide(&DiskState::Empty, config)?;
     let bootstrap = config.bootstrap()?;
     if let MemberSource::New(list) = &bootstrap.members {

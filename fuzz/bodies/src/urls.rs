@@ -39,7 +39,7 @@ fn check_list(list: &InitialCluster, text: &str, urls: &[Url]) {
             assert_explained(&refusal);
         }
         match list.check(name, "t") {
-            Err(refusal) => assert_explained(&refusal),
+            Err(failure) => assert_explained(&failure.into_refusal()),
             Ok(()) => assert_eq!(list.bootstrap_entries("t").len(), list.len(), "one per member"),
         }
     }

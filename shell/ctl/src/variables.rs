@@ -1,7 +1,6 @@
 //! Removes from `ETCDCTL_*` variables what an environment file or a web page has added to them.
 
-use quorate_core::config::grammar::Grammar;
-use quorate_core::config::{Flag, sanitize_value};
+use quorate_core::config::{strip, strip_assignment};
 
 /// Any character may belong to a password or a key, so these lose only their line break.
 const VERBATIM: [&str; 3] = ["ETCDCTL_PASSWORD", "ETCDCTL_WATCH_KEY", "ETCDCTL_WATCH_RANGE_END"];
@@ -10,20 +9,11 @@ const LOGINS: [&str; 3] = ["ETCDCTL_USER", "ETCDCTL_USERNAME", "QUORATE_BACKUP_U
 
 /// Returns a variable's name and value, cleaned by the rules for a member's variables.
 pub fn clean_variable(name: &str, value: &str) -> (String, String) {
-    // Docker keeps the quotes around a whole line, and splits it at the first `=`.
-    let line = clean(&format!("{name}={value}"));
-    let is_quoted = !line.starts_with(&clean(name));
-    let (name, value) = line.split_once('=').filter(|_| is_quoted).unwrap_or((name, value));
-    let name = clean(name);
-    let name = name.strip_prefix("export ").unwrap_or(&name).trim_start();
-    let (whole, cleaned) = (value.trim_end_matches(['\r', '\n']), clean(value));
+    let (name, value) = strip_assignment(name, value);
+    let (whole, stripped) = (value.trim_end_matches(['\r', '\n']), strip(&value));
     let is_verbatim =
-        VERBATIM.contains(&name) || LOGINS.contains(&name) && whole.starts_with(&cleaned);
-    (name.to_owned(), if is_verbatim { whole.to_owned() } else { cleaned })
-}
-
-fn clean(text: &str) -> String {
-    sanitize_value(&Flag::new("", "TEXT", Grammar::Text, "", ""), text.trim())
+        VERBATIM.contains(&&*name) || LOGINS.contains(&&*name) && whole.starts_with(stripped);
+    (name, if is_verbatim { whole } else { stripped }.to_owned())
 }
 
 #[cfg(test)]

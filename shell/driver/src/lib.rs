@@ -49,5 +49,4 @@ pub use platform::{
 pub use run::{Driver, StateMachine};
 pub use shared::{DriverOptions, QueueSizes, Signer};
 #[cfg(feature = "fuzzing")]
-#[doc(hidden)]
 pub use testing::fuzzing;

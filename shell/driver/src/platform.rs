@@ -67,7 +67,6 @@ pub trait Platform: Clone + Send + Sync + 'static {
 
     /// Like [`connect`](Self::connect), but to the address at which `to` was last reached, without
     /// DNS. The default resolves the name again.
-    #[doc(hidden)]
     fn reconnect(
         &self,
         to: &Endpoint,
@@ -110,7 +109,6 @@ pub trait Platform: Clone + Send + Sync + 'static {
 
     /// Ends the process as a kill would, and starts it again. Returns only if the platform cannot
     /// do that, which is the default.
-    #[doc(hidden)]
     fn restart(&self, _cause: RestartCause) {}
 
     /// Runs `work`, which is slow or may block on the disk, on a thread that serves no connections.
@@ -130,14 +128,12 @@ pub trait Platform: Clone + Send + Sync + 'static {
     }
 
     /// Returns the platform for the tasks that serve peers.
-    #[doc(hidden)]
     #[must_use]
     fn for_peers(&self) -> Self {
         self.clone()
     }
 
     /// Counts the bytes of a peer stream, so that the platform can give busy streams their own threads.
-    #[doc(hidden)]
     fn record_peer_bytes(&self, _bytes: usize) {}
 
     /// Returns how many scans of one connection [run](Self::run_blocking) at a time. A user gets
@@ -169,7 +165,6 @@ pub trait Platform: Clone + Send + Sync + 'static {
 
     /// Returns whether a CA of the peer port is also one of the client port, or one has signed the
     /// other. It must not wait for a disk. By default, only the names of the files are compared.
-    #[doc(hidden)]
     fn has_shared_ca(&self) -> bool {
         false
     }

@@ -6,6 +6,7 @@ use indicatif::{ProgressBar, ProgressStyle};
 use quorate_core::base::thresholds::Threshold;
 use sim::report::branches::{Branch, BranchCounts};
 use sim::report::stats::Stats;
+use sim::report::triggers::TriggerCount;
 
 use super::output::print_line;
 
@@ -75,6 +76,10 @@ impl RunProgress {
         for ((name, sum), (_, run_count)) in self.stats.values().zip(self.runs_with.values()) {
             let percent = run_count * 100 / runs.max(1);
             print_line(format_args!("  {name:<20} {sum:>14}   in {percent:>3} % of the runs"));
+        }
+        print_line("named triggers:");
+        for (name, TriggerCount { armed, fired }) in &self.stats.triggers.0 {
+            print_line(format_args!("  {name:<45} fired {fired:>5} of {armed:>5} times"));
         }
         print_line("paths beyond thresholds:");
         for threshold in Threshold::ALL {

@@ -14,11 +14,11 @@ use std::sync::LazyLock;
 
 use quorate_core::Config;
 use quorate_core::base::id::MemberId;
-use quorate_core::base::time::Duration;
+use quorate_core::base::thresholds::Threshold;
 use quorate_core::base::url::Url;
+use quorate_core::config::Settings;
 use quorate_core::config::host::probe_host;
 use quorate_core::config::root_password::set_root_hash;
-use quorate_core::config::{Bounds, Settings};
 use quorate_core::raft::RaftLimits;
 use quorate_core::state::cluster::list::InitialCluster;
 use quorate_core::state::v2::auth::password::{COST_MIN, hash_configured};
@@ -170,33 +170,30 @@ fn with_security(settings: Settings, options: &Options) -> Settings {
         .flag("peer-client-cert-auth", "true")
 }
 
-/// The internal limits of a member. An option of 0 leaves the `default`.
-fn bounds(options: &Options, default: Bounds) -> Bounds {
+/// Sets the internal limits of a member. An option of 0 leaves the default.
+fn set_limits(config: &mut Config, options: &Options) {
     let or_default = |value: u64, default: usize| if value > 0 { value as usize } else { default };
-    let Bounds { apply_bytes, log_bytes, catch_up_bytes, requests, held_messages, raft, .. } =
-        default;
-    Bounds {
-        apply_bytes: or_default(options.apply_bytes, apply_bytes),
-        log_bytes: or_default(options.log_bytes, log_bytes as usize) as u64,
-        small_snapshot: or_default(options.small_snapshot, 1 << 20) as u64,
-        catch_up_bytes: or_default(options.catch_up_bytes, catch_up_bytes),
-        requests: or_default(options.waiting_requests, requests),
-        held_messages: or_default(options.held_messages, held_messages),
-        lease_checkpoint: match options.v3_checkpoint_s {
-            0 => default.lease_checkpoint,
-            seconds => Duration::from_secs(seconds),
-        },
-        raft: RaftLimits {
-            append_bytes: or_default(options.append_bytes, raft.append_bytes),
-            inflight: or_default(options.inflight, raft.inflight),
-            inflight_bytes: or_default(options.inflight_bytes, raft.inflight_bytes),
-            uncommitted_bytes: or_default(options.uncommitted_bytes, raft.uncommitted_bytes),
-            snapshot_checks: or_default(options.snapshot_checks, raft.snapshot_checks as usize)
-                as u32,
-            learner_lag: or_default(options.learner_lag, raft.learner_lag as usize) as u64,
-        },
-        ..default
+    config.thresholds.set(Threshold::SmallSnapshotBytes, 1 << 20);
+    for (threshold, value) in [
+        (Threshold::ApplyBytes, options.apply_bytes),
+        (Threshold::LogBytes, options.log_bytes),
+        (Threshold::SmallSnapshotBytes, options.small_snapshot),
+        (Threshold::CatchUpBytes, options.catch_up_bytes),
+        (Threshold::PendingRequests, options.waiting_requests),
+        (Threshold::HeldMessages, options.held_messages),
+        (Threshold::LeaseCheckpointSeconds, options.v3_checkpoint_s),
+    ] {
+        config.thresholds.set(threshold, or_default(value, config.thresholds.get(threshold)));
     }
+    let raft = config.raft_limits;
+    config.raft_limits = RaftLimits {
+        append_bytes: or_default(options.append_bytes, raft.append_bytes),
+        inflight: or_default(options.inflight, raft.inflight),
+        inflight_bytes: or_default(options.inflight_bytes, raft.inflight_bytes),
+        uncommitted_bytes: or_default(options.uncommitted_bytes, raft.uncommitted_bytes),
+        snapshot_checks: or_default(options.snapshot_checks, raft.snapshot_checks as usize) as u32,
+        learner_lag: or_default(options.learner_lag, raft.learner_lag as usize) as u64,
+    };
 }
 
 /// The flags of a process on the host `at` that runs as the member of `host`.
@@ -268,8 +265,8 @@ pub(crate) fn config(
         set_root_hash(&mut config, ROOT_HASH.clone());
     }
     files.mount(&config);
-    config.wal_segment_bytes = options.segment_bytes;
-    config.bounds = bounds(options, config.bounds);
+    config.storage.wal_segment_bytes = options.segment_bytes;
+    set_limits(&mut config, options);
     limits::with_limits(config, options, rng)
 }
 
@@ -284,7 +281,7 @@ pub(crate) fn plain_config(
     probe_host(&mut settings, &SimHost { size: host::HostSize::default(), files });
     let mut config = Config::validate(settings, entropy)?;
     files.mount(&config);
-    config.wal_segment_bytes = 16_384;
+    config.storage.wal_segment_bytes = 16_384;
     Ok(config)
 }
 

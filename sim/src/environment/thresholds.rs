@@ -26,7 +26,7 @@ pub(crate) fn with_thresholds(mut config: Config, options: &Options) -> Config {
         match threshold {
             Threshold::UnsavedBytes if options.backpressure > 0 => 0,
             Threshold::FragmentBytes => options.max_fragment_bytes(),
-            _ => threshold.default_value(),
+            _ => config.thresholds.get(threshold),
         }
     };
     config.thresholds = Thresholds::new(draw);
@@ -92,5 +92,13 @@ const fn low_values(threshold: Threshold, options: &Options) -> &'static [usize]
         Threshold::UnsavedBytes => &[0],
         // An oracle depends on each of these, so they are the same for the whole run.
         Threshold::WindowBytesPerInput | Threshold::FragmentBytes | Threshold::WriteReadKeys => &[],
+        // Each of these has an option of its own.
+        Threshold::LogBytes
+        | Threshold::SmallSnapshotBytes
+        | Threshold::CatchUpBytes
+        | Threshold::ApplyBytes
+        | Threshold::PendingRequests
+        | Threshold::HeldMessages
+        | Threshold::LeaseCheckpointSeconds => &[],
     }
 }

@@ -1,14 +1,12 @@
 //! The `releases` oracle: while a member runs an older release, no leader raises the cluster version
-//! above that release, or enables v3. Once all members are upgraded, both follow.
+//! above that release. Once all members are upgraded, the version follows, and v3 is enabled.
 //!
 //! The first member only reports the older release, so its own decisions as a leader do not count.
 
-use std::mem::replace;
 use std::sync::Arc;
 
 use quorate_core::base::id::MemberId;
 use quorate_core::interface::View;
-use quorate_core::state::cluster::identity::Introduction;
 use quorate_core::state::cluster::record::VERSION_KEY;
 use quorate_core::state::cluster::version::{Version, VersionProfile};
 use quorate_core::state::entry::request::EntryRequest;
@@ -28,8 +26,6 @@ const OLD_RELEASE: Version = Version::new(3, 3, 25);
 pub(crate) struct Releases {
     /// The member with the older release, and the true time of its upgrade.
     old: Option<(MemberId, u64)>,
-    /// Whether v3 may be enabled: a leader has proposed that, or the old member is upgraded.
-    allows_v3: bool,
     processes: Vec<Process>,
 }
 
@@ -38,16 +34,13 @@ struct Process {
     cursor: LogCursor,
     /// Whether the old member is a peer of this one.
     has_old_peer: bool,
-    /// Whether the process has led a cluster without a version. It then need not wait for silent
-    /// members before it enables v3.
-    is_first_leader: bool,
 }
 
 impl Releases {
     pub(super) fn new(options: &Options) -> Self {
         let upgrade = options.old_release_ms * 1_000_000;
         let old = (upgrade > 0).then(|| (initial_id(options, 0), upgrade));
-        Self { old, allows_v3: false, processes: vec![Process::default(); options.hosts()] }
+        Self { old, processes: vec![Process::default(); options.hosts()] }
     }
 
     /// Whether the run has a member with an older release.
@@ -60,19 +53,9 @@ impl Releases {
         // A process that is still booting may be about to run as the old member.
         let is_old = |old| node == 0 || view.member.is_none_or(|member| member == old);
         if self.old.is_some_and(|(old, until)| now < until && is_old(old)) {
-            let view = Arc::make_mut(&mut view);
-            view.personality.server = OLD_RELEASE;
-            view.said.knows_v3 = false;
+            Arc::make_mut(&mut view).personality.server = OLD_RELEASE;
         }
         view
-    }
-
-    /// The introduction as a peer receives it. A peer with v3 would refuse the old member, which
-    /// unlike a real one may enable v3 itself, and is upgraded without a restart. So it admits its
-    /// support once v3 may be enabled, also in the messages that are still in flight.
-    pub(crate) const fn as_received(&self, mut intro: Introduction) -> Introduction {
-        intro.knows_v3 |= self.allows_v3;
-        intro
     }
 
     pub(super) fn on_start(&mut self, node: usize) {
@@ -83,11 +66,8 @@ impl Releases {
 
     pub(super) fn on_publish(&mut self, node: usize, view: &View) {
         let Some((old, _)) = self.old else { return };
-        self.allows_v3 |= view.has_v3;
         let process = &mut self.processes[node];
         process.has_old_peer = view.member != Some(old) && view.cluster.members.contains_key(&old);
-        process.is_first_leader |=
-            view.leader.is_some() && view.leader == view.member && view.cluster.version.is_none();
     }
 
     /// Checks what a member has proposed in a loop iteration.
@@ -100,20 +80,15 @@ impl Releases {
         machine: &M,
         now: u64,
     ) -> Result<(), Violation> {
-        let Some((_, until)) = self.old else { return Ok(()) };
-        if now >= until {
-            self.allows_v3 = true;
+        if self.old.is_none_or(|(_, until)| now >= until) {
             return Ok(());
         }
-        let Process { cursor, has_old_peer, is_first_leader } = &mut self.processes[node];
+        let Process { cursor, has_old_peer } = &mut self.processes[node];
         for request in cursor.take_appended(machine) {
             let EntryRequest::V2(command) = request else { continue };
             let version = || str::from_utf8(&command.value).ok().and_then(Version::parse);
-            let is_too_new = match (command.verb, command.path.as_str()) {
-                (Verb::Put, VERSION_KEY) => version() > Some(OLD_RELEASE.without_patch()),
-                (Verb::Quorate, "v3") => !replace(&mut self.allows_v3, true) && !*is_first_leader,
-                _ => false,
-            };
+            let sets_version = command.verb == Verb::Put && command.path == VERSION_KEY;
+            let is_too_new = sets_version && version() > Some(OLD_RELEASE.without_patch());
             if is_too_new && *has_old_peer {
                 let detail = format!("proposes {command:?}, although a peer runs {OLD_RELEASE}");
                 return Err(Violation::safety(NAME, node, detail));

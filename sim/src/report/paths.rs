@@ -37,8 +37,10 @@ pub const WORLD_PATHS: &[Threshold] = &[
 
 /// The paths of repairs that need several damaged values or segments at one member. Few runs have
 /// those, so the swarms demand no share of them. Only the contention runs exceed the limit of a write.
-/// Backpressure needs a small log, and a checkpoint that the writes outrun.
+/// Backpressure needs a small log, and a checkpoint that the writes outrun. Dropped messages have the
+/// floor of the statistic `unknown_dropped`.
 pub const RARE_PATHS: &[Threshold] = &[
+    Threshold::HeldMessages,
     Threshold::FetchedValueBytes,
     Threshold::UnsavedBytes,
     Threshold::UnsavedSegments,

@@ -8,8 +8,8 @@ use quorate_core::base::corruption::CheckEvent;
 use quorate_core::base::disk::Op;
 use quorate_core::base::note::Note;
 use quorate_core::base::repair::RepairEvent;
+use quorate_core::base::thresholds::{Threshold, Thresholds};
 use quorate_core::base::transfer::TransferDirection;
-use quorate_core::config::BoundsReached;
 use quorate_core::proto::log::Proposal;
 use quorate_core::state::v2::store::Action;
 
@@ -18,6 +18,7 @@ use crate::environment::requests::{Outcome, v3};
 use crate::report::branches::BranchCounts;
 use crate::report::excuses::Excuse;
 use crate::report::paths::PathCounts;
+use crate::report::triggers::TriggerCounts;
 use crate::scenario::plan::Fault;
 
 macro_rules! counters {
@@ -30,6 +31,8 @@ macro_rules! counters {
             pub branches: BranchCounts,
             /// The paths beyond thresholds that were taken.
             pub paths: PathCounts,
+            /// The triggers that name their event.
+            pub triggers: TriggerCounts,
             /// The excuses that were needed, each with its number of runs.
             pub excuses: BTreeMap<Excuse, u64>,
         }
@@ -40,6 +43,7 @@ macro_rules! counters {
                 $(self.$name += other.$name;)+
                 self.branches.add(&other.branches);
                 self.paths.add(&other.paths);
+                self.triggers.add(&other.triggers);
                 for (excuse, runs) in &other.excuses {
                     *self.excuses.entry(*excuse).or_default() += runs;
                 }
@@ -49,7 +53,7 @@ macro_rules! counters {
             #[must_use]
             pub fn seen(&self) -> Self {
                 let (branches, paths) = (self.branches.seen(), self.paths.seen());
-                Self { $($name: self.$name.min(1),)+ branches, paths, excuses: self.excuses.clone() }
+                Self { $($name: self.$name.min(1),)+ branches, paths, ..self.clone() }
             }
 
             /// The names and the values.
@@ -626,16 +630,16 @@ impl Stats {
     /// Counts the limits and thresholds that a process has reached.
     pub(crate) fn count_limits(&mut self, node: &Node) {
         self.paths.count(node);
-        let BoundsReached { apply_bytes, log_bytes, catch_up_bytes, requests, held_messages, raft } =
-            node.inspect().map(|inspection| inspection.reached).unwrap_or_default();
+        let has_taken = |path| u64::from(Thresholds::of_node(node).marked().any(|it| it == path));
+        let raft = node.inspect().map(|inspection| inspection.reached).unwrap_or_default();
         self.held_back += u64::from(raft.inflight);
         self.uncommitted_full += u64::from(raft.uncommitted);
         self.snapshots_given_up += u64::from(raft.snapshot_checks);
-        self.applied_in_parts += u64::from(apply_bytes);
-        self.snapshots_by_bytes += u64::from(log_bytes);
-        self.compacted_by_bytes += u64::from(catch_up_bytes);
-        self.clients_full += u64::from(requests);
-        self.unknown_dropped += u64::from(held_messages);
+        self.applied_in_parts += has_taken(Threshold::ApplyBytes);
+        self.snapshots_by_bytes += has_taken(Threshold::LogBytes);
+        self.compacted_by_bytes += has_taken(Threshold::CatchUpBytes);
+        self.clients_full += has_taken(Threshold::PendingRequests);
+        self.unknown_dropped += has_taken(Threshold::HeldMessages);
     }
 
     /// Counts the unsynced changes that a power loss destroyed.

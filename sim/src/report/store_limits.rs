@@ -1,6 +1,7 @@
 //! Counts how often members reach the limits that follow from their memory and their disk.
 
 use quorate_core::base::note::Note;
+use quorate_core::base::thresholds::Threshold;
 use quorate_core::interface::Output;
 use quorate_core::{Config, Node};
 
@@ -15,7 +16,8 @@ impl Stats {
         self.wal_dir_starts += u64::from(config.storage.wal_dir.is_some());
         // Rebuilt segments may take a quarter of the memory, and each has a quarter of `log_bytes`.
         let heap_limit = config.monitoring.store_memory_limit;
-        let is_small = heap_limit.is_some_and(|limit| limit / 2 * 5 < config.bounds.log_bytes);
+        let is_small = heap_limit
+            .is_some_and(|limit| limit / 2 * 5 < config.thresholds.bytes(Threshold::LogBytes));
         self.rebuilds_too_large += u64::from(is_small && files.needs_corrupt_segment());
     }
 

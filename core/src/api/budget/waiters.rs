@@ -59,7 +59,6 @@ struct QueuePlace<'a> {
 
 impl Account {
     /// Waits for its turn, and reserves `bytes`, or as many as this account can ever hold.
-    #[doc(hidden)]
     pub async fn reserve_in_turn(&self, bytes: usize) -> Reservation {
         let bytes = bytes.min(self.share());
         if self.pools().waiters.len.load(Relaxed) == 0 && self.fits(bytes) {

@@ -48,7 +48,6 @@ impl Account {
     ///
     /// A request that waits for memory holds one window. So the windows shrink below the `usual` size
     /// while many wait. They shrink far at once, because each change takes a round trip.
-    #[doc(hidden)]
     pub fn stream_window(&self, current: usize, usual: usize) -> usize {
         if self.connection.waiting.load(Relaxed) == 0 {
             return usual;
@@ -65,7 +64,6 @@ impl Account {
     ///
     /// The connection's other streams get the same window, and taking it back needs a round trip.
     /// So it is granted only long before requests have to wait, and only a [`WindowPermit`] keeps it.
-    #[doc(hidden)]
     pub fn large_request_window(&self) -> Option<usize> {
         let pools = self.pools();
         let reserved = self.connection.held[UsageKind::Bodies as usize].load(Relaxed);

@@ -116,7 +116,7 @@ impl HealthProblem {
     }
 
     /// Whether clients of the member get errors or timeouts.
-    pub const fn blocks_clients(self) -> bool {
+    pub(crate) const fn blocks_clients(self) -> bool {
         !matches!(
             self,
             Self::DataLost | Self::ClockSkew | Self::CertificateExpiring | Self::DamagedFiles
@@ -166,7 +166,7 @@ impl HealthVerdict {
     }
 
     /// Why the member cannot write its log, if it cannot.
-    pub fn disk_fault(self) -> Option<HealthProblem> {
+    pub(crate) fn disk_fault(self) -> Option<HealthProblem> {
         self.problems().find(|problem| problem.is_disk_fault())
     }
 

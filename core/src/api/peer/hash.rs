@@ -116,7 +116,7 @@ fn error_reply(error: &KeyspaceError) -> Reply {
 ///
 /// # Errors
 /// The reply to a malformed request.
-pub fn parse_hash_request(head: &RequestHead, body: &[u8]) -> Result<i64, Reply> {
+pub(crate) fn parse_hash_request(head: &RequestHead, body: &[u8]) -> Result<i64, Reply> {
     if head.method != Method::Get {
         return Err(reply::method_not_allowed(&[Method::Get]));
     }
@@ -124,11 +124,6 @@ pub fn parse_hash_request(head: &RequestHead, body: &[u8]) -> Result<i64, Reply>
         Ok(v3::RpcRequest::HashKv(request)) => Ok(request.revision),
         _ => Err(reply::text_error(400, "error unmarshalling request\n")),
     }
-}
-
-/// The reply with the checksum of the keys in `view`.
-pub fn hash_reply(view: &View, hashed: &TaskResult) -> Reply {
-    HashQuery { revision: 0, current: view.keys.revision() }.reply(view, hashed)
 }
 
 #[cfg(test)]

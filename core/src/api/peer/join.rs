@@ -78,7 +78,6 @@ impl JoinPolicy {
     }
 
     /// What the flags of the peer port prove about a caller.
-    #[doc(hidden)]
     pub const fn access(&self) -> PeerAccess {
         self.access
     }
@@ -100,7 +99,6 @@ impl JoinPolicy {
     ///
     /// # Errors
     /// The reply, if the node need not be asked.
-    #[doc(hidden)]
     pub fn begin_with(
         &self,
         access: PeerAccess,

@@ -9,7 +9,7 @@ use crate::state::v2::store::{KEYS_DIR, StoreError, StoreErrorCode};
 
 /// The error codes that clients see. etcd lists a few more, which no release ever sends.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum V2Code {
+pub(crate) enum V2Code {
     /// 100
     KeyNotFound,
     /// 101
@@ -90,7 +90,7 @@ impl From<StoreErrorCode> for V2Code {
 
 /// An error of the v2 API.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct V2Error {
+pub(crate) struct V2Error {
     /// The code.
     pub code: V2Code,
     /// The key or parameter that the error is about. The reply omits an empty cause.
@@ -101,12 +101,12 @@ pub struct V2Error {
 
 impl V2Error {
     /// Creates an error that does not come from the store.
-    pub fn new(code: V2Code, cause: impl Into<String>) -> Self {
+    pub(crate) fn new(code: V2Code, cause: impl Into<String>) -> Self {
         Self { code, cause: cause.into(), index: 0 }
     }
 
     /// Renders the error. `cluster` is the local cluster ID, once it is known.
-    pub fn reply(&self, cluster: Option<ClusterId>) -> Reply {
+    pub(crate) fn reply(&self, cluster: Option<ClusterId>) -> Reply {
         let (number, status, message) = self.code.info();
         let mut body = JsonWriter::default();
         body.object(|fields| {

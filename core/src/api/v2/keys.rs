@@ -17,7 +17,7 @@ use crate::state::v2::store::{Command, Expiry, KEYS_DIR, Verb, Watch};
 
 /// The maximum number of components of a key. etcd has no limit, but Quorate walks its key tree
 /// recursively, so a deeper key could overflow the stack.
-pub const DEPTH_LIMIT: usize = 512;
+pub(crate) const DEPTH_LIMIT: usize = 512;
 
 /// The longest TTL in seconds, about 136 years. A longer one means "never": the log has expiry times
 /// in signed nanoseconds, and an overflow would make every member delete the key at once.

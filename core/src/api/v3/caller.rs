@@ -156,7 +156,6 @@ impl Caller {
 
     /// Lets the caller outlast a password that is set again to the same value, as provisioning jobs
     /// do. Call this before each check of an open stream.
-    #[doc(hidden)]
     pub fn continue_stream(&mut self, view: &View) {
         self.is_streaming = true;
         // After a snapshot, the member knows only that the hash is as old as the last change.

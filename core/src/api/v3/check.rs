@@ -20,7 +20,7 @@ use crate::proto::maintenance::{AlarmAction, AlarmRequest, AlarmType};
 
 /// The maximum nesting of transactions. It is well below the protobuf decoder's limit of about 50,
 /// so that an accepted entry can always be read back from the log.
-pub const MAX_TXN_DEPTH: usize = 32;
+pub(crate) const MAX_TXN_DEPTH: usize = 32;
 
 /// The configurable limits on requests.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -59,7 +59,7 @@ pub fn size(request: &RpcRequest, limits: &RequestLimits) -> Result<(), Status> 
 ///
 /// # Errors
 /// The entry is too large.
-pub const fn entry_size(len: usize, limits: &RequestLimits) -> Result<(), RpcError> {
+pub(crate) const fn entry_size(len: usize, limits: &RequestLimits) -> Result<(), RpcError> {
     if len > limits.request_bytes { Err(RpcError::RequestTooLarge) } else { Ok(()) }
 }
 

@@ -11,7 +11,7 @@ use crate::interface::v3::NodeRequest;
 use crate::proto::kv::{Operation, RequestOp};
 use crate::proto::log::Proposal;
 use crate::proto::watch::WatchCreateRequest;
-use crate::state::v3::keyspace::{KEY_OVERHEAD, KeyspaceImage, Prefetch, WorkLimit};
+use crate::state::v3::keyspace::KeyspaceImage;
 
 /// The cost of a list element, which may take only two bytes on the wire. A transaction operation
 /// is the worst case: it is decoded into a growing vector, checked, and gets a response.
@@ -86,15 +86,6 @@ pub fn response(request: &NodeRequest, view: &View, limit: usize) -> usize {
     if is_streamed { 0 } else { cost }
 }
 
-/// Whether computing the cost of the [`response`] may take long.
-pub fn needs_scan(request: &NodeRequest, view: &View, prefetch: Prefetch) -> bool {
-    let NodeRequest::Write(write) = request else { return false };
-    !matches!(&write.proposal, Proposal::DeleteRange(it) if !it.prev_kv)
-        && !WorkLimit::allows_client(&view.keys, prefetch, |limit| {
-            limit.allows_write(&view.keys, &write.proposal, true)
-        })
-}
-
 /// Returns the length of a request that must pass the [fair queue](crate::api::fair_queue). Reads,
 /// renewals, logins and administration go first.
 pub fn queued_len(request: &NodeRequest) -> Option<usize> {
@@ -106,7 +97,6 @@ pub fn queued_len(request: &NodeRequest) -> Option<usize> {
 
 /// Returns the cost of the keys that a write visits, in the bytes that the fair queue counts. Also
 /// returns a refusal if the write would delay all later ones for too long.
-#[doc(hidden)]
 pub fn work(request: &NodeRequest, view: &View) -> (usize, Option<Status>) {
     let NodeRequest::Write(write) = request else { return (0, None) };
     let (work, limit) = (view.keys.write_work(&write.proposal), view.keys.max_write_reads());
@@ -125,18 +115,6 @@ pub fn work(request: &NodeRequest, view: &View) -> (usize, Option<Status>) {
 /// The cost of encoding a message. JSON is longer than protobuf, and buffers grow in steps.
 pub fn encoding(response: &RpcResponse) -> usize {
     response.encoded_len().saturating_mul(2)
-}
-
-/// The cost of a message that is waiting to be encoded. Long values are shared with the store.
-pub fn unencoded(response: &RpcResponse) -> usize {
-    let keys = match response {
-        RpcResponse::Watch(watch) => 2 * watch.events.len(),
-        RpcResponse::RangeStream(batch) => {
-            batch.range_response.as_ref().map_or(0, |batch| batch.kvs.len())
-        }
-        _ => 1,
-    };
-    keys * KEY_OVERHEAD
 }
 
 /// Counts the compares and operations of an encoded transaction, including nested ones.

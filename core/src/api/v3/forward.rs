@@ -69,7 +69,6 @@ pub fn admit_grpc(routes: &Routes, path: &str) -> Result<Option<RpcMethod>, Stat
 
 /// The encoded response to the gRPC call at `path`, if the proxy gives that itself. It lists only
 /// its advertised address, so that clients which sync their endpoints stay with it.
-#[doc(hidden)]
 pub fn own_response(exposure: &Exposure, path: &str) -> Option<Vec<u8>> {
     let address =
         exposure.proxy_address.as_ref().filter(|_| path == RpcMethod::MemberList.path())?;

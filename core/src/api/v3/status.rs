@@ -48,6 +48,15 @@ impl StatusKind {
         let known = RpcError::ALL.iter().find(|error| error.text() == message);
         known.map_or(Self::Other, |error| Self::Known(*error))
     }
+
+    /// Whether the call has had no effect, so that a client may repeat it at another member. etcd and
+    /// Quorate check for a leader before they propose a request.
+    pub const fn is_unapplied(self) -> bool {
+        matches!(
+            self,
+            Self::NotServing | Self::Known(RpcError::NotForLearners | RpcError::NoLeader)
+        )
+    }
 }
 
 impl Status {

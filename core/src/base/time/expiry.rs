@@ -58,7 +58,7 @@ impl ExpiryClock {
     }
 
     /// Whether the clock follows the monotonic clock.
-    pub const fn is_monotonic(&self) -> bool {
+    pub(crate) const fn is_monotonic(&self) -> bool {
         self.monotonic
     }
 
@@ -68,14 +68,14 @@ impl ExpiryClock {
     }
 
     /// Advances the clock to `time` if it is earlier.
-    pub fn advance_to(&mut self, mono: Instant, time: WallTime) {
+    pub(crate) fn advance_to(&mut self, mono: Instant, time: WallTime) {
         if self.at(mono) < time {
             self.set(mono, time);
         }
     }
 
     /// Moves the clock towards the wall clock, as far as `elapsed` allows.
-    pub fn slew(&mut self, now: Now, elapsed: Duration) {
+    pub(crate) fn slew(&mut self, now: Now, elapsed: Duration) {
         let max_step = i64::try_from((elapsed / SLEW_DIVISOR).as_nanos()).unwrap_or(i64::MAX);
         let distance = now.wall.unix_nanos().saturating_sub(self.at(now.mono).unix_nanos());
         self.offset = self.offset.wrapping_add(distance.clamp(-max_step, max_step));

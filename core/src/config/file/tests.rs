@@ -1,7 +1,5 @@
 //! Tests the parsing of etcd's YAML configuration file.
 
-use std::string::ToString as _;
-
 use super::*;
 
 fn read(text: &str) -> Result<(Settings, Vec<String>), Refusal> {
@@ -82,7 +80,7 @@ fn etcd_sample_file_is_valid() {
     );
     assert!(settings.logging().json);
     let config = crate::config::Config::validate(settings, [0; 32]).unwrap();
-    assert!(!config.strict_reconfig_check);
+    assert!(!config.role.strict_reconfig_check);
     config.bootstrap().unwrap();
 }
 
@@ -164,7 +162,7 @@ fn utf16_files_are_decoded() {
         assert_eq!(settings.text("name"), Some("ü"));
     }
     let refusal = Settings::new().from_file("f", b"name: \xfc").unwrap_err();
-    assert!(refusal.message.contains("neither UTF-8"), "{refusal:?}");
+    assert!(refusal.message.contains("not valid UTF-8"), "{refusal:?}");
 }
 
 #[test]

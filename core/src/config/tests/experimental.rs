@@ -8,8 +8,8 @@ const FORMER: &str = "experimental-snapshot-catchup-entries";
 
 #[test]
 fn former_name_sets_its_successor() {
-    assert_eq!(validate(flag(FORMER, "7")).unwrap().snapshot_catch_up_entries, 7);
-    for (former, successor) in flags::renamings() {
+    assert_eq!(validate(flag(FORMER, "7")).unwrap().storage.snapshot_catch_up_entries, 7);
+    for (former, successor) in crate::config::deprecated::renamings() {
         let settings = from_env(former, "7").only(|flag| flag == successor);
         assert_eq!(settings.text(successor), Some("7"));
         assert_eq!(settings.effective(successor), ("7".into(), Origin::Derived(former)));

@@ -33,10 +33,10 @@ fn invalid_values_are_syntax_errors() {
 fn booleans_follow_go_syntax() {
     let yes = ["1", "t", "T", "true", "TRUE", "True"];
     for value in yes {
-        assert!(validate(flag("force-new-cluster", value)).unwrap().force_new_cluster);
+        assert!(validate(flag("force-new-cluster", value)).unwrap().role.force_new_cluster);
     }
     for value in ["0", "f", "F", "false", "FALSE", "False"] {
-        assert!(!validate(flag("force-new-cluster", value)).unwrap().force_new_cluster);
+        assert!(!validate(flag("force-new-cluster", value)).unwrap().role.force_new_cluster);
     }
     for value in ["", "yes", "tRUE", "2", " true"] {
         let refusal = validate(flag("force-new-cluster", value)).unwrap_err();

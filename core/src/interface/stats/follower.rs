@@ -73,7 +73,7 @@ impl Latency {
     }
 
     /// The standard deviation.
-    pub fn deviation(&self) -> u64 {
+    pub(crate) fn deviation(&self) -> u64 {
         let mean_of_squares = self.sum_of_squares / u128::from(self.count.max(1));
         let variance = mean_of_squares.saturating_sub(u128::from(self.average()).pow(2));
         u64::try_from(variance.isqrt()).unwrap_or(u64::MAX)

@@ -200,7 +200,7 @@ impl BootSequence {
     /// Continues a restart that has read its origin. See [`stray::describe_flags`] for `is_discovery_new`.
     fn read_roster(&mut self, identity: Identity, is_discovery_new: bool, fx: &mut Effects<'_>) {
         if self.origin.as_ref().is_some_and(stray::has_formed_alone)
-            && !self.config.force_new_cluster
+            && !self.config.role.force_new_cluster
         {
             self.stray_flags = stray::describe_flags(&self.config, is_discovery_new);
         }
@@ -267,8 +267,8 @@ impl BootSequence {
     pub(super) fn should_force(&self) -> bool {
         let kind = self.origin.as_ref().map(|origin| &origin.kind);
         let is_left = kind == Some(&OriginKind::Forced { is_flag_left: true });
-        plant!(ForceAtEveryStart, return self.config.force_new_cluster);
-        self.config.force_new_cluster && !is_left
+        plant!(ForceAtEveryStart, return self.config.role.force_new_cluster);
+        self.config.role.force_new_cluster && !is_left
     }
 
     /// Handles the success of a disk operation that returns no data.
@@ -341,7 +341,7 @@ impl BootSequence {
         let is_unchanged = match (&found, &path) {
             (ProbeResult::Etcd(source), BootPath::TakeOver(plan)) => *source == plan.source,
             (ProbeResult::Etcd(_), _) => false,
-            (ProbeResult::Dir(disk), _) => match (table::try_decide(disk, &self.config)?, &path) {
+            (ProbeResult::Dir(disk), _) => match (table::decide(disk, &self.config)?, &path) {
                 (BootPlan::First(_), path) if path.is_first_start() => true,
                 (BootPlan::Proxy, BootPath::Proxy(_)) => true,
                 (BootPlan::First(bootstrap), BootPath::Proxy(_)) => {
@@ -541,14 +541,14 @@ fn check_origin(
     let origin = match ClusterOrigin::decode(&file) {
         // Only this file knows whether the flag is left over. The data is intact, so this must not count
         // as damage: that would make `-auto-join` replace the member.
-        Err(failure) if failure.is_damage() && config.force_new_cluster => {
+        Err(failure) if failure.is_damage() && config.role.force_new_cluster => {
             return Err(Failure::new(failure.message).hint("remove -force-new-cluster"));
         }
         Err(failure) if failure.is_damage() => return Ok(None),
         origin => origin?,
     };
     match &origin.kind {
-        OriginKind::Duplicate(clusters) if !config.force_new_cluster => {
+        OriginKind::Duplicate(clusters) if !config.role.force_new_cluster => {
             let refusal = refusals::duplicate_cluster(clusters, config);
             Err(refusal.with_kind(FailureKind::SecondCluster))
         }

@@ -137,12 +137,7 @@ pub const TABLE: [[BootAction; 8]; 6] = [
 ///
 /// # Errors
 /// The decision table refuses the start. The directory has not been changed.
-pub fn decide(disk: &DiskState, config: &Config) -> Result<BootPlan, Refusal> {
-    try_decide(disk, config).map_err(Failure::into_refusal)
-}
-
-/// Like [`decide`], with the kind of the failure.
-pub(super) fn try_decide(disk: &DiskState, config: &Config) -> Result<BootPlan, Failure> {
+pub fn decide(disk: &DiskState, config: &Config) -> Result<BootPlan, Failure> {
     let bootstrap = config.bootstrap();
     let column = column(config, &bootstrap);
     match (cell(row(disk, config), column), bootstrap) {
@@ -186,7 +181,7 @@ fn row(disk: &DiskState, config: &Config) -> DirKind {
 
 fn column(config: &Config, bootstrap: &Result<Bootstrap, Refusal>) -> StartMode {
     match bootstrap {
-        _ if config.force_new_cluster => StartMode::ForceNewCluster,
+        _ if config.role.force_new_cluster => StartMode::ForceNewCluster,
         _ if config.proxying.mode != ProxyMode::Off => StartMode::Proxy,
         Err(_) => StartMode::Unreadable,
         Ok(bootstrap) => match &bootstrap.members {

@@ -76,7 +76,7 @@ fn run_among(
     let mut settings = settings.flag("data-dir", "dir");
     settings.layout_found(layout);
     let mut config = Config::validate(settings, [7; 32]).unwrap();
-    config.wal_segment_bytes = MIN_SEGMENT_BYTES;
+    config.storage.wal_segment_bytes = MIN_SEGMENT_BYTES;
     let mut now = Now { mono: Instant::from_nanos(1), wall: WallTime::from_unix_nanos(1) };
     let end = now.mono + RUN_TIME;
     let mut node = Node::new(config, [1; 32], now);

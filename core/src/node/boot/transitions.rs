@@ -88,7 +88,7 @@ impl BootSequence {
             }
         };
         let may_bootstrap =
-            self.config.proxying.mode == ProxyMode::Off && !self.config.force_new_cluster;
+            self.config.proxying.mode == ProxyMode::Off && !self.config.role.force_new_cluster;
         if may_bootstrap && matches!(disk, DiskState::Empty | DiskState::Foreign(_)) {
             self.stage = BootStage::ReadingFlags(EarlierStartReader::begin(fx.ops), disk);
             return Ok(());
@@ -120,7 +120,7 @@ impl BootSequence {
         disk: &DiskState,
         fx: &mut Effects<'_>,
     ) -> Result<(), Failure> {
-        match table::try_decide(disk, &self.config)? {
+        match table::decide(disk, &self.config)? {
             BootPlan::Restart => self.advance(now, BootPath::Restart, fx),
             BootPlan::Proxy => self.advance(now, BootPath::Proxy(InitialCluster::default()), fx),
             BootPlan::First(bootstrap) => {
@@ -153,7 +153,7 @@ impl BootSequence {
             let listed = list.urls(name);
             if listed.is_none() && (list.is_empty() || config.given_peer_urls().is_none()) {
                 // The default URL would add a member that no other machine can reach.
-                list.try_require(name).map_err(|failure| {
+                list.require(name).map_err(|failure| {
                     failure.hint("to join without being listed, set -initial-advertise-peer-urls")
                 })?;
             }
@@ -225,7 +225,7 @@ impl BootSequence {
         if let Some(Role::Applicant(applicant, _)) = self.role_mut() {
             // The names in such a list are provisional.
             let founders = list.iter().map(|(_, urls)| ("", urls));
-            applicant.set_list(list.try_require(&local_name)?, founders);
+            applicant.set_list(list.require(&local_name)?, founders);
             if state == ClusterState::Existing || self.rejoin.is_some() {
                 return self.await_place(now, fx);
             }
@@ -396,7 +396,7 @@ impl BootSequence {
     pub(super) fn log_restart(&self, loaded: &LoadedMember, fx: &mut Effects<'_>) {
         let LogOwner { member, cluster } = loaded.owner;
         fx.log(Note::BootDecided { member, cluster, restart: true });
-        let is_force_ignored = self.config.force_new_cluster && !self.should_force();
+        let is_force_ignored = self.config.role.force_new_cluster && !self.should_force();
         let force = is_force_ignored.then_some("force-new-cluster");
         for flag in self.config.ignored_with_data().chain(force) {
             let data_dir = self.config.data_dir.clone();

@@ -54,7 +54,7 @@ impl Replica {
         };
         if has_work {
             let keys = self.cx.thresholds().get(Threshold::ApplyKeys);
-            let keys = keys.min(self.cx.config.bounds.apply_bytes / BYTES_PER_KEY);
+            let keys = keys.min(self.cx.thresholds().get(Threshold::ApplyBytes) / BYTES_PER_KEY);
             self.apply_batch(Some(WorkLimit::for_node(keys, self.snapshots.saved_revision())), fx);
         }
     }
@@ -112,7 +112,7 @@ impl Replica {
             self.data_loss.mark_if_migrating(&self.cx);
         }
         let Some(last) = last else { return false };
-        self.cx.bounds_reached.apply_bytes |= self.cx.raft.has_to_apply();
+        self.cx.thresholds().mark_if(Threshold::ApplyBytes, self.cx.raft.has_to_apply());
         self.cx.view_dirty = true;
         fx.log(Note::Applied { last, store_index: self.cx.state.store.as_image().index() });
         true
@@ -313,5 +313,5 @@ fn next_batch(cx: &Context) -> Vec<Entry> {
     cx.thresholds().mark_if(Threshold::ApplyEntries, commit > applied + max_entries as u64);
     let indexes = (applied + 1..=commit).take(max_entries);
     let sizes = indexes.filter_map(|index| cx.raft.log().get(index)).map(Entry::batch_bytes);
-    cx.raft.to_apply(cx.config.bounds.apply_bytes.min(sizes.sum()))
+    cx.raft.to_apply(cx.thresholds().get(Threshold::ApplyBytes).min(sizes.sum()))
 }

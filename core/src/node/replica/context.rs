@@ -27,7 +27,7 @@ use crate::base::member::Member;
 use crate::base::peer_secret::SecretRecord;
 use crate::base::thresholds::Thresholds;
 use crate::base::time::{Duration, Instant, Now};
-use crate::config::{BoundsReached, Config};
+use crate::config::Config;
 use crate::interface::{Exit, IndexStamp, Output, RequestFailure, Response};
 use crate::peer::members::report::ClusterKey;
 use crate::proto::log::{LeaseCheckpointRequest, Proposal, RaftRequest, RequestHeader};
@@ -73,8 +73,6 @@ pub(crate) struct Context {
     last_request_id: u64,
     /// How many snapshots from a leader this process has installed.
     pub(super) installed_snapshots: u64,
-    /// Which internal limits this member has reached, apart from Raft's.
-    pub(super) bounds_reached: BoundsReached,
     /// The latest verdict on this member. Only `Replica` sets it.
     pub(super) fitness: Fitness,
     /// The verdict as readers see it: at the end of the last wake.
@@ -163,7 +161,6 @@ impl Context {
             ready: false,
             installed_snapshots: 0,
             last_request_id: owner.member.0 << 48 | (start_millis & 0xff_ffff_ffff) << 8,
-            bounds_reached: BoundsReached::default(),
             fitness: Fitness::default(),
             visible_fitness: Fitness::default(),
             activity: Activity::default(),
@@ -187,7 +184,7 @@ impl Context {
     }
 
     /// Derives the flags of the activity. Requests a new view if it or the verdict has changed.
-    pub(super) fn update_status(&mut self, is_rewriting_segments: bool, has_migrated: bool) {
+    pub(super) fn update_status(&mut self, is_rewriting_segments: bool) {
         let fitness = self.fitness.visible();
         self.activity = Activity {
             is_installing_snapshot: self.raft.is_installing(),
@@ -198,18 +195,12 @@ impl Context {
             has_lost_data: fitness.has(Impairment::DataLost),
             is_leader_silent: fitness.has(Impairment::LeaderSilent),
             has_damaged_files: fitness.has(Impairment::DamagedFiles),
-            has_migrated,
             ..self.activity
         };
         if (fitness, self.activity) != (self.visible_fitness, self.published_activity) {
             (self.visible_fitness, self.published_activity) = (fitness, self.activity);
             self.view_dirty = true;
         }
-    }
-
-    /// Which of its internal limits this member has reached since it started.
-    pub(crate) const fn bounds_reached(&self) -> BoundsReached {
-        BoundsReached { raft: self.raft.limits_reached(), ..self.bounds_reached }
     }
 
     pub(super) fn thresholds(&self) -> &Thresholds {

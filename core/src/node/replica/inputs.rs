@@ -125,12 +125,12 @@ impl Replica {
         if from == self.cx.owner.member && message.body.is_forwarded() {
             return;
         }
-        self.versions.record_peer(&mut self.cx, from, intro);
+        self.versions.record_peer(&mut self.cx, intro);
         self.cx.record_sender(&message, intro);
         migration::refuse_partial_import(&mut self.cx, from, intro);
         match self.peers.check_message(&self.cx, &message, intro) {
             Admission::Accepted => self.check_for_data_loss(from, intro, fx),
-            Admission::Deferred => return self.peers.hold(&mut self.cx, message, intro),
+            Admission::Deferred => return self.peers.hold(&self.cx, message, intro),
             Admission::StaleBoot => return self.check_for_data_loss(from, intro, fx),
             Admission::Refused(cause) => return self.peers.refuse(&self.cx, from, cause, fx),
         }
@@ -230,7 +230,7 @@ impl Replica {
     /// other.
     fn handle_intro(&mut self, peer: MemberId, intro: Introduction, fx: &mut Effects<'_>) {
         let cx = &mut self.cx;
-        self.versions.record_peer(cx, peer, intro);
+        self.versions.record_peer(cx, intro);
         if peer == cx.owner.member || cx.state.cluster.removed.contains(&peer) {
             return;
         }

@@ -9,6 +9,7 @@ use super::ttl::etcd_ttls;
 use super::ttl::sessions;
 use crate::base::fitness::Impairment;
 use crate::base::id::ClientId;
+use crate::base::thresholds::Threshold;
 use crate::base::time::Now;
 use crate::interface::v3::{NodeRequest, WriteRequest};
 use crate::interface::{MembershipConfirmation, Request, RequestFailure, Response};
@@ -42,12 +43,12 @@ impl Replica {
             }
             Request::Members(request) => clients.add_change(cx, now, client, request),
             _ if !clients.has_capacity(
-                &cx.config.bounds,
+                cx.thresholds().get(Threshold::PendingRequests),
                 &request,
                 self.leases.request_count(),
             ) =>
             {
-                cx.bounds_reached.requests = true;
+                cx.thresholds().mark_if(Threshold::PendingRequests, true);
                 cx.fail(client, RequestFailure::TooManyRequests);
             }
             Request::Confirm if cx.is_migrating() => {

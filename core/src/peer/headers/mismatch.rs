@@ -36,7 +36,7 @@ impl LocalMember<'_> {
 
     /// Returns the sender of a request from another cluster, and an explanation for the operator.
     /// Returns `None` for this cluster, and for a Quorate member that has not sent its list yet.
-    pub fn foreign_sender(&self, head: &RequestHead) -> Option<(MemberId, String)> {
+    pub(crate) fn foreign_sender(&self, head: &RequestHead) -> Option<(MemberId, String)> {
         let from = sender_id(head)?;
         let remote = sender_cluster(head)?;
         let list = header(head, MEMBERS);
@@ -59,7 +59,10 @@ impl LocalMember<'_> {
     }
 
     /// Returns the sender and its handshake headers, if it is an etcd member without the v2 API.
-    pub fn unsupported_sender(&self, head: &RequestHead) -> Option<(MemberId, Introduction)> {
+    pub(crate) fn unsupported_sender(
+        &self,
+        head: &RequestHead,
+    ) -> Option<(MemberId, Introduction)> {
         let from = sender_id(head)?;
         let intro = sender_intro(head);
         let unsupported = intro.incarnation.is_none()
@@ -68,7 +71,7 @@ impl LocalMember<'_> {
     }
 
     /// Returns the sender if it has this cluster's ID, but is not a current or removed member.
-    pub fn unlisted_sender(&self, head: &RequestHead) -> Option<MemberId> {
+    pub(crate) fn unlisted_sender(&self, head: &RequestHead) -> Option<MemberId> {
         let from = sender_id(head)?;
         let known =
             self.cluster.members.contains_key(&from) || self.cluster.removed.contains(&from);

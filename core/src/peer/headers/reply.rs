@@ -49,7 +49,7 @@ impl LocalMember<'_> {
     }
 
     /// The reply to a removed member, which makes it shut down.
-    pub fn removed_sender(&self) -> Reply {
+    pub(crate) fn removed_sender(&self) -> Reply {
         let mut headers = self.response_headers();
         headers.push(("Content-Type", "application/json".into()));
         headers.extend(self.nonce_header());

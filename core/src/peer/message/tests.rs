@@ -142,7 +142,7 @@ fn link_heartbeat_is_an_empty_heartbeat() {
     let golden = hex(
         "08 08 10 00 18 00 20 00 28 00 30 00 40 00 4a 0a 12 08 0a 02 28 00 10 00 18 00 50 00 58 00",
     );
-    assert_eq!(encode_link_heartbeat(), golden);
+    assert_eq!(raw_link_heartbeat().encode_to_vec(), golden);
     assert_eq!(decode_message(golden), Ok(PeerFrame::LinkHeartbeat));
     assert_eq!(decode_message(hex("08 08")), Ok(PeerFrame::LinkHeartbeat));
 }

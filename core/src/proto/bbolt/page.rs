@@ -24,21 +24,21 @@ use bytes::{Buf as _, BufMut as _};
 use fnv::FnvHasher;
 
 /// The flags of a branch page, which points to child pages.
-pub const BRANCH: u16 = 1;
+pub(crate) const BRANCH: u16 = 1;
 /// The flags of a leaf page, which holds keys and values.
-pub const LEAF: u16 = 2;
+pub(crate) const LEAF: u16 = 2;
 /// The flags of a meta page, which describes the file.
-pub const META: u16 = 4;
+pub(crate) const META: u16 = 4;
 /// The flags of the page that lists unused pages.
-pub const FREELIST: u16 = 0x10;
+pub(crate) const FREELIST: u16 = 0x10;
 
 /// The flag of an element whose value is a bucket.
-pub const BUCKET: u32 = 1;
+pub(crate) const BUCKET: u32 = 1;
 
 /// The size of a page header in bytes.
 pub const HEADER_LEN: usize = 16;
 /// The size of a leaf or branch element in bytes, without its key and value.
-pub const ELEMENT_LEN: usize = 16;
+pub(crate) const ELEMENT_LEN: usize = 16;
 
 const MAGIC: u32 = 0xed0c_daed;
 const VERSION: u32 = 2;
@@ -47,7 +47,7 @@ const CHECKSUMMED_LEN: usize = 56;
 
 /// The header of a page.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct PageHeader {
+pub(crate) struct PageHeader {
     /// The page number; 0 in an inline bucket.
     pub id: u64,
     /// The kind of page.
@@ -60,7 +60,7 @@ pub struct PageHeader {
 
 impl PageHeader {
     /// Appends the header to `out`.
-    pub fn write(self, out: &mut Vec<u8>) {
+    pub(crate) fn write(self, out: &mut Vec<u8>) {
         out.put_u64_le(self.id);
         out.put_u16_le(self.flags);
         out.put_u16_le(self.count);
@@ -68,7 +68,7 @@ impl PageHeader {
     }
 
     /// Reads the header at the start of a page. Returns `None` if the page is too short.
-    pub fn read(mut page: &[u8]) -> Option<Self> {
+    pub(crate) fn read(mut page: &[u8]) -> Option<Self> {
         Some(Self {
             id: page.try_get_u64_le().ok()?,
             flags: page.try_get_u16_le().ok()?,

@@ -17,7 +17,7 @@ use super::page::{
 };
 
 /// Bytes of a page.
-pub const PAGE_SIZE: usize = 4096;
+pub(crate) const PAGE_SIZE: usize = 4096;
 
 /// The maximum size of an inline bucket, as in bbolt.
 const MAX_INLINE_SIZE: usize = PAGE_SIZE / 4;

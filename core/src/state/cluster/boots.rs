@@ -116,7 +116,7 @@ impl BootHistory {
     /// Makes all earlier boots count as too old to verify. Used once the member's data is restored,
     /// when the peers' records of those boots no longer matter.
     #[must_use]
-    pub const fn with_earlier_boots_expired(self) -> Self {
+    pub(crate) const fn with_earlier_boots_expired(self) -> Self {
         Self { number: self.number.saturating_add(HISTORY_LEN as u64), ids: self.ids }
     }
 

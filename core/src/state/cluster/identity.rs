@@ -3,11 +3,16 @@
 //! Members exchange this in headers that etcd ignores. It is never a key in the v2 store, where it
 //! would advance the index.
 
+use alloc::string::{String, ToString as _};
+
 use serde::{Deserialize, Serialize};
 
+use super::Cluster;
 use super::boots::{BootHistory, KnownPeer};
 pub use super::random_id::{Incarnation, Nonce};
 use super::version::Version;
+use crate::base::id::MemberId;
+use crate::base::release::{OLDEST_PEER, below_oldest_peer};
 
 /// What a member tells its peers about itself, in the headers of a request or a response.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -18,10 +23,8 @@ pub struct Introduction {
     pub nonce: Option<Nonce>,
     /// The sender's server version, which etcd sends too. It is only set in received introductions.
     pub server: Option<Version>,
-    /// Whether the sender can apply v3 requests.
-    pub knows_v3: bool,
-    /// Whether the sender's release applies the entries of the [safeguards](crate::base::safeguards).
-    pub knows_safeguards: bool,
+    /// The sender's release of Quorate; `None` for etcd.
+    pub release: Option<Version>,
     /// The boot history of the sender's data directory, once the member is running.
     pub boots: Option<BootHistory>,
     /// The sender's record of the receiver.
@@ -29,14 +32,17 @@ pub struct Introduction {
 }
 
 impl Introduction {
-    /// Whether the sender runs the first release of Quorate, which has only the v2 API.
-    pub(crate) const fn is_quorate_without_v3(self) -> bool {
-        self.incarnation.is_some() && !self.knows_v3
+    /// Whether the sender runs a release of Quorate before `first`.
+    pub(crate) fn is_before(self, first: Version) -> bool {
+        self.release.is_some_and(|release| release < first)
     }
 
-    /// Whether the sender runs a release of Quorate that skips the entries of the safeguards.
-    pub(crate) const fn is_quorate_without_safeguards(self) -> bool {
-        self.incarnation.is_some() && !self.knows_safeguards
+    /// Why this release does not work with the sender `from`, which may be listed in `cluster`.
+    pub(crate) fn release_refusal(self, from: MemberId, cluster: &Cluster) -> Option<String> {
+        let release = self.release.filter(|release| *release < OLDEST_PEER)?;
+        let name = cluster.members.get(&from).map(|member| member.name.clone());
+        let name = name.filter(|name| !name.is_empty()).unwrap_or_else(|| from.to_string());
+        Some(below_oldest_peer(&name, release))
     }
 }
 

@@ -30,7 +30,7 @@ pub enum JsonError {
 }
 
 /// The maximum length of a text in bytes, far above that of any real member list.
-pub const TEXT_MAX: usize = 1024 * 1024;
+pub(crate) const TEXT_MAX: usize = 1024 * 1024;
 
 /// The value of `/0/members/<id>/raftAttributes`.
 #[derive(Clone, Debug, PartialEq, Eq)]

@@ -124,13 +124,8 @@ impl InitialCluster {
     ///
     /// # Errors
     /// The first rule that is violated, with the members concerned.
-    pub fn check(&self, name: &str, token: &str) -> Result<(), Refusal> {
-        self.try_check(name, token).map_err(Failure::into_refusal)
-    }
-
-    /// Like [`check`](Self::check), with the kind of the failure.
-    pub(crate) fn try_check(&self, name: &str, token: &str) -> Result<(), Failure> {
-        self.try_require(name)?;
+    pub fn check(&self, name: &str, token: &str) -> Result<(), Failure> {
+        self.require(name)?;
         self.check_names()?;
         self.check_duplicate_urls()?;
         self.check_ids(token)?;
@@ -140,7 +135,7 @@ impl InitialCluster {
     /// Validates the list for the member `name`, which joins a running cluster. That cluster has
     /// assigned the IDs, and `member add` prints no name for the other members that have not started.
     pub(crate) fn check_for_joiner(&self, name: &str) -> Result<(), Failure> {
-        self.try_require(name)?;
+        self.require(name)?;
         if name.is_empty() {
             self.check_names()?;
         }
@@ -152,13 +147,8 @@ impl InitialCluster {
     ///
     /// # Errors
     /// The member is not listed. The message is that of etcd's clustering guide.
-    pub fn require(&self, name: &str) -> Result<&[Url], Refusal> {
-        self.urls(name).ok_or_else(|| self.not_listed(name))
-    }
-
-    /// Like [`require`](Self::require), with the kind of the failure.
-    pub(crate) fn try_require(&self, name: &str) -> Result<&[Url], Failure> {
-        self.require(name).map_err(|it| it.with_kind(FailureKind::InvalidList))
+    pub fn require(&self, name: &str) -> Result<&[Url], Failure> {
+        self.urls(name).ok_or_else(|| self.not_listed(name).with_kind(FailureKind::InvalidList))
     }
 
     fn not_listed(&self, name: &str) -> Refusal {

@@ -10,7 +10,7 @@ use crate::state::entry::conf_change::{ConfChange, ConfChangeKind};
 impl Cluster {
     /// Whether the members that have started are a majority of the voters after the change. Growing
     /// from one member to two is allowed, because no cluster could grow otherwise.
-    pub fn keeps_quorum(&self, change: &ConfChange) -> bool {
+    pub(crate) fn keeps_quorum(&self, change: &ConfChange) -> bool {
         let voters = || self.iter().filter(|member| !member.learner);
         let started = |member: &&Member| !member.name.is_empty();
         match change.kind {

@@ -20,11 +20,11 @@ const FIRST_WITHOUT_V2: Version = Version::new(3, 6, 0);
 pub(crate) const FIRST_UNSUPPORTED: Version = Version::new(3, 8, 0);
 
 /// The version of a member that reports none.
-pub const DEFAULT_VERSION: Version = Version::new(2, 0, 0);
+pub(crate) const DEFAULT_VERSION: Version = Version::new(2, 0, 0);
 
 impl Version {
     /// Explains why etcd of this version cannot share a cluster with Quorate; `None` if it can.
-    pub fn incompatibility(self) -> Option<String> {
+    pub(crate) fn incompatibility(self) -> Option<String> {
         (self >= FIRST_WITHOUT_V2).then(|| {
             format!(
                 "it runs etcd {self}, but etcd {}.{} and later has no v2 API, and would exit at \
@@ -35,7 +35,7 @@ impl Version {
     }
 
     /// Like [`incompatibility`](Self::incompatibility), for a cluster that migrates with v3 data.
-    pub fn migration_incompatibility(self) -> Option<String> {
+    pub(crate) fn migration_incompatibility(self) -> Option<String> {
         let remedy = if self < VersionProfile::V3_5.cluster {
             "Upgrade it to etcd 3.5 first, or stop the cluster and use `quorate import`"
         } else if self >= FIRST_UNSUPPORTED {
@@ -92,7 +92,7 @@ impl VersionProfile {
     };
 
     /// The profile while the peers' versions are unknown. Both releases accept it.
-    pub const UNDECIDED: Self = Self { min_cluster: Self::V2_3.min_cluster, ..Self::V3_4 };
+    pub(crate) const UNDECIDED: Self = Self { min_cluster: Self::V2_3.min_cluster, ..Self::V3_4 };
 
     /// The profile among etcd members of this release.
     pub const fn among(release: EtcdRelease) -> Self {

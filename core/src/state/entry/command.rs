@@ -13,11 +13,11 @@ use crate::state::v2::store::{Command, Expiry, Verb};
 
 /// The path of the [`Verb::Quorate`] command in which a leader logs how far its expiry clock is
 /// ahead of its wall clock. [`Command::time`] holds the offset.
-pub const CLOCK_OFFSET_PATH: &str = "clock";
+pub(crate) const CLOCK_OFFSET_PATH: &str = "clock";
 
 /// A leader's report on its [`ExpiryClock`](crate::base::time::ExpiryClock).
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum ClockUpdate {
+pub(crate) enum ClockUpdate {
     /// The time on that clock, in Unix nanoseconds.
     Time(i64),
     /// How far that clock is ahead of the leader's wall clock, in nanoseconds.
@@ -93,7 +93,7 @@ impl Verb {
 
 impl Command {
     /// Returns the report on the leader's expiry clock, if the command is one.
-    pub fn clock_update(&self) -> Option<ClockUpdate> {
+    pub(crate) fn clock_update(&self) -> Option<ClockUpdate> {
         match self.verb {
             Verb::Sync => Some(ClockUpdate::Time(self.time)),
             Verb::Quorate if self.path == CLOCK_OFFSET_PATH => {

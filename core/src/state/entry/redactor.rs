@@ -237,7 +237,7 @@ impl Redactor {
     }
 
     /// Redacts bcrypt hashes and the userinfo of URLs, wherever they occur in `bytes`.
-    pub fn scrub(&self, bytes: &mut [u8]) {
+    pub(crate) fn scrub(&self, bytes: &mut [u8]) {
         let mut at = 0;
         while let Some(found) = next_candidate(bytes, at) {
             at = found + BCRYPT_PREFIX.len();

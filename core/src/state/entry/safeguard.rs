@@ -35,7 +35,7 @@ impl SafeguardEntry {
     }
 
     /// Encodes the entry as a command.
-    pub fn to_command(self) -> Command {
+    pub(crate) fn to_command(self) -> Command {
         let value = serde_json::to_vec(&self).expect("the entry is always serializable").into();
         Command { value, ..Command::new(Verb::Quorate, SAFEGUARD_PATH) }
     }

@@ -29,9 +29,9 @@ pub(crate) const ROLES_DIR: &str = "/2/roles";
 pub(crate) const ENABLED_KEY: &str = "/2/enabled";
 
 /// The name of the administrator, and of the role that permits everything. The role is not stored.
-pub const ROOT_NAME: &str = "root";
+pub(crate) const ROOT_NAME: &str = "root";
 /// The role of clients that send no credentials.
-pub const GUEST: &str = "guest";
+pub(crate) const GUEST: &str = "guest";
 
 /// The parsed v2 users and roles at one store index.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -108,7 +108,7 @@ impl Auth {
     }
 
     /// Whether clients without credentials have a permission.
-    pub fn allows_guests(&self, access: Access<'_>) -> bool {
+    pub(crate) fn allows_guests(&self, access: Access<'_>) -> bool {
         let Access::Keys { key, recursive, write } = access else { return false };
         self.permissions(GUEST).is_some_and(|guest| guest.allows(key, recursive, write))
     }

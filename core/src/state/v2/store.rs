@@ -89,7 +89,7 @@ impl Store {
     }
 
     /// Continues from this store index, with no history.
-    pub fn restart_at(&mut self, index: u64) {
+    pub(crate) fn restart_at(&mut self, index: u64) {
         let state = self.image.state_mut();
         state.index = index;
         state.history.restart_at(index);
@@ -111,7 +111,7 @@ impl Store {
     }
 
     /// Sets the records of the safeguards. They are stored like the identity.
-    pub fn set_safeguards(&mut self, safeguards: Safeguards) {
+    pub(crate) fn set_safeguards(&mut self, safeguards: Safeguards) {
         self.image.state_mut().safeguards = safeguards;
     }
 

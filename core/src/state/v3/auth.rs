@@ -40,7 +40,11 @@ pub use encode::UsersDecodeError;
 pub use error::AuthError;
 pub use permissions::UserPermissions;
 pub(crate) use role::{KeyAccess, covers_keys};
-pub use session::{MAX_SESSIONS, generate_token, internal_header, login_index};
+#[cfg(test)]
+pub(crate) use session::MAX_SESSIONS;
+pub(crate) use session::generate_token;
+pub(crate) use session::internal_header;
+pub use session::login_index;
 pub(crate) use timers::SessionTimers;
 
 use role::RoleEntry;

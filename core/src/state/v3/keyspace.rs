@@ -78,7 +78,6 @@ use history::ChangeHistory;
 use record::KeyRecord;
 
 pub use change::KeyChange;
-pub(crate) use cost::KEY_OVERHEAD;
 pub(crate) use dropped::{DroppedRecord, DroppedRecords};
 pub(crate) use encode::{KEYSPACE_VERSION, KeyspaceEncoder};
 pub use encode::{KeyspaceDecodeError, RecordError, RecordImporter};

@@ -50,7 +50,7 @@ pub(crate) fn load_with<'a>(
 ) -> Result<LoadedSnapshot, DecodeError> {
     let len = data.len() as u64;
     let Some(manifest) = dump::manifest(data) else {
-        let state = StateSnapshot::try_decode(data, Some(data))?;
+        let state = StateSnapshot::decode_shared(data)?;
         return Ok(LoadedSnapshot {
             state,
             catalog: None,

@@ -21,7 +21,7 @@ pub(crate) fn load(
     progress: &dyn Fn(u64),
 ) -> Result<(StateSnapshot, RecordDamage), DecodeError> {
     let Some(manifest) = dump::manifest(data) else {
-        return Ok((StateSnapshot::try_decode(data, Some(data))?, RecordDamage::default()));
+        return Ok((StateSnapshot::decode_shared(data)?, RecordDamage::default()));
     };
     let manifest = Manifest::decode(manifest).map_err(corrupt)?;
     let last_ids = manifest.segments.iter().map(|it| (it.last_revision, it.last_sub));

@@ -96,8 +96,9 @@ impl Database {
     fn read(name: String, file: &Bytes, heap_limit: Option<u64>) -> Result<Self, Failure> {
         let state = match heap_limit {
             Some(limit) => migration::read_database(&name, file, limit)?,
-            None => etcd::try_read(file)
-                .map_err(|cause| refusals::unreadable_database(&name, &cause))?,
+            None => {
+                etcd::read(file).map_err(|cause| refusals::unreadable_database(&name, &cause))?
+            }
         };
         Ok(Self { name, file: file.clone(), state })
     }

@@ -60,7 +60,7 @@ impl SnapshotDir {
     /// Retains up to `max_files` snapshots, given the listing of [`DIR`] and the log's marks,
     /// oldest first. Removes temporary and unmarked files, so no snapshot may be in progress. The
     /// log keeps only the newest marks, so older files are assumed to have had one.
-    pub fn with_max_files(
+    pub(crate) fn with_max_files(
         max_files: usize,
         listing: &[DirEntry],
         marks: &[LogId],
@@ -86,7 +86,7 @@ impl SnapshotDir {
     }
 
     /// Adds a saved snapshot whose mark is durable, and removes the oldest ones.
-    pub fn on_mark_durable(&mut self, id: LogId, ops: &mut DiskOps) {
+    pub(crate) fn on_mark_durable(&mut self, id: LogId, ops: &mut DiskOps) {
         self.retained.retain(|kept| *kept != id);
         self.retained.push(id);
         self.remove_all_but(self.max_files, ops);

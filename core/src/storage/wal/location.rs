@@ -15,7 +15,7 @@ use crate::base::failure::{Failure, FailureKind};
 
 /// The path of the log within the data directory. It is spelled differently from
 /// [`DIR`](super::DIR), so the platform does not map it to another location.
-pub const IN_DATA_DIR: &str = "quorate/./wal";
+pub(crate) const IN_DATA_DIR: &str = "quorate/./wal";
 
 const FILE: SmallFile = SmallFile { path: "quorate/wal-dir", magic: b"QUORWDIR", version: 1 };
 

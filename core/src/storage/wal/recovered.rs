@@ -101,7 +101,7 @@ impl RecoveredWal {
     ///
     /// # Panics
     /// If `segment_bytes` is below [`MIN_SEGMENT_BYTES`](super::MIN_SEGMENT_BYTES).
-    pub fn into_wal(mut self, entropy: u64, segment_bytes: u64, ops: &mut DiskOps) -> Wal {
+    pub(crate) fn into_wal(mut self, entropy: u64, segment_bytes: u64, ops: &mut DiskOps) -> Wal {
         let tail_end = self.mark_tail(ops);
         let AppendPosition { temp_files, end, unsynced, .. } = &self.position;
         for path in temp_files {

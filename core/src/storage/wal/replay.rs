@@ -143,7 +143,7 @@ impl WalReader {
 
     /// Skips the segments that hold nothing after the entry `index`.
     #[must_use]
-    pub fn skip_to(mut self, index: u64) -> Self {
+    pub(crate) fn skip_to(mut self, index: u64) -> Self {
         while self.unread.get(1).is_some_and(|next| next.first <= index)
             && let Some(SegmentName { path, first, .. }) = self.unread.pop_front()
         {

@@ -106,7 +106,7 @@ fn decode_database(
     database: &Bytes,
     hash: &[u8],
 ) -> Result<(BackupHeader, StateSnapshot), Refusal> {
-    let read = etcd::try_read(database).and_then(|v3| Ok((v3, read_v2_store(database)?)));
+    let read = etcd::read(database).and_then(|v3| Ok((v3, read_v2_store(database)?)));
     let (imported, store) = read.map_err(|error| match error {
         DecodeError::Corrupt(cause) => damaged(name, &cause.to_string()),
         DecodeError::LaterFormat(cause) => {

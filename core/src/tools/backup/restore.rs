@@ -8,12 +8,14 @@
 //! The backup of a migrating cluster gives a migrating cluster, so that etcd can still return.
 
 use alloc::format;
+use alloc::string::ToString as _;
 use alloc::vec::Vec;
 
 use bytes::Bytes;
 
 use super::{BackupHeader, RevisionBump, refusals};
 use crate::base::error::Refusal;
+use crate::base::failure::Failure;
 use crate::base::id::LogOwner;
 use crate::config::{Config, MemberSource};
 use crate::raft::{ConfState, HardState, Snapshot};
@@ -39,7 +41,8 @@ pub struct RestoredMember {
 /// # Errors
 /// The encoded state is invalid.
 pub fn decode(header: &BackupHeader, dump: &Bytes) -> Result<StateSnapshot, Refusal> {
-    StateSnapshot::decode_shared(dump).map_err(|cause| refusals::invalid_state(header, &cause))
+    StateSnapshot::decode_shared(dump)
+        .map_err(|cause| refusals::invalid_state(header, &cause.to_string()))
 }
 
 /// Builds the data directory of the member that `config` describes: the one named by `-name` in
@@ -80,7 +83,7 @@ pub fn restore(
     let rules = if is_migrating { "\nmigrating" } else { "" };
     // All IDs are derived from the token. The backup's ID makes it unique.
     let token = format!("{}\nrestored from {}{raise}{rules}", bootstrap.token, header.name());
-    list.check(&config.name, &token)?;
+    list.check(&config.name, &token).map_err(Failure::into_refusal)?;
     if config.given_peer_urls().is_some() {
         let urls = &bootstrap.advertise_peer_urls;
         list.advertised_matches(&config.name, urls, &ResolvedHosts::new())?;

@@ -3,7 +3,6 @@
 //! A name is `quorate-NUMBER-TIME.backup`, such as `quorate-000042-20260131T120000Z.backup`. The
 //! number decides which backup is the oldest, because the clock may step back.
 
-use alloc::format;
 use alloc::string::ToString as _;
 use alloc::vec::Vec;
 use core::fmt;
@@ -33,10 +32,7 @@ impl BackupName {
     pub fn parse(text: &str) -> Option<Self> {
         let stem = text.strip_prefix("quorate-")?.strip_suffix(".backup")?;
         let (number, time) = stem.split_once('-')?;
-        let [year, month, day_and_hour, minute, rest] =
-            [0..4, 4..6, 6..11, 11..13, 13..16].map(|range| time.get(range));
-        let time = format!("{}-{}-{}:{}:{}", year?, month?, day_and_hour?, minute?, rest?);
-        let name = Self { number: number.parse().ok()?, time: rfc3339::parse(&time)? };
+        let name = Self { number: number.parse().ok()?, time: rfc3339::parse(time)? };
         (name.to_string() == text).then_some(name)
     }
 }

@@ -1,6 +1,6 @@
 //! Replays a recording on a copy of the member, and detects where the two diverge.
 
-use alloc::string::String;
+use alloc::string::{String, ToString as _};
 use alloc::vec::Vec;
 use core::fmt::Debug;
 
@@ -59,7 +59,8 @@ fn state_summary(state: &StateSnapshot) -> impl PartialEq + Debug + use<> {
 
 fn decode_member(recording: &Recording) -> Result<MemberCopy, RecordingError> {
     let read = |state| MemberCopy::decode(&recording.member, state);
-    StateSnapshot::decode(&recording.state).and_then(read).map_err(RecordingError::Damaged)
+    let state = StateSnapshot::decode(&recording.state).map_err(|cause| cause.to_string());
+    state.and_then(read).map_err(RecordingError::Damaged)
 }
 
 impl Replayer {

@@ -2,6 +2,7 @@
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
+use quorate_core::base::text;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
@@ -49,13 +50,10 @@ fn is_default<T: Default + PartialEq>(value: &T) -> bool {
 }
 
 /// Says why a file is no export, and names the field if there is one.
-fn explain(text: &[u8], error: &serde_json::Error) -> String {
+fn explain(text: &str, error: &serde_json::Error) -> String {
     let remedy = "it must be the output of 'quorate ctl export'";
-    match serde_json::from_slice::<Value>(text) {
-        _ if text.trim_ascii().is_empty() => format!("it is empty; {remedy}"),
-        _ if matches!(text, [0xff, 0xfe, ..] | [0xfe, 0xff, ..]) => {
-            "it is in UTF-16; save it as UTF-8".to_owned()
-        }
+    match serde_json::from_str::<Value>(text) {
+        _ if text.trim().is_empty() => format!("it is empty; {remedy}"),
         Err(error) if error.is_eof() => format!("it is truncated: {error}"),
         Err(error) => format!("it is not JSON ({error}); {remedy}"),
         Ok(file) => {
@@ -119,14 +117,13 @@ impl ExportedNode {
     ///
     /// # Errors
     /// The text is not valid JSON, or contains no keys.
-    pub(crate) fn parse(text: &[u8]) -> Result<Self, String> {
-        // Windows editors start a file with a byte order mark.
-        let text = text.strip_prefix("\u{feff}".as_bytes()).unwrap_or(text);
+    pub(crate) fn parse(file: &[u8]) -> Result<Self, String> {
+        let text = &text::decode(file).map_err(|cause| cause.to_string())?;
         let invalid = |error| explain(text, &error);
-        let envelope: Envelope = serde_json::from_slice(text).map_err(invalid)?;
+        let envelope: Envelope = serde_json::from_str(text).map_err(invalid)?;
         let tree = match envelope.node {
             Some(node) => node,
-            None => serde_json::from_slice(text).map_err(invalid)?,
+            None => serde_json::from_str(text).map_err(invalid)?,
         };
         let is_empty = tree.key.is_empty() && tree.nodes.is_empty() && tree.key_base64.is_empty();
         if is_empty && !tree.dir {

@@ -119,6 +119,9 @@ fn import_accepts_curl_output_and_a_byte_order_mark() {
         let entries = ExportedNode::parse(text.as_bytes()).unwrap().entries(None).unwrap();
         assert_eq!(entries.len(), 1, "{text}");
     }
+    let utf16: Vec<u8> =
+        format!("\u{feff}{curl}").encode_utf16().flat_map(u16::to_le_bytes).collect();
+    assert_eq!(ExportedNode::parse(&utf16).unwrap().count(), 1);
     let own_output =
         r#"{"action":"get","node":{"key":"/a","value":"1","nodes":null},"prevNode":null}"#;
     assert_eq!(ExportedNode::parse(own_output.as_bytes()).unwrap().count(), 1);
@@ -141,7 +144,7 @@ fn import_errors_name_the_field() {
         (br#"{"nodes":["/a"]}"#, ".nodes[0] must be an object"),
         (b"/a=b", "it is not JSON (expected value at line 1 column 1); it must be the output"),
         (br#"{"key":"/a"#, "it is truncated"),
-        (b"\xff\xfe{\0", "it is in UTF-16"),
+        (b"\"caf\xe9\"", "it is not valid UTF-8"),
         (b"\n", "it is empty"),
     ] {
         let error = ExportedNode::parse(text).unwrap_err();

@@ -5,8 +5,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use hyper::header::AUTHORIZATION;
-use quorate_core::api::v3::RpcError;
-use quorate_core::api::v3::unapplied::is_unapplied_call;
+use quorate_core::api::v3::StatusKind;
 use quorate_core::base::command_line::quote;
 use quorate_core::base::http::CallResponse;
 use quorate_core::base::http::call_error::{CallError, CallErrorKind};
@@ -314,7 +313,7 @@ impl<P: Platform> ClusterClient<P> {
 /// Whether the JSON gateway has refused a call before it could take effect.
 fn is_unapplied(response: &CallResponse) -> bool {
     let ErrorBody { message } = serde_json::from_slice(&response.body).unwrap_or_default();
-    message == RpcError::NoLeader.text() || is_unapplied_call(message.as_bytes())
+    StatusKind::decode(&message).is_unapplied()
 }
 
 /// Builds the error after the last attempt. A non-retryable request reports only the last cause.

@@ -49,7 +49,7 @@ impl Member {
         let mut settings = self.settings.clone();
         serve::probe_host(&mut settings);
         let mut config = serve::member_config(&settings)?;
-        config.wal_segment_bytes = config.wal_segment_bytes.min(WAL_SEGMENT_BYTES);
+        config.storage.wal_segment_bytes = config.storage.wal_segment_bytes.min(WAL_SEGMENT_BYTES);
         fd_limit::raise_and_share(&mut config, size);
         let audit = AuditWriter::start(&settings)?;
         let span = Some(info_span!("member", node = %self.name));

@@ -3,7 +3,7 @@
 use clap::builder::EnumValueParser;
 use clap::{Arg, ArgAction, Command};
 use clap_complete::Shell;
-use quorate_core::config::flags::{self, FLAGS};
+use quorate_core::config::flags;
 use quorate_core::config::grammar::Grammar;
 use quorate_core::config::{Flag, Scope};
 
@@ -655,9 +655,9 @@ fn root_command(includes: impl Fn(&Flag) -> bool) -> Command {
              then 'quorate put greeting hello'.",
         )
         .after_help(HELP_FOOTER);
-    for (group, flags) in FLAGS {
+    for (group, flags) in flags::groups() {
         let heading = group.heading();
-        let flags = flags.iter().filter(|flag| includes(flag));
+        let flags = flags.into_iter().filter(|flag| includes(flag));
         command = command.args(flags.map(|flag| arg(flag).help_heading(heading)));
     }
     let shells = EnumValueParser::<Shell>::new();

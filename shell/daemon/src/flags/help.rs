@@ -1,7 +1,7 @@
 //! Builds the help pages of a member and of the daemon's commands, in the client's layout.
 
 use quorate_core::config::Flag;
-use quorate_core::config::flags::{self, FLAGS};
+use quorate_core::config::flags;
 use quorate_ctl::HelpPage;
 
 use super::command::{self, MEMBER_STATUSES, Operands, Subcommand, describe, value_name};
@@ -18,8 +18,8 @@ pub(super) fn of_member() -> String {
     let summary = about(&root).unwrap_or_default();
     let page = HelpPage::new(&summary, "quorate [FLAGS | COMMAND]", command::HELP_FOOTER);
     let page = page.section("Commands", commands);
-    let page = FLAGS.iter().fold(page, |page, (group, flags)| {
-        page.section(group.heading(), flags.iter().map(flag_row))
+    let page = flags::groups().into_iter().fold(page, |page, (group, flags)| {
+        page.section(group.heading(), flags.into_iter().map(flag_row))
     });
     page.statuses(&MEMBER_STATUSES).to_string()
 }

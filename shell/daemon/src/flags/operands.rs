@@ -8,8 +8,7 @@ use std::path::Path;
 use quorate_core::base::error::Refusal;
 use quorate_core::base::secret::redact;
 use quorate_core::config::arguments::{self, Arguments};
-use quorate_core::config::grammar::Grammar;
-use quorate_core::config::{Flag, sanitize_value};
+use quorate_core::config::strip;
 
 use super::command::{Operands, Subcommand};
 
@@ -90,7 +89,7 @@ fn split(subcommand: &Subcommand, mut args: &[String]) -> (Vec<String>, Vec<Stri
 
 /// As with `cp`, the target of a backup may be a file or a directory.
 fn backup_flag(flags: &GivenFlags, path: &str) -> Result<&'static str, Refusal> {
-    let path = &sanitize_value(&Flag::new("", "PATH", Grammar::Text, "", ""), path);
+    let path = strip(path);
     // A reader may take the operand for what is backed up. The command would then succeed with
     // another cluster's data, or write among a member's files.
     // A name may also end in a time, such as 10:30.

@@ -3,7 +3,7 @@
 use std::fmt::Write as _;
 
 use quorate_core::base::secret::REDACTED;
-use quorate_core::config::flags::{FLAGS, find};
+use quorate_core::config::flags::{find, groups};
 use quorate_core::config::{Flag, FlagGroup, Origin, Settings, ValueSource, variable_name};
 use serde_json::{Map, Value, json};
 
@@ -40,7 +40,7 @@ pub(crate) fn command_line(settings: &Settings) -> Vec<String> {
 
 fn as_text(settings: &Settings, is_shown: impl Fn(&Flag) -> bool) -> String {
     let mut text = String::new();
-    for (group, flags) in FLAGS {
+    for (group, flags) in groups() {
         let visible: Vec<&Flag> =
             visible_flags(settings, group, flags).filter(|flag| is_shown(flag)).collect();
         if visible.is_empty() {
@@ -64,7 +64,9 @@ fn as_text(settings: &Settings, is_shown: impl Fn(&Flag) -> bool) -> String {
 
 fn as_json(settings: &Settings) -> String {
     let mut object = Map::new();
-    for flag in FLAGS.into_iter().flat_map(|(group, flags)| visible_flags(settings, group, flags)) {
+    for flag in
+        groups().into_iter().flat_map(|(group, flags)| visible_flags(settings, group, flags))
+    {
         let (value, origin) = effective(settings, flag);
         let entry = match origin {
             Origin::Flag => json!({ "value": value, "origin": "flag" }),
@@ -84,9 +86,9 @@ fn as_json(settings: &Settings) -> String {
 fn visible_flags(
     settings: &Settings,
     group: FlagGroup,
-    flags: &'static [Flag],
+    flags: Vec<&'static Flag>,
 ) -> impl Iterator<Item = &'static Flag> {
-    flags.iter().filter(move |flag| match group {
+    flags.into_iter().filter(move |flag| match group {
         FlagGroup::Program => false,
         FlagGroup::Deprecated => settings.given(flag.name).is_some(),
         _ => true,

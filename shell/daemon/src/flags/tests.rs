@@ -164,7 +164,7 @@ fn version_lists_quorate_before_etcd() {
 fn help_lists_every_flag_under_its_heading() {
     for args in [&["-help"][..], &["--help"], &["-name", "a", "-h"]] {
         let text = printed(args);
-        for (group, flags) in flags::FLAGS {
+        for (group, flags) in flags::groups() {
             let from = text.find(&format!("{}:", group.heading())).expect("a heading");
             for flag in flags {
                 let at = text[from..].find(&format!("--{}", flag.name));
@@ -312,20 +312,29 @@ fn typos_and_etcd_commands_get_a_hint() {
     assert_eq!(parsed.notices, [expected]);
 }
 
-/// Web pages turn hyphens into dashes, and scripts from Windows end lines with carriage returns.
+/// Scripts from Windows end lines with carriage returns.
 #[test]
-fn flags_tolerate_typographic_dashes_quotes_and_crlf() {
+fn flags_tolerate_typographic_quotes_and_crlf() {
     for args in [
-        &["\u{2013}name", "infra0"][..],
-        &["\u{2014}name=infra0"],
-        &["-name", "infra0\r", "\r"],
-        &["-force\u{2011}new\u{2011}cluster\r", "-name", "infra0"],
+        &["-name", "infra0\r", "\r"][..],
+        &["-force-new-cluster\r", "-name", "infra0"],
         &["-name", "\u{201c}infra0\u{201d}"],
     ] {
         assert_eq!(parse_args(args).unwrap().settings.text("name"), Some("infra0"), "{args:?}");
     }
-    let refusal = parse_args(&["\u{2013}foo"]).unwrap_err();
-    assert_eq!(refusal.message, "error verifying flags, '\u{2013}foo' is not a valid flag");
+}
+
+/// Web pages turn hyphens into dashes.
+#[test]
+fn typographic_dash_in_a_flag_is_refused_by_its_code_point() {
+    for (args, code_point) in [
+        (&["\u{2013}name", "infra0"][..], "U+2013"),
+        (&["\u{2014}name=infra0"], "U+2014"),
+        (&["-force\u{2011}new\u{2011}cluster"], "U+2011"),
+    ] {
+        let refusal = parse_args(args).unwrap_err();
+        assert!(refusal.hints.iter().any(|hint| hint.contains(code_point)), "{refusal:?}");
+    }
 }
 
 #[test]

@@ -28,7 +28,7 @@ impl<P: Platform> ClientPort<P> {
         head: &RequestHead,
         caller: &ConnectInfo,
     ) -> Result<Reply, Reply> {
-        if !self.shared.options.limits.status_page {
+        if !self.shared.exposure.status_page {
             return Err(page::disabled());
         }
         let view = self.wait_for_view(View::knows_users).await?;

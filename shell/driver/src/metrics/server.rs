@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use prometheus::{Histogram, IntCounter, IntCounterVec, IntGauge, IntGaugeVec};
 use quorate_core::api::health::Probe;
-use quorate_core::api::v3::{RpcError, RpcMethod, RpcResponse, Status};
+use quorate_core::api::v3::{RpcMethod, RpcResponse, Status, StatusKind};
 use quorate_core::base::id::MemberId;
 use quorate_core::interface::View;
 
@@ -93,8 +93,10 @@ impl ServerCounters {
     pub(crate) fn record_refusal(&self, method: RpcMethod, status: &Status) {
         if method == RpcMethod::MemberPromote {
             // Other messages may have numbers in them, which would create labels without limit.
-            let known = RpcError::ALL.iter().find(|error| status.message == error.text());
-            let reason = known.map_or_else(|| status.code.name(), |error| error.text());
+            let reason = match status.kind {
+                StatusKind::Known(error) => error.text(),
+                StatusKind::NotServing | StatusKind::Other => status.code.name(),
+            };
             self.failed_promotions.with_label_values(&[reason]).inc();
         }
     }

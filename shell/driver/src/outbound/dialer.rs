@@ -32,7 +32,6 @@ pub struct Dialer {
 
 impl Dialer {
     /// Returns the address of the last connection to a port of `host`.
-    #[doc(hidden)]
     pub fn last_address(&self, host: &str, port: u16) -> Option<SocketAddr> {
         lock(&self.last_addresses).get(&(host.to_owned(), port)).copied()
     }

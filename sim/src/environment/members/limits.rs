@@ -1,7 +1,7 @@
 //! The limits of a member that differ from those of its peers, and from its own before a restart.
 
 use quorate_core::Config;
-use quorate_core::base::time::Duration;
+use quorate_core::base::thresholds::Threshold;
 use quorate_core::config::Settings;
 use quorate_core::state::v2::auth::password::COST_MIN;
 
@@ -88,19 +88,19 @@ pub(super) fn with_limits(mut config: Config, options: &Options, rng: &mut SimRn
 
 /// Lowers each internal limit in a third of the processes.
 fn lower_limits(config: &mut Config, rng: &mut SimRng) {
-    fn lower<T: Ord + Copy>(limit: &mut T, to: T, rng: &mut SimRng) {
-        if rng.below(3) == 0 {
-            *limit = to.min(*limit);
-        }
+    let mut lower = |limit: usize, to: usize| if rng.below(3) == 0 { to.min(limit) } else { limit };
+    for (threshold, to) in [
+        (Threshold::ApplyBytes, 100),
+        (Threshold::LogBytes, 60_000),
+        (Threshold::SmallSnapshotBytes, 1000),
+        (Threshold::CatchUpBytes, 5000),
+        (Threshold::LeaseCheckpointSeconds, 2),
+    ] {
+        config.thresholds.set(threshold, lower(config.thresholds.get(threshold), to));
     }
-    let bounds = &mut config.bounds;
-    lower(&mut bounds.apply_bytes, 100, rng);
-    lower(&mut bounds.log_bytes, 60_000, rng);
-    lower(&mut bounds.small_snapshot, 1000, rng);
-    lower(&mut bounds.catch_up_bytes, 5000, rng);
-    lower(&mut bounds.lease_checkpoint, Duration::from_secs(2), rng);
-    lower(&mut bounds.raft.append_bytes, 600, rng);
-    lower(&mut bounds.raft.inflight, 8, rng);
+    let raft = &mut config.raft_limits;
+    raft.append_bytes = lower(raft.append_bytes, 600);
+    raft.inflight = lower(raft.inflight, 8);
 }
 
 fn with_retention(settings: Settings, options: &Options) -> Settings {

@@ -40,7 +40,7 @@ pub(crate) fn start_restored_member(
         .flag("initial-cluster", format!("restored={PEER_URL}"))
         .flag("initial-advertise-peer-urls", PEER_URL);
     let mut config = Config::validate(settings, rng.seed()).expect("the flags are valid");
-    config.wal_segment_bytes = SEGMENT_BYTES;
+    config.storage.wal_segment_bytes = SEGMENT_BYTES;
     let (restored, written) =
         backup::restore(header, state.clone(), &config, RevisionBump::ByClock)
             .map_err(|refusal| format!("{header} cannot be restored: {refusal:?}"))?;

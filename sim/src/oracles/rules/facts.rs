@@ -5,8 +5,8 @@ use std::collections::BTreeSet;
 use quorate_core::Config;
 use quorate_core::base::id::{LogId, MemberId};
 use quorate_core::base::time::Duration;
-use quorate_core::config::Bounds;
 use quorate_core::interface::{LinkEvent, Output, PeerMessage};
+use quorate_core::raft::RaftLimits;
 use quorate_core::raft::{Body, Entry, Integrity, Log, Message, Raft};
 
 /// The settings of a process that its rules depend on.
@@ -15,7 +15,7 @@ pub(super) struct Settings {
     pub(super) heartbeat_interval: Duration,
     pub(super) election_timeout: Duration,
     pub(super) priority: u64,
-    pub(super) bounds: Bounds,
+    pub(super) raft_limits: RaftLimits,
 }
 
 impl Settings {
@@ -24,7 +24,7 @@ impl Settings {
             heartbeat_interval: config.heartbeat_interval,
             election_timeout: config.election_timeout,
             priority: config.role.leader_priority,
-            bounds: config.bounds,
+            raft_limits: config.raft_limits,
         }
     }
 }

@@ -125,7 +125,7 @@ impl Replication {
     }
 
     fn check_appended(&mut self, step: &Step<'_>) -> Result<(), Violation> {
-        let (before, after, limits) = (&step.before, &step.after, &step.settings.bounds.raft);
+        let (before, after, limits) = (&step.before, &step.after, &step.settings.raft_limits);
         ensure!(step, after.last.index >= before.last.index, "truncates its log as the leader");
         let is_exact = before.commit == after.commit;
         let is_old = |at: Instant| step.now.since(at) > step.settings.election_timeout;
@@ -321,7 +321,7 @@ impl Follower {
             return Ok(());
         };
         let bytes: usize = entries.iter().map(|entry| entry.data.len()).sum();
-        let is_small = entries.len() == 1 || bytes <= step.settings.bounds.raft.append_bytes;
+        let is_small = entries.len() == 1 || bytes <= step.settings.raft_limits.append_bytes;
         ensure!(step, is_small, "sends {bytes} bytes in one append");
         if self.status.feed == ReplicationMode::Probe {
             let is_first = !std::mem::replace(&mut self.is_probed, true);
@@ -347,7 +347,7 @@ impl Follower {
 
 impl Window {
     fn has_room(&self, step: &Step<'_>) -> bool {
-        let limits = &step.settings.bounds.raft;
+        let limits = &step.settings.raft_limits;
         self.appends.len() < limits.inflight && self.bytes < limits.inflight_bytes
     }
 }

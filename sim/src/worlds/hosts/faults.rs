@@ -96,7 +96,10 @@ pub(crate) trait Injector: Hosts + Sized {
             }
             Fault::Stall { host, length_us } => self.stall(host, length_us),
             Fault::FailSync { host } => self.files(host).fail_next_sync(),
-            Fault::Triggered(fault) => self.parts().host_states.triggers.arm(fault),
+            Fault::Triggered(fault) => {
+                self.parts().stats.triggers.count(&fault.on, |count| count.armed += 1);
+                self.parts().host_states.triggers.arm(fault);
+            }
             Fault::NoFiles { host, length_us } => {
                 let anywhere = self.parts().options.no_files_anywhere > 0;
                 if anywhere || self.is_running(host) {
@@ -245,6 +248,7 @@ pub(crate) fn fire_triggers<'a>(
     let hosts = host_states.count();
     for Firing { fault, cause, .. } in host_states.triggers.on_event(host, &event) {
         world.parts().stats.triggered += 1;
+        world.parts().stats.triggers.count(&fault.on, |count| count.fired += 1);
         world.record_fault(|| Traced::Trigger(format!("n{host} {cause}")));
         let leader = (0..hosts).find(|host| fault.hits_leader && world.is_leader(*host));
         let event = FaultEvent::Fire(Box::new(fault.fault_at(leader.unwrap_or(host))));

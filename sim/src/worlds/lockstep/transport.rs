@@ -235,7 +235,7 @@ impl World {
     fn introduce(&mut self, from: Process, to: Process) {
         let Some(peer) = self.host_states[from.host].member else { return };
         let Some(receiver) = self.host_states[to.host].member else { return };
-        let intro = self.oracles.releases.as_received(self.intro_of(from, receiver));
+        let intro = self.intro_of(from, receiver);
         self.deliver_input(to, Input::Met { peer, said: intro });
     }
 
@@ -359,7 +359,6 @@ impl World {
     /// if its headers name another member, another cluster or an incompatible version.
     pub(super) fn deliver(&mut self, packet: Packet) {
         let Packet { from, to, sent, intro, .. } = packet;
-        let intro = self.oracles.releases.as_received(intro);
         let cluster = |host: usize| self.hosts[host].cluster_id();
         let other_cluster = cluster(from.host).is_some()
             && self.process_on(from.host) == Some(from)

@@ -106,6 +106,7 @@ const fn scaled(threshold: Threshold, load: Load) -> usize {
         Threshold::SliceKeys => 512,
         Threshold::KeyCostBytes => 512,
         Threshold::WriteReadKeys => 20_000,
+        Threshold::LogBytes if load.has_slow_disk => CHECKPOINT_BYTES as usize,
         Threshold::UnsavedBytes if load.has_slow_disk => 0,
         // The default window would admit the whole load at once. This one admits about 2 MiB at most.
         Threshold::WindowBytesPerInput if load.outruns_checkpoints() => 64,
@@ -126,9 +127,6 @@ fn start_member(world: &World, load: Load) -> (Budget, WorkClock, UnsavedPeak) {
         .flag("bcrypt-cost", "4")
         .flag("max-client-memory-bytes", BUDGET_BYTES.to_string());
     let mut config = Config::validate(settings, state.rngs.hosts.seed()).expect("valid flags");
-    if load.has_slow_disk {
-        config.bounds.log_bytes = CHECKPOINT_BYTES;
-    }
     config.thresholds = Thresholds::new(|threshold| scaled(threshold, load));
     let node = Node::new(config.clone(), state.rngs.hosts.seed(), state.hosts[0].clock.now(0));
     let clock = WorkClock::new(Thresholds::of_node(&node).clone());

@@ -179,7 +179,11 @@ fn deferred_events_get_the_same_bytes() {
     );
     assert!(stream.next(keys.as_image(), header(&keys)).unwrap().created);
     let events = keys.delete_range(&delete).changes.iter().map(|it| it.event(true)).collect();
-    let head = stream.next_brief(keys.as_image(), header(&keys), |_| true).unwrap();
+    let next = || match stream.next_in_slice(keys.as_image(), header(&keys), |_| true, usize::MAX) {
+        core::task::Poll::Ready(response) => Some(response),
+        core::task::Poll::Pending => None,
+    };
+    let head = core::iter::repeat_with(next).flatten().next().flatten().unwrap();
     let deferred = stream.take_deferred().unwrap();
     let expected = WatchResponse { events, ..head.clone() }.into();
     for format in [FORMATS[0], FORMATS[2]] {

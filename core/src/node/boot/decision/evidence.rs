@@ -44,7 +44,7 @@ impl<D: Copy + PartialEq> Listed<D> {
 /// Whether a member has run in another directory than its `own`, given those that its peers know.
 ///
 /// A member may vote before the log records its start. But each peer records its directory first.
-pub fn has_run_elsewhere<D: Copy + PartialEq>(own: D, known: &[D]) -> bool {
+pub(crate) fn has_run_elsewhere<D: Copy + PartialEq>(own: D, known: &[D]) -> bool {
     plant!(AcceptWiped, return false);
     known.iter().any(|known| *known != own)
 }

@@ -496,7 +496,7 @@ impl Recovery {
             (DeadEnd::Replaced, _) => {
                 cause.last_hint("the cluster has removed or replaced this member, so it does not repair it")
             }
-            (DeadEnd::NoPeers, _) if has_lost_end && self.config.force_new_cluster => cause.first_hint(
+            (DeadEnd::NoPeers, _) if has_lost_end && self.config.role.force_new_cluster => cause.first_hint(
                 "if it has had peers, start it without -force-new-cluster first, so that it repairs \
                  its log",
             ),
@@ -574,8 +574,8 @@ fn fits(config: &Config, bytes: u64) -> bool {
 /// The size of the segments that are rebuilt, and about that of those which are still damaged.
 fn rebuilt_bytes(config: &Config, inventory: &Inventory, rebuilt: &RebuiltSegments) -> u64 {
     let files = inventory.damaged.iter().map(|id| inventory.records.segments.get(&id.0));
-    let damaged =
-        files.map(|file| file.map_or(0, |it| it.len() as u64).max(config.bounds.segment_bytes()));
+    let damaged = files
+        .map(|file| file.map_or(0, |it| it.len() as u64).max(config.thresholds.segment_bytes()));
     damaged.chain(rebuilt.segments.values().map(|it| it.bytes.len() as u64)).sum()
 }
 

@@ -9,6 +9,7 @@ use alloc::sync::Arc;
 
 use crate::base::failure::Failure;
 use crate::base::id::LogId;
+use crate::base::thresholds::Threshold;
 use crate::config::Config;
 use crate::node::boot::RestoredState;
 use crate::raft::{Entry, EntryKind, Log};
@@ -93,7 +94,7 @@ impl LogReplay {
         self.recent_bytes += weight_of(&entry);
         self.recent.push_back(entry);
         // The last committed entry stays, because the replica reports its state when it applies one.
-        while self.recent_bytes > self.config.bounds.catch_up_bytes as u64
+        while self.recent_bytes > self.config.thresholds.bytes(Threshold::CatchUpBytes)
             && let Some(oldest) = self.recent.pop_front_if(|oldest| oldest.index < self.commit)
         {
             self.apply(oldest);
@@ -131,7 +132,7 @@ impl LogReplay {
     fn sweep(&mut self) {
         let RestoredState { state, dropped, .. } = &mut self.restored;
         state.keys.sweep_before(i64::MAX, usize::MAX, |record| dropped.push(record));
-        if state.keys.as_image().purgeable_bytes() > self.config.bounds.segment_bytes() {
+        if state.keys.as_image().purgeable_bytes() > self.config.thresholds.segment_bytes() {
             state.keys.purge_deleted(usize::MAX, |record| dropped.push(record));
         }
     }

@@ -525,7 +525,11 @@ impl MemberLoader {
         let owner = recovered.owner;
         let hard = recovered.hard_state;
         let marks = recovered.marks.clone();
-        let wal = recovered.into_wal(self.config.wal_entropy(), self.config.wal_segment_bytes, ops);
+        let wal = recovered.into_wal(
+            self.config.wal_entropy(),
+            self.config.storage.wal_segment_bytes,
+            ops,
+        );
         let snap_dir =
             SnapshotDir::with_max_files(self.config.storage.snapshots, snapshot_files, &marks, ops);
         let catalog = snapshot.as_ref().and_then(|snapshot| snapshot.catalog.as_ref());

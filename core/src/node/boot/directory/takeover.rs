@@ -188,8 +188,13 @@ impl TakeoverPlan {
         ops.push(Op::Remove { path: PEERS.into() });
         let ticket = sync_dir(WAL, ops);
         let content = self.content.clone();
-        DataDirWriter::begin_after(ticket, content, config.entropy, config.wal_segment_bytes)
-            .with_log_in(config.storage.wal_dir.as_deref())
-            .with_state(self.state.take())
+        DataDirWriter::begin_after(
+            ticket,
+            content,
+            config.entropy,
+            config.storage.wal_segment_bytes,
+        )
+        .with_log_in(config.storage.wal_dir.as_deref())
+        .with_state(self.state.take())
     }
 }

@@ -41,8 +41,8 @@ impl NewCluster {
         params: ClusterParams,
         name: &str,
     ) -> Result<Self, Failure> {
-        list.try_check(name, &params.token)?;
-        let local = Member::listed(name, list.try_require(name)?, &params.token);
+        list.check(name, &params.token)?;
+        let local = Member::listed(name, list.require(name)?, &params.token);
         Ok(Self { list, params, local, may_join: false })
     }
 

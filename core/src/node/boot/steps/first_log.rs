@@ -124,7 +124,7 @@ impl InitialWal {
         let mut wal = Wal::create(
             self.owner,
             config.wal_entropy(),
-            config.wal_segment_bytes,
+            config.storage.wal_segment_bytes,
             HardState::default(),
             LogId::default(),
             ops,

@@ -14,7 +14,7 @@ use crate::base::id::{CallId, ClusterId, MemberId};
 use crate::base::member::Member;
 use crate::base::time::{Duration, Instant};
 use crate::base::url::Url;
-use crate::config::flags::DEFAULT_CLUSTER_TOKEN;
+use crate::config::first_start::DEFAULT_CLUSTER_TOKEN;
 use crate::config::{Config, RejoinCause};
 use crate::node::boot::decision::evidence::{DataSign, are_founders_empty, has_data_after};
 use crate::node::boot::decision::facts::{

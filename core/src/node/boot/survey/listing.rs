@@ -11,7 +11,7 @@ use crate::state::cluster::identity::Incarnation;
 
 /// The information that a joining member has learned from the cluster.
 #[derive(Debug, PartialEq, Eq)]
-pub struct JoinInfo {
+pub(crate) struct JoinInfo {
     /// The IDs of this member and of the cluster.
     pub owner: LogOwner,
     /// The members of the cluster, including this one.

@@ -9,6 +9,7 @@ use super::observations::{BootQuery, Observations, Target};
 use crate::base::http::Call;
 use crate::base::id::{LogOwner, MemberId};
 use crate::base::member::Member;
+use crate::base::release::THIS_RELEASE;
 use crate::base::time::Duration;
 use crate::base::tls::TlsRole;
 use crate::base::url::Url;
@@ -140,8 +141,7 @@ impl Forcer {
             said: Introduction {
                 incarnation: Some(incarnation),
                 nonce,
-                knows_v3: true,
-                knows_safeguards: true,
+                release: Some(THIS_RELEASE),
                 ..Introduction::default()
             },
             peers: &BTreeMap::new(),

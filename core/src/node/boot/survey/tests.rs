@@ -1,4 +1,6 @@
-//! Tests the way from the peers' responses to the decision. `forming/tests.rs` has more for a founder.
+//! Tests the way from the peers' responses to the decision.
+
+mod forming;
 
 use alloc::format;
 use alloc::string::ToString as _;
@@ -15,7 +17,7 @@ use crate::base::http::CallResponse;
 use crate::base::http::call_error::{CallError, CallErrorKind};
 use crate::base::id::{ClusterId, LogOwner};
 use crate::base::member::Member;
-use crate::config::flags::DEFAULT_CLUSTER_TOKEN as DEFAULT;
+use crate::config::first_start::DEFAULT_CLUSTER_TOKEN as DEFAULT;
 use crate::config::{Config, RejoinCause, Settings};
 use crate::node::boot::decision::decide;
 use crate::peer::members::encode_known;

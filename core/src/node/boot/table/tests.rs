@@ -36,7 +36,8 @@ fn flags(column: StartMode) -> Settings {
 
 fn config(row: DirKind, mut settings: Settings) -> Config {
     if row == DirKind::BesideEtcd {
-        settings.etcd_dir_found("default.etcd".into());
+        let file = crate::base::disk::DirEntry { name: "file".into(), is_dir: false, len: 1 };
+        settings.choose_default_dir(true, |_| Ok(vec![file.clone()]));
     }
     Config::validate(settings, [0; 32]).unwrap()
 }
@@ -62,7 +63,7 @@ fn expected_prefix(cell: BootAction, column: StartMode) -> &'static str {
 }
 
 fn outcome(row: DirKind, settings: Settings) -> String {
-    match decide(&disk(row), &config(row, settings)) {
+    match decide(&disk(row), &config(row, settings)).map_err(Failure::into_refusal) {
         Ok(BootPlan::First(first)) => std::format!("{:?}", first.members),
         Ok(plan) => std::format!("{plan:?}"),
         Err(refusal) => {
@@ -117,9 +118,10 @@ fn last_column_wins_if_flags_request_several() {
 #[test]
 fn refusals_name_directory_contents() {
     let row = DirKind::Etcd;
-    let refusal = decide(&disk(row), &config(row, Settings::default())).unwrap_err();
+    let refusal = decide(&disk(row), &config(row, Settings::default())).unwrap_err().into_refusal();
     assert!(refusal.hints[0].contains("member"), "{refusal:?}");
-    let refusal = decide(&DiskState::Empty, &config(DirKind::BesideEtcd, Settings::default()));
+    let refusal = decide(&DiskState::Empty, &config(DirKind::BesideEtcd, Settings::default()))
+        .map_err(Failure::into_refusal);
     let hints = refusal.unwrap_err().hints.join("\n");
     assert!(hints.contains("-data-dir default.quorate") && hints.contains("default.etcd"));
 }

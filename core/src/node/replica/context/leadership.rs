@@ -24,9 +24,6 @@ const REPORT_TIMEOUTS: u32 = 3;
 /// The same if a majority responds, because an election may still succeed.
 const MAJORITY_REPORT_TIMEOUTS: u32 = 10;
 
-/// The longest [renewal window](Context::renewal_window).
-const MAX_RENEWAL_WINDOW: Duration = Duration::from_secs(1);
-
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 struct MissingVoters {
     last_contact: BTreeMap<MemberId, Instant>,
@@ -80,24 +77,13 @@ pub(crate) struct Leadership {
     leader: Option<MemberId>,
     since: Instant,
     outage: MissingVoters,
-    /// The last term whose leader this member has known.
-    term: u64,
     /// Whether there is no leader, and its election is not overdue.
     pub(crate) is_electing: bool,
-    /// See [`Context::revocations_wait_until`].
-    overlap_until: Instant,
 }
 
 impl Leadership {
     pub(crate) fn new(now: Instant) -> Self {
-        Self {
-            leader: None,
-            since: now,
-            outage: MissingVoters::default(),
-            term: 0,
-            is_electing: false,
-            overlap_until: now,
-        }
+        Self { leader: None, since: now, outage: MissingVoters::default(), is_electing: false }
     }
 
     /// When the current leader became known, or the last one was lost.
@@ -139,23 +125,9 @@ impl Leadership {
 impl Context {
     /// Records the leader that Raft currently knows.
     pub(crate) fn observe_leader(&mut self) {
-        let (now, window) = (self.now, self.renewal_window());
+        let now = self.now;
         let Self { raft, leadership, .. } = self;
         self.view_dirty |= leadership.set_leader(now, raft.leader());
-        if raft.leader().is_some() && leadership.term != raft.term() {
-            let was_handed_over = raft.is_transfer_term() && leadership.term + 1 == raft.term();
-            leadership.term = raft.term();
-            if !was_handed_over {
-                leadership.overlap_until = now + window;
-            }
-        }
-        // An earlier leader knows no lease that is granted from now on.
-        if now < leadership.overlap_until
-            && self.state.term == raft.term()
-            && self.state.keys.as_image().leases().next().is_none()
-        {
-            leadership.overlap_until = now;
-        }
         let is_electing = raft.leader().is_none() && now < self.election_deadline();
         self.view_dirty |= is_electing != self.leadership.is_electing;
         self.leadership.is_electing = is_electing;
@@ -169,24 +141,6 @@ impl Context {
             has_linked_majority(self.owner.member, &self.raft.conf().voters, responds);
         let timeouts = if has_majority { REPORT_TIMEOUTS } else { 1 };
         self.leadership.since + self.config.election_timeout * timeouts
-    }
-
-    /// For how long after a round of heartbeats a leader of 0.5 or 0.6 renews leases by itself.
-    fn renewal_window(&self) -> Duration {
-        (self.config.election_timeout / 2).min(MAX_RENEWAL_WINDOW)
-    }
-
-    /// Until when the revocation of a lease must wait, because an earlier leader may still renew it.
-    ///
-    /// Only leaders of 0.5 and 0.6 do that, and never after a handover. They rely on every member to
-    /// hold revocations for a renewal window after an election. Otherwise a lease could be renewed
-    /// after its revocation was acknowledged. Such a leader stops renewing alone once it has
-    /// [polled](crate::peer::candidacy) an upgraded member. But it keeps that member's last response
-    /// for as long as its polls fail, and the member cannot know whether one has succeeded. So this
-    /// wait must stay while a cluster can be upgraded from those releases.
-    pub(crate) fn revocations_wait_until(&self) -> Option<Instant> {
-        let until = self.leadership.overlap_until;
-        (self.now < until && self.mode().is_pure() && !self.is_only_voter()).then_some(until)
     }
 
     /// Returns a log event that names the missing voters once an election has taken too long, and

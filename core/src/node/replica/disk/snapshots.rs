@@ -459,7 +459,7 @@ impl Snapshots {
     ) {
         let ticket = log.write_mark(cx, mark, fx.ops);
         self.job = SnapshotJob::Marking { ticket, last: mark.id() };
-        self.schedule.set_due(mark.id().index.saturating_add(cx.config.snapshot_count));
+        self.schedule.set_due(mark.id().index.saturating_add(cx.config.storage.snapshot_count));
     }
 
     /// Finishes a snapshot if its mark is durable. The log is durable up to `ticket`.

@@ -67,7 +67,7 @@ impl StartFiles {
             (Reserve::Checking(_), Err(error)) if error.kind == DiskErrorKind::NotFound => {
                 let file = ops.file();
                 let ticket = ops.ticket();
-                let len = cx.config.wal_segment_bytes / RESERVE_DIVISOR;
+                let len = cx.config.storage.wal_segment_bytes / RESERVE_DIVISOR;
                 ops.push(Op::Create { file, path: RESERVE.into() });
                 ops.push(Op::Preallocate { file, len, ticket });
                 ops.push(Op::Close { file });

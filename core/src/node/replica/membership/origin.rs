@@ -74,7 +74,7 @@ impl OriginCheck {
     pub(crate) fn load(&mut self, cx: &mut Context, stored: ClusterOrigin, start: Start) {
         self.is_first_process = start == Start::First;
         cx.origin = stored;
-        let is_flag_left = cx.config.force_new_cluster;
+        let is_flag_left = cx.config.role.force_new_cluster;
         if is_flag_left || matches!(cx.origin.kind, OriginKind::Forced { .. }) {
             self.set_kind(cx, OriginKind::Forced { is_flag_left });
         }

@@ -27,8 +27,9 @@ use crate::base::fitness::Impairment;
 use crate::base::id::MemberId;
 use crate::base::note::Note;
 use crate::base::owner::Owner;
-use crate::base::release::{lacks_safeguards, lacks_v3};
+use crate::base::release::{FIRST_WITH_SAFEGUARDS, lacks_safeguards};
 use crate::base::retry::Retry;
+use crate::base::thresholds::Threshold;
 use crate::base::time::{Duration, Instant};
 use crate::config::Config;
 use crate::interface::{Effects, Exit};
@@ -133,13 +134,13 @@ impl KnownPeers {
         // A message from before the peer's upgrade may arrive late.
         let record = self.known.get(&from).or_else(|| self.pending.get(&from));
         let is_late = record.zip(intro.boots).is_some_and(|(it, boots)| !boots.holds(it.past.boot));
-        if cx.state.mode().has_v3() && intro.is_quorate_without_v3() && !is_late {
+        if !is_late && let Some(cause) = intro.release_refusal(from, &cx.state.cluster) {
             self.incompatible.insert(from);
-            return Admission::Refused(lacks_v3(from));
+            return Admission::Refused(cause);
         }
-        if intro.is_quorate_without_safeguards() && !is_late {
+        if !is_late && intro.is_before(FIRST_WITH_SAFEGUARDS) {
             self.without_safeguards.insert(from);
-        } else if intro.knows_safeguards && !is_late {
+        } else if !is_late && intro.release.is_some() {
             self.without_safeguards.remove(&from);
         }
         if self.lacks_safeguards(from) && cx.uses_safeguards() {
@@ -424,11 +425,9 @@ impl KnownPeers {
     }
 
     /// Holds a deferred message, unless it is a snapshot or too many are held.
-    pub(crate) fn hold(&mut self, cx: &mut Context, message: Message, intro: Introduction) {
+    pub(crate) fn hold(&mut self, cx: &Context, message: Message, intro: Introduction) {
         let is_small = !matches!(message.body, Body::Snapshot(_));
-        let is_full = self.held.len() >= cx.config.bounds.held_messages;
-        cx.bounds_reached.held_messages |= is_small && is_full;
-        if is_small && !is_full {
+        if is_small && !cx.thresholds().is_reached(Threshold::HeldMessages, self.held.len()) {
             self.held.push_back((message, intro));
         }
     }

@@ -124,7 +124,7 @@ fn promotion_blocker(cx: &Context, learner: &Member) -> Option<PromotionBlocker>
     let lacks_links = cx.mode().is_pure() && !cx.links.linked_learners.contains(&learner.id);
     plant!(PromoteUnreachable, let lacks_links = false);
     // Under load, a distant learner always lacks the entries of a round trip, however many those are.
-    let max_lag = cx.config.bounds.raft.learner_lag.max(cx.raft.recent_entries());
+    let max_lag = cx.config.raft_limits.learner_lag.max(cx.raft.recent_entries());
     match cx.raft.follower_status(learner.id).map(|status| status.lag_beyond(max_lag)) {
         Some(None) if cx.awaits_hash_match(learner) => {
             Some(PromotionBlocker::Lags(LagReason::Unmatched))

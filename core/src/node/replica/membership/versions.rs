@@ -37,14 +37,10 @@ const VERSION_TIMEOUT: Duration = Duration::from_secs(1);
 pub(crate) struct Versions {
     /// Whether a peer has reported an etcd version before 3.0.
     has_v2_peer: bool,
-    /// Whether each peer that has connected supports the v3 API.
-    v3_support: BTreeMap<MemberId, bool>,
     poll_due: Instant,
     poll: VersionPoll,
     /// Since when this member has led a cluster without a version.
     undecided_since: Option<Instant>,
-    /// Whether this member has led the cluster before it had a version, just after bootstrap.
-    is_first_leader: bool,
     /// The terms in which this member last proposed each of the two upgrades.
     nonce_term: Option<u64>,
     enable_v3_term: Option<u64>,
@@ -63,14 +59,12 @@ impl Versions {
         Self { poll_due, ..Self::default() }
     }
 
-    /// Records the version and the capabilities that a peer has announced.
-    pub(crate) fn record_peer(&mut self, cx: &mut Context, peer: MemberId, intro: Introduction) {
+    /// Records the version that a peer has announced.
+    pub(crate) fn record_peer(&mut self, cx: &mut Context, intro: Introduction) {
         if !self.has_v2_peer && intro.server.is_some_and(release::is_v2) {
             self.has_v2_peer = true;
             cx.view_dirty = true;
         }
-        // The last report counts, because the peer may have been rolled back.
-        self.v3_support.insert(peer, intro.knows_v3);
     }
 
     pub(crate) const fn next_poll(&self) -> Instant {

@@ -182,7 +182,8 @@ impl DataLossDetector {
     pub(crate) fn init_integrity(&mut self, cx: &mut Context, start: Start, fx: &mut Effects<'_>) {
         let identity = self.identity;
         // The lost entries may have added the other voters. Only the operator can declare those lost.
-        cx.is_restoring |= identity.behind && cx.is_only_voter() && !cx.config.force_new_cluster;
+        cx.is_restoring |=
+            identity.behind && cx.is_only_voter() && !cx.config.role.force_new_cluster;
         let is_only_voter = cx.is_only_voter();
         let has_lost_data = identity.behind;
         self.integrity = match has_lost_data {

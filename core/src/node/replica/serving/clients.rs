@@ -17,13 +17,12 @@ use serde::{Deserialize, Serialize};
 use super::space::Space;
 use crate::base::id::{ClientId, MemberId};
 use crate::base::time::{Duration, ExpiryClock, Instant, Now};
-use crate::config::Bounds;
 use crate::interface::request::ClientToken;
 use crate::interface::v3::{ApplyCounters, NodeError, NodeRequest, NodeResponse, WriteRequest};
 use crate::interface::{MembersRequest, Request, RequestFailure, Response};
 use crate::node::replica::context::Context;
 use crate::node::replica::membership::migration::FinishRequests;
-use crate::proto::log::{Proposal, RaftRequest, RequestHeader};
+use crate::proto::log::{RaftRequest, RequestHeader};
 use crate::state::entry::command::ZeroFields;
 use crate::state::entry::redactor::Redactor;
 use crate::state::v2::store::{Command, Expiry, Verb};
@@ -58,18 +57,18 @@ impl Clients {
     /// Whether the queues have capacity for `request`. The waiting `lease_requests` count too.
     pub(crate) fn has_capacity(
         &self,
-        bounds: &Bounds,
+        max_requests: usize,
         request: &Request,
         lease_requests: usize,
     ) -> bool {
         // A lease must not expire because writes have piled up behind a slow disk.
         let is_renewal = matches!(request, Request::V3(request)
             if matches!(**request, NodeRequest::KeepAlive(_) | NodeRequest::Forwarded(_)));
-        (is_renewal || self.proposals.has_capacity(bounds))
+        (is_renewal || self.proposals.has_capacity(max_requests))
             && match request {
-                Request::Keys(_) => self.reads.len() < bounds.requests,
+                Request::Keys(_) => self.reads.len() < max_requests,
                 Request::V3(_) => {
-                    self.reads.len() + self.deferred.len() + lease_requests < bounds.requests
+                    self.reads.len() + self.deferred.len() + lease_requests < max_requests
                 }
                 _ => true,
             }
@@ -128,16 +127,9 @@ impl Clients {
             return cx.reply(client, Response::V3(NodeResponse::Refused(NodeError::NoSpace)));
         }
         let id = cx.next_request_id();
-        let revokes = matches!(proposal, Proposal::LeaseRevoke(_));
         let header = Some(RequestHeader { id, username, auth_revision });
         let data = RaftRequest { id: 0, proposal: Some(proposal), header }.encode_to_vec().into();
-        self.proposals.add(
-            cx,
-            id,
-            client,
-            EntryDraft { revokes, ..EntryDraft::new(data) },
-            reused_bytes,
-        );
+        self.proposals.add(cx, id, client, EntryDraft::new(data), reused_bytes);
     }
 
     /// Queues a membership change.
@@ -205,7 +197,7 @@ impl Clients {
     /// When a proposal, a membership change or a read next times out or is retried.
     pub(crate) fn deadline(&self, cx: &Context) -> Option<Instant> {
         let queues = [
-            self.proposals.deadline(cx),
+            self.proposals.deadline(),
             self.conf_changes.deadline(),
             self.reads.deadline(cx),
             self.promotions.deadline(cx),

@@ -116,7 +116,7 @@ impl Space {
         let keys = cx.state.keys.as_image();
         let compacted = keys.compacted();
         // A smaller deletion frees no file, so its values stay for the `prev_kv` of lagging watches.
-        let should_purge = keys.purgeable_bytes() > cx.config.bounds.segment_bytes();
+        let should_purge = keys.purgeable_bytes() > cx.thresholds().segment_bytes();
         if should_purge {
             // The compaction may have come with a snapshot.
             self.schedule_sweep(cx, compacted);
@@ -124,7 +124,7 @@ impl Space {
         let Some((_, revision)) = self.sweep.filter(|(at, _)| cx.now >= *at) else { return };
         // The last view still holds the records, and reports their size.
         cx.view_dirty = true;
-        let batch = cx.config.thresholds.get(Threshold::SweepRecords) + SWEEPS_PER_PUT * new_puts;
+        let batch = cx.thresholds().get(Threshold::SweepRecords) + SWEEPS_PER_PUT * new_puts;
         let keys = &mut cx.state.keys;
         let has_more = keys.sweep_before(revision, batch, &mut on_drop)
             || should_purge && revision == compacted && keys.purge_deleted(batch, on_drop);

@@ -28,9 +28,8 @@ use serde::{Deserialize, Serialize};
 
 use crate::base::fitness::Impairment;
 use crate::base::retry::Retry;
-use crate::base::thresholds::Threshold;
+use crate::base::thresholds::{Threshold, Thresholds};
 use crate::base::time::{Duration, Instant};
-use crate::config::Bounds;
 use crate::interface::Effects;
 use crate::interface::v3::LeaseTtl;
 use crate::node::replica::context::Context;
@@ -52,7 +51,7 @@ const IDLE_TICK_INTERVAL: Duration = Duration::from_secs(60);
 
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub(crate) struct Leases {
-    /// See [`Bounds::lease_checkpoint`].
+    /// See [`Threshold::LeaseCheckpointSeconds`].
     idle_after: Duration,
     /// Present only on an established leader. Before that, the log may still hold a revocation.
     timers: Option<LeaseTimers>,
@@ -95,9 +94,11 @@ struct LeaseTimer {
 }
 
 impl Leases {
-    pub(crate) fn new(bounds: &Bounds) -> Self {
+    pub(crate) fn new(thresholds: &Thresholds) -> Self {
         Self {
-            idle_after: bounds.lease_checkpoint,
+            idle_after: Duration::from_secs(
+                thresholds.get(Threshold::LeaseCheckpointSeconds) as u64
+            ),
             timers: None,
             requests: LeaseRequests::default(),
             unlogged_time: Duration::ZERO,
@@ -230,6 +231,7 @@ impl Leases {
         let idle = idle.filter_map(|(_, id)| Some((*id, *timers.by_id.get(id)?)));
         let max_idle = cx.thresholds().get(Threshold::EntryCheckpoints);
         let idle: Vec<(i64, LeaseTimer)> = idle.take(max_idle).collect();
+        cx.thresholds().mark_if(Threshold::LeaseCheckpointSeconds, !idle.is_empty());
         cx.thresholds().mark_if(Threshold::EntryCheckpoints, idle.len() == max_idle);
         checkpoints.extend(idle.iter().map(|&(id, LeaseTimer { expires, .. })| {
             // Rounded up, or a new leader would let the lease expire early.
@@ -311,7 +313,6 @@ impl Leases {
 
 impl LeaseTimers {
     /// Creates the timers of a new leader. Clients get an election timeout to find that leader.
-    /// That also covers the last renewals of a [deposed leader](Context::revocations_wait_until).
     /// `unlogged` is the seconds that have passed since the remaining TTLs in the log.
     fn resume(cx: &Context, unlogged: i64) -> Self {
         let (now, grace, keys) = (cx.now, cx.config.election_timeout, cx.state.keys.as_image());

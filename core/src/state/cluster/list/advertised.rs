@@ -12,6 +12,7 @@ use core::net::IpAddr;
 use super::{InitialCluster, setup_error};
 use crate::base::command_line::quote;
 use crate::base::error::Refusal;
+use crate::base::failure::Failure;
 use crate::base::secret::redact;
 use crate::base::url::Url;
 
@@ -64,7 +65,7 @@ struct UrlDiff<'a> {
 impl InitialCluster {
     /// The lower-case host names to resolve before calling [`Self::advertised_matches`]. Empty if
     /// the URLs are already equal, or if no address could make them equal.
-    pub fn hosts_to_resolve(&self, name: &str, advertised: &[Url]) -> BTreeSet<String> {
+    pub(crate) fn hosts_to_resolve(&self, name: &str, advertised: &[Url]) -> BTreeSet<String> {
         let Some(listed) = self.urls(name) else { return BTreeSet::new() };
         let diff = UrlDiff::between(listed, advertised);
         if !diff.all_match(|a, b| same_except_host(a, b) && may_be_same_host(a, b)) {
@@ -85,7 +86,7 @@ impl InitialCluster {
         advertised: &[Url],
         resolved: &ResolvedHosts,
     ) -> Result<(), Refusal> {
-        let listed = self.require(name)?;
+        let listed = self.require(name).map_err(Failure::into_refusal)?;
         let diff = UrlDiff::between(listed, advertised);
         if diff.all_match(|a, b| same_endpoint(a, b, resolved)) {
             return Ok(());

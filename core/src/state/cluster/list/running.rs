@@ -15,13 +15,14 @@ use super::advertised::{is_dns_name, same_endpoint, same_host};
 use super::{InitialCluster, ResolvedHosts};
 use crate::base::command_line::quote;
 use crate::base::error::Refusal;
+use crate::base::failure::Failure;
 use crate::base::member::Member;
 use crate::base::url::Url;
 
 impl InitialCluster {
     /// The lower-case host names to resolve before calling [`Self::match_running`]. Empty if the
     /// cluster has each listed URL as it is spelled.
-    pub fn hosts_to_compare(&self, running: &[Member]) -> BTreeSet<String> {
+    pub(crate) fn hosts_to_compare(&self, running: &[Member]) -> BTreeSet<String> {
         let unresolved = ResolvedHosts::new();
         let mut listed = self.urls_outside(running, &unresolved).map(|(_, url)| url).peekable();
         if listed.peek().is_none() {
@@ -38,13 +39,13 @@ impl InitialCluster {
     /// # Errors
     /// The URLs of `name` are not those of exactly one member, or the cluster lacks another listed
     /// URL. The hints show both sides and the difference.
-    pub fn match_running<'a>(
+    pub(crate) fn match_running<'a>(
         &self,
         running: &'a [Member],
         name: &str,
         resolved: &ResolvedHosts,
     ) -> Result<&'a Member, Refusal> {
-        let local = self.require(name)?;
+        let local = self.require(name).map_err(Failure::into_refusal)?;
         // Two members may share an address under different host names, so the spelling comes first.
         let found = only_member_at(local, running, &ResolvedHosts::new())
             .or_else(|| only_member_at(local, running, resolved));

@@ -53,35 +53,43 @@ fn malformed_pairs_are_refused_with_etcd_messages() {
 
 #[test]
 fn unlisted_member_is_refused_with_the_guide_message() {
-    let refusal = list("infra0=http://10.0.1.10:2380").check("infra1", "t").unwrap_err();
+    let refusal =
+        list("infra0=http://10.0.1.10:2380").check("infra1", "t").unwrap_err().into_refusal();
     assert_eq!(refusal.message, "infra1 not listed in the initial cluster config");
     assert!(refusal.hints[0].contains("infra1") && refusal.hints[0].contains("infra0"));
-    let refusal = list("A=http://h:1").check("a", "t").unwrap_err();
+    let refusal = list("A=http://h:1").check("a", "t").unwrap_err().into_refusal();
     assert!(refusal.hints.iter().any(|hint| hint.contains("case or spaces")), "{refusal:?}");
 }
 
 #[test]
 fn member_without_a_name_is_refused() {
-    let refusal = list("a=http://h:1,=http://h:2").check("a", "t").unwrap_err();
+    let refusal = list("a=http://h:1,=http://h:2").check("a", "t").unwrap_err().into_refusal();
     assert!(refusal.message.ends_with("a member has no name: =http://h:2"), "{refusal:?}");
 }
 
 #[test]
 fn duplicate_urls_are_refused() {
-    let refusal = list("a=http://h:1,b=http://h:1").check("a", "t").unwrap_err();
+    let refusal = list("a=http://h:1,b=http://h:1").check("a", "t").unwrap_err().into_refusal();
     assert_eq!(refusal.message, "initial cluster a=http://h:1,b=http://h:1 has duplicate url");
     assert!(refusal.hints[0].contains("a and b"), "{refusal:?}");
-    let refusal = list("a=http://h:1,a=http://h:1").check("a", "t").unwrap_err();
+    let refusal = list("a=http://h:1,a=http://h:1").check("a", "t").unwrap_err().into_refusal();
     assert!(refusal.hints[0].contains("a is listed"), "{refusal:?}");
     let spelt = "a=http://[2001:db8::1]:1,b=http://[2001:DB8:0::1]:01";
-    assert!(list(spelt).check("a", "t").unwrap_err().message.ends_with("has duplicate url"));
+    assert!(
+        list(spelt)
+            .check("a", "t")
+            .unwrap_err()
+            .into_refusal()
+            .message
+            .ends_with("has duplicate url")
+    );
 }
 
 #[test]
 fn duplicate_ids_are_refused_with_both_names() {
     // URLs are hashed without a separator, so a's two URLs hash like b's one URL with a query.
     let text = "a=http://h:1?,a=http://h:2,b=http://h:1?http://h:2";
-    let refusal = list(text).check("a", "t").unwrap_err();
+    let refusal = list(text).check("a", "t").unwrap_err().into_refusal();
     assert!(refusal.message.contains("member exists with identical ID"), "{refusal:?}");
     assert!(refusal.hints[0].contains("a and b"), "{refusal:?}");
 }
@@ -90,7 +98,8 @@ fn duplicate_ids_are_refused_with_both_names() {
 fn unspecified_address_is_refused_with_several_members() {
     for text in ["http://0.0.0.0:1", "http://[::]:1", "http://:1"] {
         list(&format!("a={text}")).check("a", "t").unwrap();
-        let refusal = list(&format!("a=http://h:1,b={text}")).check("a", "t").unwrap_err();
+        let refusal =
+            list(&format!("a=http://h:1,b={text}")).check("a", "t").unwrap_err().into_refusal();
         assert!(refusal.message.contains(&format!("b is listed at {text}")), "{refusal:?}");
         assert!(refusal.hints[0].contains("-listen-peer-urls"));
     }

@@ -79,7 +79,10 @@ impl V2Identity {
     ///
     /// # Errors
     /// The password is wrong, or has changed since it was verified.
-    pub fn v3_permissions(&self, auth: &Auth) -> Result<UserPermissions<'static>, AuthError> {
+    pub(crate) fn v3_permissions(
+        &self,
+        auth: &Auth,
+    ) -> Result<UserPermissions<'static>, AuthError> {
         let user = match self {
             Self::Guest => None,
             Self::Certified(name) => auth.user(name),

@@ -11,11 +11,11 @@ use base64::alphabet::BCRYPT;
 use base64::engine::general_purpose::{GeneralPurpose, NO_PAD};
 
 /// The default bcrypt cost, which is the base-2 logarithm of the number of rounds.
-pub const DEFAULT_COST: u32 = 10;
+pub(crate) const DEFAULT_COST: u32 = 10;
 /// The lowest cost that bcrypt supports.
 pub const COST_MIN: u32 = 4;
 /// The highest accepted cost. A stored hash with a higher one would take too long to verify.
-pub const COST_MAX: u32 = 16;
+pub(crate) const COST_MAX: u32 = 16;
 /// The encoded length of the salt, and of salt and hash together.
 const SALT_CHARS: usize = 22;
 const TEXT_CHARS: usize = SALT_CHARS + 31;
@@ -79,7 +79,7 @@ pub fn hash(password: &str, salt: [u8; 16]) -> String {
 }
 
 /// Like [`hash`], with a cost that is clamped to [`COST_MIN`] and [`COST_MAX`].
-pub fn hash_with_cost(cost: u32, password: &str, salt: [u8; 16]) -> String {
+pub(crate) fn hash_with_cost(cost: u32, password: &str, salt: [u8; 16]) -> String {
     let cost = cost.clamp(COST_MIN, COST_MAX);
     let text = compute_hash(password, cost, salt);
     format!("$2a${cost:02}${text}")

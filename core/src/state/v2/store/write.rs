@@ -97,7 +97,7 @@ impl Store {
     ///
     /// # Errors
     /// `NotADirectory` (104) if a parent is a file.
-    pub fn create_in_order(
+    pub(crate) fn create_in_order(
         &mut self,
         directory: &str,
         value: Option<&[u8]>,
@@ -139,7 +139,7 @@ impl Store {
     /// `RootReadOnly` (107) for the root, `KeyNotFound` (100) if the file does not exist,
     /// `NotADirectory` (104) if a parent is a file, `NotAFile` (102) for a directory,
     /// `CompareFailed` (101) if the file does not meet the condition.
-    pub fn compare_and_swap(
+    pub(crate) fn compare_and_swap(
         &mut self,
         path: &str,
         condition: &Precondition,
@@ -182,7 +182,7 @@ impl Store {
     /// `KeyNotFound` (100) if the file does not exist, `NotADirectory` (104) if a parent is a file,
     /// `NotAFile` (102) for a directory, `CompareFailed` (101) if the file does not meet the
     /// condition.
-    pub fn compare_and_delete(
+    pub(crate) fn compare_and_delete(
         &mut self,
         path: &str,
         condition: &Precondition,

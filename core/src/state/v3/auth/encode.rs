@@ -26,7 +26,7 @@ pub struct UsersDecodeError(&'static str);
 
 impl UsersDecodeError {
     /// The data has a format version that this release does not support.
-    pub const UNKNOWN_VERSION: Self = Self("an unknown version");
+    pub(crate) const UNKNOWN_VERSION: Self = Self("an unknown version");
 }
 
 #[derive(Clone, PartialEq, prost::Message)]
@@ -162,7 +162,7 @@ impl UsersImage {
     ///
     /// # Errors
     /// A record is malformed.
-    pub fn from_etcd_records<'a>(
+    pub(crate) fn from_etcd_records<'a>(
         enabled: bool,
         revision: u64,
         users: impl IntoIterator<Item = &'a [u8]>,

@@ -71,7 +71,7 @@ pub enum AuthError {
 
 impl AuthError {
     /// Whether the client lacks a permission, which a newer auth state may grant.
-    pub const fn is_denial(self) -> bool {
+    pub(crate) const fn is_denial(self) -> bool {
         matches!(self, Self::PermissionDenied | Self::DeniedByV2 | Self::NeedsV2Root)
     }
 }

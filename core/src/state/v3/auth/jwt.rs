@@ -156,7 +156,7 @@ impl Claims {
     }
 
     /// Whether the token is valid at this time.
-    pub fn is_valid_at(&self, now: WallTime) -> bool {
+    pub(crate) fn is_valid_at(&self, now: WallTime) -> bool {
         let now = unix_seconds(now);
         self.begin.is_none_or(|begin| begin <= now) && self.end.is_none_or(|end| now < end)
     }
@@ -233,7 +233,11 @@ impl UsersImage {
     /// # Errors
     /// The token has expired, its user was deleted, or the password has changed. Or the token names
     /// an auth revision that this image has not reached.
-    pub fn identify_jwt(&self, claims: &Claims, now: WallTime) -> Result<RequestHeader, AuthError> {
+    pub(crate) fn identify_jwt(
+        &self,
+        claims: &Claims,
+        now: WallTime,
+    ) -> Result<RequestHeader, AuthError> {
         if !self.enabled() {
             return Ok(RequestHeader::ANONYMOUS);
         }

@@ -34,7 +34,7 @@ pub fn take(proposal: &mut Proposal) -> Option<String> {
 }
 
 /// Sets the hash of the password, in the form that is stored: `$2a$10$…`.
-pub fn set_hash(proposal: &mut Proposal, hash: &str) {
+pub(crate) fn set_hash(proposal: &mut Proposal, hash: &str) {
     if let Some((_, hashed)) = password_fields(proposal) {
         *hashed = STANDARD.encode(hash);
     }
@@ -54,7 +54,7 @@ pub(crate) fn reset_proposal(users: &UsersImage, name: &str, hash: &str) -> Opti
 }
 
 /// Whether a log entry contains a plaintext password instead of its hash.
-pub fn lacks_hash(proposal: &Proposal) -> bool {
+pub(crate) fn lacks_hash(proposal: &Proposal) -> bool {
     let hash = match proposal {
         Proposal::UserAdd(request) => &request.hashed_password,
         Proposal::UserChangePassword(request) => &request.hashed_password,

@@ -42,7 +42,7 @@ impl UsersImage {
     /// # Errors
     /// - The request has no user.
     /// - The user's password has changed since `caller` was identified.
-    pub fn permissions_of<'a>(
+    pub(crate) fn permissions_of<'a>(
         &'a self,
         caller: &'a RequestHeader,
     ) -> Result<UserPermissions<'a>, AuthError> {
@@ -154,7 +154,7 @@ impl UserPermissions<'_> {
     pub const ALL: Self = Self(PermissionScope::All);
 
     /// Returns the permissions of a client whose v2 roles allow reading or writing all keys.
-    pub const fn by_v2(read: bool, write: bool) -> Self {
+    pub(crate) const fn by_v2(read: bool, write: bool) -> Self {
         Self(PermissionScope::ByV2 { read, write })
     }
 
@@ -207,7 +207,7 @@ impl UserPermissions<'_> {
     ///
     /// # Errors
     /// The user lacks the role `root`.
-    pub const fn may_administer(&self) -> Result<(), AuthError> {
+    pub(crate) const fn may_administer(&self) -> Result<(), AuthError> {
         match self.0 {
             PermissionScope::All => Ok(()),
             PermissionScope::ByV2 { .. } => Err(AuthError::NeedsV2Root),
@@ -220,7 +220,7 @@ impl UserPermissions<'_> {
     ///
     /// # Errors
     /// The client's v2 roles do not allow writing all keys.
-    pub const fn may_lease(&self) -> Result<(), AuthError> {
+    pub(crate) const fn may_lease(&self) -> Result<(), AuthError> {
         self.require(!matches!(self.0, PermissionScope::ByV2 { write: false, .. }))
     }
 
@@ -228,7 +228,7 @@ impl UserPermissions<'_> {
     ///
     /// # Errors
     /// The client's v2 roles do not allow reading all keys.
-    pub const fn may_list(&self) -> Result<(), AuthError> {
+    pub(crate) const fn may_list(&self) -> Result<(), AuthError> {
         self.require(!matches!(self.0, PermissionScope::ByV2 { read: false, .. }))
     }
 
@@ -236,7 +236,7 @@ impl UserPermissions<'_> {
     ///
     /// # Errors
     /// The user's read permissions do not cover the range.
-    pub fn may_read(&self, key: &[u8], range_end: &[u8]) -> Result<(), AuthError> {
+    pub(crate) fn may_read(&self, key: &[u8], range_end: &[u8]) -> Result<(), AuthError> {
         self.require(self.covers(KeyAccess::Read, key, range_end))
     }
 
@@ -262,7 +262,7 @@ impl UserPermissions<'_> {
     ///
     /// # Errors
     /// The user may not read one of the keys.
-    pub fn may_read_each(
+    pub(crate) fn may_read_each(
         &self,
         keys: impl IntoIterator<Item: AsRef<[u8]>>,
     ) -> Result<(), AuthError> {
@@ -273,7 +273,7 @@ impl UserPermissions<'_> {
     ///
     /// # Errors
     /// The user may not write one of the keys.
-    pub fn may_write_each(
+    pub(crate) fn may_write_each(
         &self,
         keys: impl IntoIterator<Item: AsRef<[u8]>>,
     ) -> Result<(), AuthError> {
@@ -298,7 +298,7 @@ impl UserPermissions<'_> {
     ///
     /// # Errors
     /// The user lacks a permission for a compare or an operation.
-    pub fn may_txn<K>(
+    pub(crate) fn may_txn<K>(
         &self,
         request: &TxnRequest,
         keys_of: impl Fn(i64) -> K,

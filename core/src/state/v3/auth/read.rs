@@ -60,7 +60,7 @@ impl UsersImage {
     /// # Errors
     /// - Auth is disabled.
     /// - There is no such user, or it has no password.
-    pub fn password_hash(&self, name: &str) -> Result<&str, AuthError> {
+    pub(crate) fn password_hash(&self, name: &str) -> Result<&str, AuthError> {
         if !self.enabled() {
             return Err(AuthError::AuthNotEnabled);
         }

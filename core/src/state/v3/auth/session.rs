@@ -19,7 +19,7 @@ use crate::proto::auth::AuthenticateResponse;
 use crate::proto::log::{LoginRequest, RequestHeader};
 
 /// The maximum number of sessions. Beyond it, the least recently renewed session is evicted.
-pub const MAX_SESSIONS: usize = 1 << 16;
+pub(crate) const MAX_SESSIONS: usize = 1 << 16;
 
 /// Once there are this many sessions, logins of the same user share a token. This keeps a flood of
 /// logins from reaching [`MAX_SESSIONS`] and evicting the sessions of other users.
@@ -30,7 +30,7 @@ const RENEWALS_PER_TTL: u32 = 10;
 const TOKEN_ALPHABET: &[u8; 52] = b"abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ";
 
 /// Generates the random part of a token, for [`LoginRequest::simple_token`].
-pub fn generate_token(random: [u8; 32]) -> String {
+pub(crate) fn generate_token(random: [u8; 32]) -> String {
     let (pairs, _) = random.as_chunks::<2>();
     let letter = |pair: &[u8; 2]| {
         let index = (usize::from(u16::from_le_bytes(*pair)) * TOKEN_ALPHABET.len()) >> 16;
@@ -132,7 +132,7 @@ pub(super) fn add_duration(time: WallTime, elapsed: Duration) -> WallTime {
 
 /// Returns the header for a member's internal proposals, such as lease expiry, compaction and
 /// alarms. It is authorized regardless of changes to users and roles.
-pub fn internal_header() -> RequestHeader {
+pub(crate) fn internal_header() -> RequestHeader {
     RequestHeader { id: 0, username: ROOT.to_owned(), auth_revision: u64::MAX }
 }
 
@@ -274,7 +274,7 @@ impl Users {
 
     /// Removes the sessions that have expired by `now`. All members must call this at the same log
     /// entry, with the same arguments.
-    pub fn expire_sessions(&mut self, now: WallTime, ttl: Duration) {
+    pub(crate) fn expire_sessions(&mut self, now: WallTime, ttl: Duration) {
         let sessions = &mut self.state_mut().sessions;
         while let Some(&(renewed, index)) = sessions.by_renewal.first()
             && expires_at(renewed, ttl) <= now

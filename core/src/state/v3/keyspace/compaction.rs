@@ -188,7 +188,7 @@ impl Keyspace {
 impl KeyspaceImage {
     /// Bumps the revision by `by`, and compacts the keyspace to the new revision.
     #[must_use]
-    pub fn with_bumped_revision(mut self, by: i64) -> Self {
+    pub(crate) fn with_bumped_revision(mut self, by: i64) -> Self {
         let state = self.state_mut();
         state.revision = state.revision.saturating_add(by);
         state.compacted = state.revision;

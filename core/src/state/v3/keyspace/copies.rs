@@ -149,13 +149,4 @@ impl KeyspaceImage {
             }
         }
     }
-
-    /// Damages the mapped value of `key`, as a page that is read from a faulty disk would. Returns
-    /// what a read will report, or `None` if the value is not in a segment.
-    ///
-    /// This is for simulators, whose files are not mapped. It is not part of the supported API.
-    #[doc(hidden)]
-    pub fn damage_value(&self, key: &[u8]) -> Option<crate::base::damage::DamagedValue> {
-        self.state().keys.get(key)?.long_value()?.damage()
-    }
 }

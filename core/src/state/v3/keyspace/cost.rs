@@ -13,7 +13,7 @@ use crate::proto::kv::{
 use crate::proto::log::Proposal;
 
 /// The overhead of a key-value pair in a response: the message, its allocations and its encoding.
-pub(crate) const KEY_OVERHEAD: usize = 256;
+const KEY_OVERHEAD: usize = 256;
 
 /// A key and its value are in memory twice: in the message, and encoded.
 const fn key_cost(payload_bytes: usize) -> usize {

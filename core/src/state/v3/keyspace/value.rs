@@ -160,13 +160,6 @@ impl LongValue {
         }
     }
 
-    /// Points a value in a segment to the wrong bytes.
-    pub(super) fn damage(&self) -> Option<DamagedValue> {
-        let ValueLocation::Segment { segment, range, crc } = self.location() else { return None };
-        self.relocate(ValueLocation::Segment { segment, range: 0..range.len(), crc });
-        Some(self.as_damaged())
-    }
-
     pub(super) fn location(&self) -> ValueLocation {
         self.0.read().clone()
     }

@@ -222,7 +222,7 @@ impl WatchStream {
 
     /// Cancels each watch for whose `key` and `range_end` the closure returns a reason, such as a
     /// revoked permission. The client gets the reason, and no further events of that watch.
-    pub fn cancel_denied(
+    pub(crate) fn cancel_denied(
         &mut self,
         image: &KeyspaceImage,
         reason: impl Fn(&[u8], &[u8]) -> Option<String>,
@@ -280,20 +280,10 @@ impl WatchStream {
         self.next_with(image, header, Pace::UNLIMITED)
     }
 
-    /// Like [`next`](Self::next), but does bounded work and does not wait for the disk. If the response
-    /// has no events, [`take_deferred`](Self::take_deferred) may have them.
-    pub fn next_brief(
-        &mut self,
-        image: &KeyspaceImage,
-        header: ResponseHeader,
-        prefetch: Prefetch,
-    ) -> Option<WatchResponse> {
-        self.next_with(image, header, Pace { prefetch: Some(prefetch), ..Pace::UNLIMITED })
-    }
-
-    /// Like [`next_brief`](Self::next_brief), with responses that hold about `allowance` bytes at most.
+    /// Like [`next`](Self::next), but does not wait for the disk, and a response holds about `allowance`
+    /// bytes at most. If it has no events, [`take_deferred`](Self::take_deferred) may have them.
+    ///
     /// After a slice of work it is pending: the caller must let other tasks run, and call again.
-    #[doc(hidden)]
     pub fn next_in_slice(
         &mut self,
         image: &KeyspaceImage,
@@ -311,7 +301,6 @@ impl WatchStream {
 
     /// Keeps the watches that have missed nothing alive across a compaction. Call this for each wake-up
     /// while no response can be sent. It is pending like [`next_in_slice`](Self::next_in_slice).
-    #[doc(hidden)]
     pub fn follow_compaction(&mut self, image: &KeyspaceImage) -> Poll<()> {
         self.work = 0;
         self.skip_compacted(image.state(), image.thresholds().get(Threshold::SliceKeys));
@@ -341,7 +330,7 @@ impl WatchStream {
         }
     }
 
-    /// Returns the events that [`next_brief`](Self::next_brief) has left out of its last response.
+    /// Returns the events that [`next_in_slice`](Self::next_in_slice) has left out of its last response.
     pub fn take_deferred(&mut self) -> Option<DeferredEvents> {
         self.deferred.take().map(|events| *events)
     }

@@ -49,7 +49,6 @@ impl<S: Copy + Ord> WatchIndex<S> {
 
     /// Advances to `image` if its only news is one change that nobody watches, and returns whether it
     /// did. Unlike [`streams_to_wake`](Self::streams_to_wake), this does no work for each watch.
-    #[doc(hidden)]
     pub fn skip_unwatched(&mut self, image: &KeyspaceImage) -> bool {
         let mut changes = image.changes(self.last_revision.saturating_add(1));
         let is_unwatched = !self.is_compacted(image)

@@ -7,7 +7,7 @@ use crate::storage::wal::DIR;
 
 impl Wal {
     /// Keeps at least this many segments while the disk has space.
-    pub const fn set_min_segments(&mut self, segments: usize) {
+    pub(crate) const fn set_min_segments(&mut self, segments: usize) {
         self.min_segments = segments;
     }
 

@@ -44,7 +44,7 @@ impl Wal {
     }
 
     /// Returns the disk error if there was no space for the next segment or for a batch.
-    pub const fn space_error(&self) -> Option<&DiskError> {
+    pub(crate) const fn space_error(&self) -> Option<&DiskError> {
         match (&self.stage, &self.spare) {
             (_, SpareSegment::Full(error)) => Some(error),
             (WalStage::Repairing(repair), _) => repair.space_error.as_ref(),

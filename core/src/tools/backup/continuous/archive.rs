@@ -50,8 +50,9 @@ impl RestorePoint {
                     .hint("specify a revision of 1 or more; 'quorate history' lists them")),
             },
             (None, Some(text)) => {
-                let strict = text.replace(" UTC", "Z").replacen(' ', "T", 1).replace(' ', "");
-                rfc3339::parse(&strict.replace(',', ".")).map(Self::Time).ok_or_else(|| {
+                // `date` and systemd print a blank before the zone.
+                let joined = text.replace(" UTC", "Z").replace(" +", "+").replace(" -", "-");
+                rfc3339::parse(&joined).map(Self::Time).ok_or_else(|| {
                     Refusal::new(format!("invalid value {text:?} for --time")).hint(
                         "specify a time with its zone, such as 2026-01-31T12:00:00Z or '2026-01-31 \
                          13:00:00+01:00'",
@@ -205,18 +206,13 @@ impl Archive {
     }
 
     /// The names of the bases, oldest first.
-    pub fn base_names(&self) -> Vec<String> {
+    pub(crate) fn base_names(&self) -> Vec<String> {
         self.bases.values().map(|base| base.name.clone()).collect()
     }
 
     /// The names and sizes of the files of changes, oldest first.
     pub fn change_files(&self) -> Vec<(String, u64)> {
         self.changes.values().map(|file| (file.header.file_name(), file.bytes)).collect()
-    }
-
-    /// The name of a file that knows the position at `index`.
-    pub fn file_at(&self, index: u64) -> Option<String> {
-        self.find(index, index)
     }
 
     /// The name of a file with all entries after `after`, up to `last`.
@@ -287,7 +283,7 @@ impl Archive {
     ///
     /// # Errors
     /// They do not, so it is unknown which one the operator means.
-    pub fn check_lineage(&self, dir: &str) -> Result<(), Refusal> {
+    pub(crate) fn check_lineage(&self, dir: &str) -> Result<(), Refusal> {
         self.check_lineage_is(self.lineage().unwrap_or_default(), dir)
     }
 
@@ -396,7 +392,7 @@ impl Archive {
     ///
     /// # Errors
     /// The directory cannot restore that point.
-    pub fn base_for(&self, dir: &str, point: RestorePoint) -> Result<String, Refusal> {
+    pub(crate) fn base_for(&self, dir: &str, point: RestorePoint) -> Result<String, Refusal> {
         self.check_lineage(dir)?;
         let base = self.span_for(point).map(|span| span.base.name.clone());
         base.ok_or_else(|| self.refusal(format!("{dir} cannot be restored to {point}")))

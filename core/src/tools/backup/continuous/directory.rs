@@ -150,6 +150,6 @@ pub(super) fn write(dir: &mut impl ArchiveDir, name: &str, content: &Bytes) -> R
 }
 
 /// The path of `name` in `dir`.
-pub fn path_of(dir: &str, name: &str) -> String {
+pub(crate) fn path_of(dir: &str, name: &str) -> String {
     format!("{}/{name}", dir.strip_suffix('/').unwrap_or(dir))
 }

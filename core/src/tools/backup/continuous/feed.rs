@@ -110,7 +110,6 @@ impl ChangeFeed {
     }
 
     /// Creates a feed with other sizes, for the simulator.
-    #[doc(hidden)]
     pub fn with_limits(limits: FeedLimits) -> Self {
         Self { limits, ..Self::default() }
     }

@@ -161,7 +161,10 @@ impl BackupFollower {
     ///
     /// # Errors
     /// As for [`handle_failure`](Self::handle_failure).
-    pub fn handle_refusal(&mut self, response: &CallResponse) -> Result<FollowerStep, Refusal> {
+    pub(crate) fn handle_refusal(
+        &mut self,
+        response: &CallResponse,
+    ) -> Result<FollowerStep, Refusal> {
         self.round.is_unauthorized |= response.status == 401;
         match response.status {
             404 => self.handle_failure("it runs etcd, or a release of Quorate before 0.3.0"),
@@ -234,7 +237,7 @@ impl BackupFollower {
     ///
     /// # Errors
     /// All members have failed, and only the operator can change that.
-    pub fn handle_failure(&mut self, cause: &str) -> Result<FollowerStep, Refusal> {
+    pub(crate) fn handle_failure(&mut self, cause: &str) -> Result<FollowerStep, Refusal> {
         self.round.causes.push(format!("{}: {cause}", self.sources.rotate()));
         if self.round.causes.len() < self.sources.count() {
             return Ok(FollowerStep { is_urgent: true, ..FollowerStep::default() });
@@ -343,7 +346,7 @@ impl BackupFollower {
     }
 
     /// The time between two regular reviews.
-    pub fn review_interval(&self) -> Duration {
+    pub(crate) fn review_interval(&self) -> Duration {
         MAX_REVIEW_INTERVAL.min(self.keep_for / 4)
     }
 

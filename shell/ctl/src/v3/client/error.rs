@@ -5,8 +5,7 @@
 
 use std::fmt::{self, Display};
 
-use quorate_core::api::v3::unapplied::is_unapplied_call;
-use quorate_core::api::v3::{GrpcCode, RpcError};
+use quorate_core::api::v3::{GrpcCode, RpcError, StatusKind};
 use quorate_shell::grpc_client::GrpcError;
 
 use crate::failure::{CliError, hint_line};
@@ -79,8 +78,8 @@ enum Kind {
 /// Where an error arose.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Origin {
-    /// The server has sent it as a gRPC status.
-    Server,
+    /// The server has sent it as a gRPC status of this kind.
+    Server(StatusKind),
     /// A message exceeds a limit of this client.
     SizeLimit,
     /// Anything else in this client or its connection.
@@ -143,11 +142,11 @@ impl CallError {
 
     /// The text of the gRPC status, if the server has sent one.
     fn status_text(&self) -> Option<&str> {
-        (self.origin == Origin::Server).then_some(self.message.as_str())
+        matches!(self.origin, Origin::Server(_)).then_some(self.message.as_str())
     }
 
     pub(in crate::v3) fn is(&self, error: RpcError) -> bool {
-        self.status_text() == Some(error.text())
+        self.origin == Origin::Server(StatusKind::Known(error))
     }
 
     pub(in crate::v3) fn is_permission_denied(&self) -> bool {
@@ -237,18 +236,17 @@ impl From<GrpcError> for CallError {
         match error {
             GrpcError::Unsent(cause) => Self::new(Kind::Unapplied, Some(UNAVAILABLE), cause),
             GrpcError::Status { code, message } => {
+                let status = StatusKind::decode(&message);
                 let kind = match code {
-                    _ if is_unapplied_call(message.as_bytes()) => Kind::Unapplied,
-                    _ if message == RpcError::NotCapable.text() => Kind::Unapplied,
-                    // etcd and Quorate check for a leader before they propose a request.
-                    _ if message == RpcError::NoLeader.text() => Kind::Unapplied,
+                    _ if status.is_unapplied() => Kind::Unapplied,
+                    _ if status == StatusKind::Known(RpcError::NotCapable) => Kind::Unapplied,
                     // A member that stops cancels its calls.
                     UNAVAILABLE | CANCELED => Kind::Uncertain,
                     _ => Kind::Final,
                 };
-                let remedy = REMEDIES.iter().find(|(error, _)| message == error.text());
+                let remedy = REMEDIES.iter().find(|(error, _)| status == StatusKind::Known(*error));
                 let hint = remedy.map(|(_, remedy)| (*remedy).to_owned());
-                Self { origin: Origin::Server, ..Self::new(kind, Some(code), message) }
+                Self { origin: Origin::Server(status), ..Self::new(kind, Some(code), message) }
                     .with_hints(hint)
             }
             broken => Self::new(Kind::Uncertain, Some(UNAVAILABLE), broken.to_string()),

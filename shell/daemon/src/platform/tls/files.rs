@@ -4,7 +4,6 @@ use std::sync::Arc;
 
 use quorate_core::base::command_line::quote;
 use rustls::crypto::CryptoProvider;
-use rustls::pki_types::pem::PemObject;
 use rustls::pki_types::{
     CertificateDer, CertificateRevocationListDer, PrivateKeyDer, SubjectPublicKeyInfoDer, UnixTime,
 };
@@ -14,9 +13,14 @@ use tracing::warn;
 use super::certificate::CertInfo;
 use super::crl::RevocationSet;
 use super::explain::format_unix;
-use super::pem::{PemFile, PemKind};
+use super::pem::{CERTIFICATE, PRIVATE_KEY, PemFile, damaged};
 use super::raw_certificate::RawCertificate;
 use super::trust_store::TrustStore;
+
+const CRL: &str = "X509 CRL";
+
+/// The first byte of a file in DER.
+const DER_SEQUENCE: u8 = 0x30;
 
 /// Reads a certificate chain from one file and its key from another.
 pub(super) fn load_identity(
@@ -24,7 +28,7 @@ pub(super) fn load_identity(
     key: &str,
     provider: &CryptoProvider,
 ) -> Result<Arc<CertifiedKey>, String> {
-    let chain = read_certificates(certificate, PemKind::Certificate)?;
+    let chain = read_certificates(certificate)?;
     let signing_key = read_private_key(key)?;
     let infos: Vec<CertInfo> = chain.iter().filter_map(CertInfo::parse).collect();
     let subjects = || infos.iter().map(|info| info.subject.as_str()).collect::<Vec<_>>();
@@ -109,15 +113,16 @@ pub(crate) fn read_private_key(path: &str) -> Result<PrivateKeyDer<'static>, Str
             quote(path)
         ));
     }
-    let found = PrivateKeyDer::pem_slice_iter(file.text.as_bytes()).next();
-    match found {
-        Some(Ok(key)) => Ok(key),
-        Some(Err(_)) => Err(invalid_pem(path)),
-        None => {
-            let instead = file.describe_content(PemKind::Key);
-            Err(format!("{path} holds no private key in PEM: it {instead}"))
+    let key = file.sections.iter().find_map(|section| {
+        let der = section.contents().to_vec();
+        match section.tag() {
+            PRIVATE_KEY => Some(PrivateKeyDer::Pkcs8(der.into())),
+            "RSA PRIVATE KEY" => Some(PrivateKeyDer::Pkcs1(der.into())),
+            "EC PRIVATE KEY" => Some(PrivateKeyDer::Sec1(der.into())),
+            _ => None,
         }
-    }
+    });
+    key.ok_or_else(|| file.lacks(PRIVATE_KEY))
 }
 
 /// Reads a `SubjectPublicKeyInfo` from a public key or certificate file.
@@ -126,10 +131,10 @@ pub(crate) fn read_private_key(path: &str) -> Result<PrivateKeyDer<'static>, Str
 /// The file cannot be read, or holds none.
 pub(crate) fn read_public_key(path: &str) -> Result<Vec<u8>, String> {
     let file = PemFile::read(path)?;
-    if let Some(key) = sections::<SubjectPublicKeyInfoDer<'_>>(&file)?.first() {
-        return Ok(key.to_vec());
+    if let Some(key) = file.labeled("PUBLIC KEY").into_iter().next() {
+        return Ok(key);
     }
-    let certificates: Vec<CertificateDer<'_>> = sections(&file)?;
+    let certificates: Vec<CertificateDer<'_>> = file.labeled(CERTIFICATE);
     let key =
         certificates.first().and_then(|first| Some(RawCertificate::parse(first)?.key.to_vec()));
     key.ok_or_else(|| {
@@ -143,9 +148,9 @@ pub(crate) fn read_public_key(path: &str) -> Result<Vec<u8>, String> {
 /// Reads a CA file, and warns about CAs that are expired or have an unusable key.
 pub(super) fn load_trust_store(path: &str) -> Result<TrustStore, String> {
     let mut roots = TrustStore::default();
-    for certificate in read_certificates(path, PemKind::Ca)? {
+    for certificate in read_certificates(path)? {
         if !roots.add(certificate) {
-            return Err(invalid_pem(path));
+            return Err(damaged(path));
         }
     }
     let now = UnixTime::now();
@@ -173,11 +178,12 @@ pub(super) fn load_trust_store(path: &str) -> Result<TrustStore, String> {
 /// Reads the CRLs of one or more CAs. The file is in PEM, or in DER as most CAs publish it.
 pub(super) fn load_crls(path: &str, roots: &TrustStore) -> Result<RevocationSet, String> {
     let file = PemFile::read(path)?;
-    let mut lists: Vec<CertificateRevocationListDer<'_>> = sections(&file)?;
-    lists.extend(file.raw_der().map(CertificateRevocationListDer::from));
+    let lists: Vec<CertificateRevocationListDer<'_>> = match file.bytes[..] {
+        [DER_SEQUENCE, ..] if file.sections.is_empty() => vec![file.bytes[..].into()],
+        _ => file.labeled(CRL),
+    };
     if lists.is_empty() {
-        let instead = file.describe_content(PemKind::Crl);
-        return Err(format!("{path} holds no certificate revocation list: it {instead}"));
+        return Err(file.lacks(CRL));
     }
     let mut revoked = RevocationSet::default();
     for list in &lists {
@@ -202,27 +208,8 @@ pub(super) fn load_crls(path: &str, roots: &TrustStore) -> Result<RevocationSet,
     Ok(revoked)
 }
 
-fn read_certificates(
-    path: &str,
-    expected: PemKind,
-) -> Result<Vec<CertificateDer<'static>>, String> {
+fn read_certificates(path: &str) -> Result<Vec<CertificateDer<'static>>, String> {
     let file = PemFile::read(path)?;
-    let read = sections(&file)?;
-    if read.is_empty() {
-        let instead = file.describe_content(expected);
-        return Err(format!("{path} holds no certificate in PEM: it {instead}"));
-    }
-    Ok(read)
-}
-
-fn sections<T: PemObject>(file: &PemFile<'_>) -> Result<Vec<T>, String> {
-    let read = T::pem_slice_iter(file.text.as_bytes()).collect::<Result<Vec<_>, _>>();
-    read.map_err(|_| invalid_pem(file.path))
-}
-
-fn invalid_pem(path: &str) -> String {
-    format!(
-        "{path} is damaged: the text between a line with -----BEGIN and its line with -----END is \
-         not valid"
-    )
+    let certificates = file.labeled(CERTIFICATE);
+    if certificates.is_empty() { Err(file.lacks(CERTIFICATE)) } else { Ok(certificates) }
 }

@@ -1,206 +1,141 @@
-//! Reads PEM files leniently, and recognizes other formats that users mistake for PEM.
+//! Reads PEM files, and explains a file that lacks what it should have.
 
 use std::fs;
 
+use pem::Pem;
 use quorate_core::base::command_line::quote;
-use rustls::pki_types::CertificateDer;
-use x509_cert::der::asn1::AnyRef;
-use x509_cert::der::{Decode as _, SliceReader, Tag};
 
-use super::certificate::CertInfo;
+/// The label of an X.509 certificate.
+pub(super) const CERTIFICATE: &str = "CERTIFICATE";
+/// The label of a key in PKCS#8. The labels of the other formats end in it.
+pub(super) const PRIVATE_KEY: &str = "PRIVATE KEY";
 
 /// A file that should contain PEM.
 #[derive(Debug)]
 pub(super) struct PemFile<'a> {
-    pub(super) path: &'a str,
-    bytes: Vec<u8>,
-    /// The contents as UTF-8, with normalized line endings and whitespace.
-    pub(super) text: String,
+    path: &'a str,
+    pub(super) bytes: Vec<u8>,
+    pub(super) sections: Vec<Pem>,
 }
 
 impl<'a> PemFile<'a> {
     /// Reads a file.
     ///
     /// # Errors
-    /// The file cannot be read. The message names its path.
+    /// The file cannot be read, or has an invalid section. The message names its path.
     pub(super) fn read(path: &'a str) -> Result<Self, String> {
         let bytes = fs::read(path).map_err(|error| format!("cannot read {path}: {error}"))?;
-        Ok(Self::new(path, bytes))
+        Self::parse(path, bytes)
     }
 
-    fn new(path: &'a str, bytes: Vec<u8>) -> Self {
-        let text = normalize(&decode_text(&bytes));
-        Self { path, bytes, text }
+    fn parse(path: &'a str, bytes: Vec<u8>) -> Result<Self, String> {
+        // The text between sections is ignored, so it may be in any encoding.
+        let (text, ..) = encoding_rs::UTF_8.decode(&bytes);
+        // The parser finds a section anywhere in a line, so it would trust a CA that is commented out.
+        // And it expects a blank line after headers, and nowhere else.
+        let lines = text.lines().map(str::trim).filter(|it| !it.is_empty() && !it.starts_with('#'));
+        let text: String = lines
+            .flat_map(|line| [line, if line.starts_with("DEK-Info:") { "\n\n" } else { "\n" }])
+            .collect();
+        // It also skips a last section without an end. That may be a CRL which is still being written.
+        let is_complete = |found: &Vec<Pem>| found.len() == text.matches("-----BEGIN ").count();
+        let sections = pem::parse_many(&text).ok().filter(is_complete);
+        Ok(Self { path, sections: sections.ok_or_else(|| damaged(path))?, bytes })
     }
 
-    /// The contents, if they are DER without PEM around it.
-    pub(super) fn raw_der(&self) -> Option<&[u8]> {
-        (self.labels().next().is_none() && self.bytes.first() == Some(&0x30))
-            .then_some(self.bytes.as_slice())
+    /// The DER of each section with this label.
+    pub(super) fn labeled<T: From<Vec<u8>>>(&self, label: &str) -> Vec<T> {
+        let sections = self.sections.iter().filter(|section| section.tag() == label);
+        sections.map(|section| section.contents().to_vec().into()).collect()
     }
 
-    /// The labels of its sections, such as `CERTIFICATE`.
-    fn labels(&self) -> impl Iterator<Item = &str> {
-        self.text.lines().filter_map(label)
-    }
-
-    fn has_label(&self, suffix: &str) -> bool {
-        self.labels().any(|label| label.ends_with(suffix))
-    }
-
-    /// Whether its key is encrypted.
+    /// Whether its key is encrypted, in PKCS#8 or in OpenSSL's older format.
     pub(super) fn is_encrypted(&self) -> bool {
-        let is_legacy_header =
-            |line: &str| line.starts_with("Proc-Type:") && line.ends_with("ENCRYPTED");
-        self.has_label("ENCRYPTED PRIVATE KEY") || self.text.lines().any(is_legacy_header)
+        self.sections.iter().any(|section| {
+            section.tag() == "ENCRYPTED PRIVATE KEY" || section.headers().get("DEK-Info").is_some()
+        })
     }
 
-    /// Describes the actual contents and how openssl converts them, to complete "it ...".
-    pub(super) fn describe_content(&self, expected: PemKind) -> String {
+    /// The error for a file without a section of this `label`.
+    pub(super) fn lacks(&self, label: &str) -> String {
+        let mut labels: Vec<&str> = self.sections.iter().map(Pem::tag).collect();
+        labels.dedup();
+        let found = if labels.is_empty() { "none".to_owned() } else { labels.join(", ") };
         let path = quote(self.path);
-        if self.bytes.iter().all(u8::is_ascii_whitespace) {
-            return "is empty".to_owned();
-        }
-        let swapped = match expected {
-            PemKind::Certificate | PemKind::Key => ": are the certificate and key files swapped?",
-            PemKind::Ca | PemKind::Crl => "",
+        let (noun, remedy) = match label {
+            CERTIFICATE if found.ends_with(PRIVATE_KEY) => ("certificate", SWAPPED.to_owned()),
+            PRIVATE_KEY if found == CERTIFICATE => ("private key", SWAPPED.to_owned()),
+            CERTIFICATE => (
+                "certificate",
+                format!(
+                    "Convert DER with openssl x509 -inform DER -in {path} -out NEW, and PKCS#12 with \
+                     openssl pkcs12 -in {path} -nokeys -out NEW. Sign a request with openssl x509 \
+                     -req -in {path} -CA CA.pem -CAkey CA.key -CAcreateserial -out NEW"
+                ),
+            ),
+            PRIVATE_KEY => (
+                "private key",
+                format!(
+                    "Convert DER with openssl pkey -inform DER -in {path} -out NEW, and PKCS#12 with \
+                     openssl pkcs12 -in {path} -nocerts -nodes -out NEW"
+                ),
+            ),
+            _ => ("certificate revocation list", "Create one with openssl ca -gencrl".to_owned()),
         };
-        let (contents, command) = match self.raw_der().map(DerKind::detect) {
-            Some(DerKind::Certificate) => {
-                ("a certificate in DER", format!("x509 -inform DER -in {path}"))
-            }
-            Some(DerKind::Pkcs12) if expected == PemKind::Key => {
-                ("PKCS#12", format!("pkcs12 -in {path} -nocerts -nodes"))
-            }
-            Some(DerKind::Pkcs12) => ("PKCS#12", format!("pkcs12 -in {path} -nokeys")),
-            Some(DerKind::Key) => ("a key in DER", format!("pkey -inform DER -in {path}")),
-            None if self.has_label("CERTIFICATE REQUEST") => {
-                let sign = format!("x509 -req -in {path} -CA CA.pem -CAkey CA.key -CAcreateserial");
-                return format!(
-                    "holds a certificate request, which a CA must sign first: openssl {sign} -out \
-                     NEW"
-                );
-            }
-            None if self.has_label("PKCS7") || self.has_label("CMS") => {
-                ("PKCS#7", format!("pkcs7 -in {path} -print_certs"))
-            }
-            None if self.has_label("TRUSTED CERTIFICATE") || self.has_label("X509 CERTIFICATE") => {
-                ("a certificate in OpenSSL's own format", format!("x509 -in {path}"))
-            }
-            None if self.has_label("OPENSSH PRIVATE KEY") => {
-                return "holds an OpenSSH key: create one for TLS with openssl req -newkey rsa:2048"
-                    .to_owned();
-            }
-            None if self.has_label("PRIVATE KEY") => {
-                return format!("holds a private key{swapped}");
-            }
-            None if self.has_label("CERTIFICATE") => {
-                return format!("holds a certificate{swapped}");
-            }
-            None if self.has_label("CRL") => {
-                return "holds a certificate revocation list".to_owned();
-            }
-            None if self.has_label("PUBLIC KEY") => return "holds only a public key".to_owned(),
-            None if self.labels().next().is_some() => return "holds something else".to_owned(),
-            None => return "has no line with -----BEGIN".to_owned(),
-        };
-        format!("holds {contents}: convert it with openssl {command} -out NEW")
+        format!(
+            "{} holds no {noun} in PEM: expected the label {label}, found {found}. {remedy}",
+            self.path
+        )
     }
 }
 
-/// What a file should hold.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum PemKind {
-    Certificate,
-    Key,
-    Ca,
-    /// Revoked certificates.
-    Crl,
-}
+const SWAPPED: &str = "Check the flags: are the certificate and key files swapped?";
 
-/// The contents of a DER file.
-enum DerKind {
-    Certificate,
-    Key,
-    /// A certificate and its key, encrypted with a password (PKCS#12).
-    Pkcs12,
-}
-
-impl DerKind {
-    fn detect(bytes: &[u8]) -> Self {
-        if CertInfo::parse(&CertificateDer::from(bytes)).is_some() {
-            return Self::Certificate;
-        }
-        // PKCS#12 begins with version 3 and a sequence, keys with 0 or 1.
-        let version = AnyRef::from_der(bytes).and_then(|all| {
-            let mut parts = SliceReader::new(all.value())?;
-            let version = AnyRef::decode(&mut parts)?;
-            Ok((version.value().to_vec(), Tag::peek(&parts)?))
-        });
-        match version {
-            Ok((version, Tag::Sequence)) if version == [3] => Self::Pkcs12,
-            // Some programs write PKCS#12 with indefinite lengths, which no key has.
-            Err(_) => Self::Pkcs12,
-            Ok(_) => Self::Key,
-        }
-    }
-}
-
-fn label(line: &str) -> Option<&str> {
-    line.strip_prefix("-----BEGIN ")?.strip_suffix("-----")
-}
-
-/// Decodes text, also the UTF-16 that editors and shells on Windows write.
-fn decode_text(bytes: &[u8]) -> String {
-    let units = |decode: fn([u8; 2]) -> u16| {
-        let units = bytes.as_chunks().0.iter().map(|pair| decode(*pair));
-        char::decode_utf16(units).map(|char| char.unwrap_or('\u{fffd}')).collect()
-    };
-    match bytes {
-        [0xff, 0xfe, ..] => units(u16::from_le_bytes),
-        [0xfe, 0xff, ..] => units(u16::from_be_bytes),
-        _ => String::from_utf8_lossy(bytes).into_owned(),
-    }
-}
-
-/// Removes the whitespace and byte order marks that editors, copying and `cat` leave around lines.
-fn normalize(text: &str) -> String {
-    let text = text.replace("----------BEGIN ", "-----\n-----BEGIN ");
-    let blank = |c: char| c.is_whitespace() || c == '\u{feff}';
-    let lines = text.split(['\r', '\n']).map(|line| line.trim_matches(blank));
-    lines.filter(|line| !line.is_empty()).flat_map(|line| [line, "\n"]).collect()
+/// The error for a file with an invalid section.
+pub(super) fn damaged(path: &str) -> String {
+    format!(
+        "{path} is damaged: the text between a line with -----BEGIN and its line with -----END is \
+         not valid"
+    )
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
 
-    const PEM: &str = "-----BEGIN CERTIFICATE-----\nAAAA\n-----END CERTIFICATE-----\n";
+    const PEM: &str = "-----BEGIN CERTIFICATE-----\nAAAA\nAAAB\n-----END CERTIFICATE-----\n";
 
-    #[test]
-    fn pem_tolerates_crlf_indentation_bom_and_utf16() {
-        let read = |bytes: &[u8]| PemFile::new("f", bytes.to_vec()).text;
-        assert_eq!(read(PEM.replace('\n', "\r\n").as_bytes()), PEM);
-        assert_eq!(read(PEM.replace('\n', "\r").as_bytes()), PEM);
-        assert_eq!(read(PEM.replace('\n', "\n    ").as_bytes()), PEM);
-        assert_eq!(read(format!("\u{feff}{PEM}\u{feff}{PEM}").as_bytes()), PEM.repeat(2));
-        let joined = format!("{}{PEM}", PEM.trim_end());
-        assert_eq!(read(joined.as_bytes()), PEM.repeat(2), "a file without a last newline");
-        let little = format!("\u{feff}{PEM}");
-        let little: Vec<u8> = little.encode_utf16().flat_map(u16::to_le_bytes).collect();
-        assert_eq!(read(&little), PEM);
+    fn certificates(bytes: impl Into<Vec<u8>>) -> Result<usize, String> {
+        let found: Vec<Vec<u8>> = PemFile::parse("f", bytes.into())?.labeled(CERTIFICATE);
+        assert!(found.iter().all(|der| *der == [0, 0, 0, 0, 0, 1]), "{found:?}");
+        Ok(found.len())
     }
 
     #[test]
-    fn unexpected_content_is_described() {
-        let describe =
-            |text: &str| PemFile::new("f", text.into()).describe_content(PemKind::Certificate);
-        let with_label = |label: &str| describe(&PEM.replace("CERTIFICATE", label));
-        assert_eq!(describe(" \n"), "is empty");
-        assert_eq!(describe("x"), "has no line with -----BEGIN");
+    fn pem_tolerates_crlf_indentation_bom_and_utf16() {
+        for line_end in ["\r\n", "\r", "\n    ", "\n\n"] {
+            assert_eq!(certificates(PEM.repeat(2).replace('\n', line_end)), Ok(2), "{line_end:?}");
+        }
+        assert_eq!(certificates(format!("\u{feff}{PEM}\u{feff}{PEM}")), Ok(2));
+        assert_eq!(certificates([PEM.trim_end(), PEM].concat()), Ok(2), "no last newline");
+        assert_eq!(certificates([b"subject=M\xfcller\n", PEM.as_bytes()].concat()), Ok(1));
+        let marked = format!("\u{feff}{PEM}");
+        let utf16: Vec<u8> = marked.encode_utf16().flat_map(u16::to_le_bytes).collect();
+        assert_eq!(certificates(utf16), Ok(1));
+    }
+
+    #[test]
+    fn section_is_skipped_if_commented_out_and_refused_if_truncated() {
+        assert_eq!(certificates(format!("#{PEM}{PEM}")), Ok(1));
+        assert_eq!(certificates([PEM, &PEM[..33]].concat()), Err(damaged("f")));
+    }
+
+    #[test]
+    fn error_names_the_labels_that_were_found() {
+        let error = |text: &str| PemFile::parse("f", text.into()).unwrap().lacks(CERTIFICATE);
+        let with_label = |label| error(&PEM.replace(CERTIFICATE, label));
+        assert!(error("x").contains("expected the label CERTIFICATE, found none. Convert DER"));
+        assert!(with_label("PKCS7").contains("found PKCS7."));
         assert!(with_label("EC PRIVATE KEY").contains("swapped"));
-        assert!(with_label("NEW CERTIFICATE REQUEST").contains("openssl x509 -req -in f -CA"));
-        assert!(with_label("PKCS7").contains("openssl pkcs7 -in f -print_certs"));
-        assert!(with_label("TRUSTED CERTIFICATE").contains("openssl x509 -in f -out NEW"));
     }
 }

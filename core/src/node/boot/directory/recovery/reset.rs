@@ -147,7 +147,8 @@ impl LogReset {
         // A log without a term would pass for that of an unfinished first start.
         let hard = HardState { term: base.term.max(1), vote: None, commit: base.index };
         let (owner, entropy) = (self.roster.owner, config.wal_entropy());
-        let mut wal = Wal::create(owner, entropy, config.wal_segment_bytes, hard, base, ops);
+        let mut wal =
+            Wal::create(owner, entropy, config.storage.wal_segment_bytes, hard, base, ops);
         let ticket = wal.append(&WalBatch { hard_state: Some(hard), ..WalBatch::default() }, ops);
         (Box::new(wal), ticket)
     }

@@ -7,6 +7,7 @@ use super::*;
 use crate::base::disk::Op;
 use crate::base::disk::mock::MockDisk;
 use crate::base::id::{ClusterId, MemberId};
+use crate::base::thresholds::Threshold;
 use crate::base::url::Url;
 use crate::config::Settings;
 use crate::raft::{ConfState, Entry, EntryKind};
@@ -91,8 +92,11 @@ fn entry(index: u64, command: &Command) -> Entry {
 impl Directory {
     fn new() -> Self {
         let mut config = Config::validate(Settings::new(), [7; 32]).unwrap();
-        config.wal_segment_bytes = wal::MIN_SEGMENT_BYTES;
-        config.bounds.catch_up_bytes = (RECENT * wal::weight_of(&entry(1, &put(1, 0)))) as usize;
+        config.storage.wal_segment_bytes = wal::MIN_SEGMENT_BYTES;
+        config.thresholds.set(
+            Threshold::CatchUpBytes,
+            (RECENT * wal::weight_of(&entry(1, &put(1, 0)))) as usize,
+        );
         let (mut disk, mut ops) = (MockDisk::default(), DiskOps::default());
         disk.add_durable(JOIN_MEMBERS, b"");
         let (hard, base) = Default::default();
@@ -262,7 +266,7 @@ fn start_fails_if_an_entry_changes_after_its_verification() {
 #[test]
 fn joined_member_with_empty_log_restores_member_list() {
     let mut config = Config::validate(Settings::new(), [7; 32]).unwrap();
-    config.wal_segment_bytes = wal::MIN_SEGMENT_BYTES;
+    config.storage.wal_segment_bytes = wal::MIN_SEGMENT_BYTES;
     let member = |id, learner| Member {
         id: MemberId(id),
         name: String::new(),

@@ -91,7 +91,7 @@ pub(crate) struct Preflight {
 impl Preflight {
     pub(crate) fn begin(config: &Config, plan: Box<TakeoverPlan>, fx: &mut Effects<'_>) -> Self {
         let owner = plan.content.owner;
-        let is_checked = config.strict_reconfig_check && !plan.source.has_begun;
+        let is_checked = config.role.strict_reconfig_check && !plan.source.has_begun;
         let cluster = match &plan.state {
             Some(state) if is_checked => Cluster::from_image(&state.store),
             _ => Cluster::default(),
@@ -191,7 +191,7 @@ impl Preflight {
             false => self.check_new_cluster(config),
         };
         match checked {
-            Err(refusal) if config.strict_reconfig_check => {
+            Err(refusal) if config.role.strict_reconfig_check => {
                 Err(refusal.hint("to take over anyway, add: -strict-reconfig-check=false"))
             }
             _ => Ok(self.plan),
@@ -304,7 +304,7 @@ impl TakeoverPlan {
     fn check_disk(&self, config: &Config) -> Result<(), Refusal> {
         let log = match config.storage.wal_dir {
             Some(_) => 0,
-            None => self.entry_bytes() + WAL_SEGMENTS * config.wal_segment_bytes,
+            None => self.entry_bytes() + WAL_SEGMENTS * config.storage.wal_segment_bytes,
         };
         let needed = self.v3().map_or(0, |v3| v3.keys.bytes()) * DATA_COPIES + log;
         match config.host.free_disk {

@@ -55,7 +55,7 @@ fn boot_with(
     max_ops: usize,
 ) -> Option<Result<Node, Refusal>> {
     let mut config = Config::validate(settings, [7; 32]).unwrap();
-    config.wal_segment_bytes = MIN_SEGMENT_BYTES;
+    config.storage.wal_segment_bytes = MIN_SEGMENT_BYTES;
     config.storage.wal_dir = (wal_dir == WAL).then(|| "/log".into());
     let now = Now { mono: Instant::from_nanos(1), wall: WallTime::from_unix_nanos(1) };
     let layout = config.layout();

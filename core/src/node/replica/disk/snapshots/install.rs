@@ -20,6 +20,7 @@ use crate::raft::Snapshot;
 use crate::state::cluster::identity::Incarnation;
 use crate::storage::checkpoint::{Completion, LoadedSnapshot};
 use crate::storage::dump::{self, StateSnapshot};
+use crate::storage::error::DecodeError;
 use crate::storage::snap::SnapshotWriter;
 use crate::storage::wal::SnapshotMark;
 
@@ -57,7 +58,7 @@ impl Snapshots {
         &mut self,
         cx: &mut Context,
         call: CallId,
-        state: Result<StateSnapshot, String>,
+        state: Result<StateSnapshot, DecodeError>,
         fx: &mut Effects<'_>,
     ) {
         match (mem::take(&mut self.job), state) {
@@ -66,7 +67,7 @@ impl Snapshots {
                 self.job = SnapshotJob::SavingDecoded { saver, snapshot, state };
             }
             (SnapshotJob::Decoding { call: expected, .. }, Err(cause)) if expected == call => {
-                abort_install(cx, cause, fx);
+                abort_install(cx, format!("{cause}"), fx);
             }
             (job, _) => self.job = job,
         }
@@ -90,7 +91,7 @@ impl Snapshots {
             owner: cx.owner,
             incarnation,
             timeout: cx.request_timeout(),
-            min_chunk: cx.config.bounds.segment_chunk(),
+            min_chunk: cx.thresholds().segment_chunk(),
         };
         let download = Download::begin(cx.now, snapshot, offer, source, &mut self.files, fx);
         self.failed_download = None;

@@ -11,6 +11,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::base::disk::{DiskErrorKind, DiskOps, FileId, Op, OpResult, Ticket};
 use crate::base::retry::Retry;
+use crate::base::thresholds::Threshold;
 use crate::base::time::Instant;
 use crate::config::Config;
 use crate::storage::disk_state::ROOT;
@@ -104,7 +105,7 @@ impl CheckpointReserve {
             ops.extend([Op::Create { file, path: path() }, Op::Close { file }]);
         }
         let step = step_bytes(config);
-        let len = (self.held + allocation_chunk(config.wal_segment_bytes))
+        let len = (self.held + allocation_chunk(config.storage.wal_segment_bytes))
             .min((self.held / step + 1) * step);
         let (file, ticket) = (ops.file(), ops.ticket());
         ops.extend([Op::Open { file, path: path() }, Op::Preallocate { file, len, ticket }]);
@@ -145,7 +146,7 @@ impl CheckpointReserve {
 /// The bytes of entries since the last checkpoint from which a full disk stops the store's growth.
 /// The largest reserve is twice as much, because writes continue until a checkpoint has failed.
 pub(super) fn max_unsaved_bytes(config: &Config) -> u64 {
-    config.bounds.log_bytes.max(config.wal_segment_bytes / 2)
+    config.thresholds.bytes(Threshold::LogBytes).max(config.storage.wal_segment_bytes / 2)
 }
 
 fn step_bytes(config: &Config) -> u64 {

@@ -7,6 +7,7 @@
 use serde::{Deserialize, Serialize};
 
 use super::{SnapshotJob, Snapshots};
+use crate::base::thresholds::Threshold;
 use crate::node::replica::context::Context;
 use crate::raft::Log;
 use crate::storage::wal::weight_of;
@@ -48,7 +49,7 @@ impl Snapshots {
         }
         // A follower that gets the snapshot being encoded needs the entries after it.
         let is_encoding = matches!(self.job, SnapshotJob::Encoding { .. });
-        let bytes = cx.config.bounds.catch_up_bytes;
+        let bytes = cx.thresholds().get(Threshold::CatchUpBytes);
         let added = self.applied_bytes - self.retention.applied_bytes;
         if is_encoding
             || last < self.retention.due_index && added <= bytes as u64 / COMPACTION_DIVISOR
@@ -56,21 +57,21 @@ impl Snapshots {
             return;
         }
         self.count_applied(cx.raft.log(), last);
-        let due_index = last.saturating_add(cx.config.snapshot_count);
+        let due_index = last.saturating_add(cx.config.storage.snapshot_count);
         self.retention = LogRetention { due_index, applied_bytes: self.applied_bytes };
 
-        let mut by_count = last.saturating_sub(cx.config.snapshot_catch_up_entries);
+        let mut by_count = last.saturating_sub(cx.config.storage.snapshot_catch_up_entries);
         // A follower cannot respond to its clients' writes if it gets them in a snapshot.
         by_count = cx.raft.slowest_match().map_or(by_count, |matched| matched.min(by_count));
         let by_bytes = compaction_index(cx.raft.log(), by_count, last, bytes);
-        cx.bounds_reached.catch_up_bytes |= by_bytes > by_count;
+        cx.thresholds().mark_if(Threshold::CatchUpBytes, by_bytes > by_count);
         cx.raft.compact(self.log_needed_after(cx).map_or(by_bytes, |needed| needed.min(by_bytes)));
     }
 
     /// The index after which snapshot transfers need the log, if it fits in memory.
     fn log_needed_after(&self, cx: &Context) -> Option<u64> {
         let log = cx.raft.log();
-        let base_limit = cx.config.bounds.catch_up_bytes as u64;
+        let base_limit = cx.thresholds().bytes(Threshold::CatchUpBytes);
         let limit = match cx.config.host.memory {
             Some(memory) => (memory / MEMORY_DIVISOR).max(base_limit * 2),
             None => base_limit.saturating_mul(CATCH_UP_FACTOR),

@@ -19,6 +19,7 @@ use crate::base::disk::{DiskError, DiskErrorKind, OpResult};
 use crate::base::id::{CallId, LogId};
 use crate::base::note::Note;
 use crate::base::retry::Retry;
+use crate::base::thresholds::Threshold;
 use crate::base::time::Instant;
 use crate::interface::{Effects, Task};
 use crate::node::replica::context::Context;
@@ -131,7 +132,7 @@ impl SnapshotSchedule {
     /// The bytes of entries after which the next snapshot is due.
     pub(super) fn interval_bytes(&self, cx: &Context) -> u64 {
         let affordable = cx.config.host.memory.map_or(u64::MAX, |memory| memory / INTERVAL_DIVISOR);
-        cx.config.bounds.log_bytes.max(self.size.min(affordable))
+        cx.thresholds().bytes(Threshold::LogBytes).max(self.size.min(affordable))
     }
 
     pub(super) const fn is_cleaning_up(&self) -> bool {
@@ -144,7 +145,7 @@ impl SnapshotSchedule {
 
     fn plan_cleanup(&mut self, cx: &Context, is_disk_full: bool) {
         let bytes = cx.state.store.as_image().bytes() + cx.state.keys.as_image().bytes();
-        let margin = (bytes / 64).min(cx.config.bounds.segment_bytes());
+        let margin = (bytes / 64).min(cx.thresholds().segment_bytes());
         self.cleanup = is_disk_full.then(|| match self.cleanup {
             Some(cleanup) if bytes + margin >= cleanup.peak_bytes => {
                 Cleanup { peak_bytes: cleanup.peak_bytes.max(bytes), ..cleanup }
@@ -240,7 +241,7 @@ impl Snapshots {
     /// Starts a snapshot if one is due, or if a follower needs one.
     pub(super) fn save_if_due(&mut self, cx: &mut Context, log: &DurableLog, fx: &mut Effects<'_>) {
         self.schedule.plan_cleanup(cx, log.must_shrink(cx));
-        self.shrinkage.observe(cx.state.file_bytes(), cx.config.bounds.log_bytes);
+        self.shrinkage.observe(cx.state.file_bytes(), cx.thresholds().bytes(Threshold::LogBytes));
         let may_write = !self.schedule.write_retry.is_scheduled();
         if may_write && !self.unmapped.is_empty() {
             let mut verifier = SegmentVerifier::relocating(cx.state.keys.image());
@@ -288,7 +289,7 @@ impl Snapshots {
         let Some(keys) = state.v3.as_ref().map(|v3| v3.keys.clone()) else {
             return self.write_snapshot_file(cx, state, draft, fx);
         };
-        let sizes = CheckpointLimits { segment: cx.config.bounds.segment_bytes(), rewrite: 0 };
+        let sizes = CheckpointLimits { segment: cx.thresholds().segment_bytes(), rewrite: 0 };
         let (catalog, dropped) = (Catalog::default(), DroppedRecords::default());
         let writer = CheckpointWriter::begin(keys, catalog, dropped, sizes, fx);
         self.job = SnapshotJob::WritingSegments { writer: Box::new(writer), state, draft };
@@ -310,24 +311,24 @@ impl Snapshots {
     /// Whether the state is too large to be encoded at once.
     pub(super) fn has_large_state(&self, cx: &Context) -> bool {
         let bytes = cx.state.store.as_image().bytes() + cx.state.keys.as_image().bytes();
-        self.uses_segments(cx) || bytes.max(self.schedule.size) > cx.config.bounds.snapshot_chunk()
+        self.uses_segments(cx) || bytes.max(self.schedule.size) > cx.thresholds().snapshot_chunk()
     }
 
     /// Whether v3 records go into segments. That is irreversible, because values are read there.
     fn uses_segments(&self, cx: &Context) -> bool {
         self.catalog().is_some()
-            || cx.state.keys.as_image().bytes() > cx.config.bounds.snapshot_chunk()
+            || cx.state.keys.as_image().bytes() > cx.thresholds().snapshot_chunk()
     }
 
     fn is_save_due(&mut self, cx: &mut Context, log: &DurableLog) -> bool {
-        let bounds = &cx.config.bounds;
         let schedule = &self.schedule;
         let index = cx.raft.applied_index();
         let grown = self.applied_bytes - schedule.applied_bytes;
         let is_log_large = grown >= schedule.interval_bytes(cx);
-        let is_small_snapshot = schedule.size + schedule.segment_bytes <= bounds.small_snapshot;
-        let due = is_small_snapshot && index >= schedule.due;
-        cx.bounds_reached.log_bytes |= is_log_large && !due;
+        let last_bytes = (schedule.size + schedule.segment_bytes) as usize;
+        let due = index >= schedule.due
+            && !cx.thresholds().is_exceeded(Threshold::SmallSnapshotBytes, last_bytes);
+        cx.thresholds().mark_if(Threshold::LogBytes, is_log_large && !due);
         let has_new_entries = self.newest.as_ref().is_none_or(|newest| index > newest.last.index);
         if due
             || has_new_entries
@@ -358,7 +359,7 @@ impl Snapshots {
     /// earlier release, a restore or an import.
     fn must_convert(&self, cx: &Context) -> bool {
         self.catalog().is_none()
-            && self.schedule.size > cx.config.bounds.snapshot_chunk()
+            && self.schedule.size > cx.thresholds().snapshot_chunk()
             && self.uses_segments(cx)
     }
 
@@ -399,7 +400,7 @@ impl Snapshots {
             || schedule.dropped_bytes + self.files.obsolete_bytes() > 0
             || schedule.garbage_budget < 0
             // A large v2 store may have shrunk.
-            || schedule.size > cx.config.bounds.segment_bytes()
+            || schedule.size > cx.thresholds().segment_bytes()
     }
 
     fn write_segments(
@@ -409,14 +410,13 @@ impl Snapshots {
         draft: Box<SnapshotDraft>,
         fx: &mut Effects<'_>,
     ) {
-        let bounds = &cx.config.bounds;
         // Rewriting takes space before it frees any, and it would delay a follower.
         let rewrite = if self.schedule.has_failed || is_urgent(&cx.raft) {
             0
         } else {
             (self.schedule.interval_bytes(cx) * 2) >> self.schedule.halvings
         };
-        let sizes = CheckpointLimits { segment: bounds.segment_bytes(), rewrite };
+        let sizes = CheckpointLimits { segment: cx.thresholds().segment_bytes(), rewrite };
         let catalog = self.catalog().cloned().unwrap_or_default();
         let keys = cx.state.keys.image();
         let mut writer = CheckpointWriter::begin(keys, catalog, self.dropped.clone(), sizes, fx);
@@ -440,8 +440,8 @@ impl Snapshots {
         };
         let grown = self.applied_bytes - draft.applied_bytes;
         // The longer a checkpoint takes, the more values wait on the heap for the next.
-        let base = cx.config.bounds.segment_chunk().max(writer.written() / 64);
-        let sizes = base..=cx.config.bounds.log_bytes;
+        let base = cx.thresholds().segment_chunk().max(writer.written() / 64);
+        let sizes = base..=cx.thresholds().bytes(Threshold::LogBytes);
         let chunk = chunk_bytes(sizes, writer.written(), grown * 2, is_urgent);
         let result = writer.handle(completion, chunk, &mut self.files, fx);
         writer.newly_damaged.drain(..).for_each(|id| cx.damage.report(StoredFile::Segment(id)));
@@ -485,7 +485,7 @@ impl Snapshots {
         draft: Box<SnapshotDraft>,
         fx: &mut Effects<'_>,
     ) {
-        let sizes = cx.config.bounds.snapshot_chunk()..=cx.config.bounds.log_bytes;
+        let sizes = cx.thresholds().snapshot_chunk()..=cx.thresholds().bytes(Threshold::LogBytes);
         let grown = self.applied_bytes - draft.applied_bytes;
         let bytes = chunk_bytes(sizes, draft.size, grown, is_urgent(&cx.raft));
         let bytes = usize::try_from(bytes).unwrap_or(usize::MAX);
@@ -670,7 +670,7 @@ impl Snapshots {
         }
         self.schedule.lacks_space = error.kind == DiskErrorKind::NoSpace;
         self.schedule.write_retry.schedule(cx.now);
-        let wait = (cx.config.snapshot_count / 10).max(1);
+        let wait = (cx.config.storage.snapshot_count / 10).max(1);
         self.schedule.due = cx.raft.applied_index().saturating_add(wait);
         // Another leader may have space for the checkpoint that a follower needs. Each member
         // resigns once, or leadership would circle among full disks.

@@ -304,10 +304,6 @@ impl Snapshots {
         cx.view_dirty = true;
         let report = match parse_report(id, result) {
             Ok(Some(report)) => report,
-            Ok(None) if cx.state.is_migrating() => {
-                let cause = "its release cannot take part in a migration: upgrade it";
-                return follower.fail(id, cause.into(), fx);
-            }
             Ok(None) => {
                 let keys = cx.state.keys.as_image();
                 follower.last_contact = cx.now;

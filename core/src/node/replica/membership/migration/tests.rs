@@ -88,8 +88,8 @@ fn leader_with(settings: Settings, version: &str, peers: &[&str]) -> Context {
 
 fn introduce(cx: &mut Context, peer: u64, runs: &str) {
     let incarnation = (runs == QUORATE).then(|| Incarnation::new(&[2; 32]));
-    let (server, knows_v3) = (Version::parse(runs), incarnation.is_some());
-    let intro = Introduction { incarnation, server, knows_v3, ..Default::default() };
+    let server = Version::parse(runs);
+    let intro = Introduction { incarnation, server, ..Default::default() };
     cx.record_implementation(MemberId(peer), intro);
 }
 
@@ -380,7 +380,7 @@ fn leader_writes_no_checkpoints_but_honors_and_clears_those_of_etcd() {
         cx.raft.propose(EntryKind::Normal, checkpoint(id, 20).into_entry(1));
     }
     commit(&mut cx);
-    let mut leases = Leases::new(&cx.config.bounds);
+    let mut leases = Leases::new(&cx.config.thresholds);
     assert_eq!(serve_leases(&mut cx, &mut leases, 0), []);
     assert_eq!(serve_leases(&mut cx, &mut leases, 15), []);
     assert!(leases.deadline(&cx) > Some(cx.now), "the leader does not spin");

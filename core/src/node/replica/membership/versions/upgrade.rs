@@ -3,8 +3,8 @@
 //! 1. **Leaving mixed mode.** etcd knows neither the cluster nonce (a random ID of the cluster) nor
 //!    that new members start as learners. Both are used only once all members run Quorate, and etcd
 //!    is refused from then on. A migration from etcd 3.5 to 3.7 waits for the operator instead.
-//! 2. **Enabling the v3 API.** Earlier releases cannot apply v3 requests, so every member must
-//!    first have announced its support.
+//! 2. **Enabling the v3 API.** It follows at once. It is an entry of its own, because the logs of all
+//!    releases have it so.
 
 use alloc::format;
 
@@ -43,20 +43,12 @@ impl Versions {
         }
     }
 
-    /// Proposes to enable the v3 API once the leader knows that every member supports it. The first
-    /// leader of a new cluster does not wait for silent members.
+    /// Proposes to enable the v3 API once every member runs Quorate.
     pub(crate) fn propose_enable_v3(&mut self, cx: &mut Context) {
         let term = cx.raft.term();
-        let is_leader = cx.is_established_leader();
-        self.is_first_leader |= is_leader && cx.state.cluster.version.is_none();
-        if !is_leader || cx.mode() != ClusterMode::PureV2 || self.enable_v3_term == Some(term) {
-            return;
-        }
-        let presume_v3_support = self.is_first_leader || needs_v3_auth(cx);
-        plant!(V3WaitsForAll, let presume_v3_support = false);
-        if cx
-            .other_members()
-            .all(|peer| *self.v3_support.get(&peer.id).unwrap_or(&presume_v3_support))
+        if cx.is_established_leader()
+            && cx.mode() == ClusterMode::PureV2
+            && self.enable_v3_term != Some(term)
             && cx.propose(Command::new(Verb::Quorate, ENABLE_V3_PATH)).is_some()
         {
             self.enable_v3_term = Some(term);

@@ -111,7 +111,7 @@ impl QueuedChange {
         // be refused any more.
         let is_checked = self.change.kind == ConfChangeKind::RemoveNode
             || self.adds_voter() && self.proposed.is_none();
-        if !cx.config.strict_reconfig_check || !is_checked {
+        if !cx.config.role.strict_reconfig_check || !is_checked {
             self.probe = None;
             return Ok(true);
         }

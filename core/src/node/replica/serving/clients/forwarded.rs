@@ -47,7 +47,7 @@ impl HeldProposals {
         if !(awaits_checkpoint || cx.raft.is_transferring()) || message.term > cx.raft.term() {
             return Some(message);
         }
-        if self.bytes >= cx.config.bounds.raft.uncommitted_bytes {
+        if self.bytes >= cx.config.raft_limits.uncommitted_bytes {
             // During a transfer, Raft drops it.
             return (!awaits_checkpoint).then_some(message);
         }

@@ -15,7 +15,6 @@ use serde::{Deserialize, Serialize};
 
 use crate::base::id::ClientId;
 use crate::base::time::{Duration, Instant};
-use crate::config::Bounds;
 use crate::interface::{Effects, MembershipConfirmation, RequestFailure, Response};
 use crate::node::replica::context::Context;
 use crate::node::replica::context::attempt::Attempt;
@@ -30,6 +29,9 @@ use crate::state::v2::store::{Command, Verb};
 /// How long a barrier (a read through the log) waits for a quorum. It must be shorter than the
 /// client's own timeout.
 const BARRIER_TIMEOUT: Duration = Duration::from_secs(3);
+
+/// The bytes of client requests that may wait for a leader. More are refused.
+const MAX_UNPROPOSED_BYTES: usize = 64 << 20;
 
 /// The requests that wait for their entries to be applied.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
@@ -54,13 +56,11 @@ pub(crate) struct EntryDraft {
     pub(crate) data: Bytes,
     /// Whether the entry has a TTL, which the leader may have to restart on its own clock.
     pub(crate) has_ttl: bool,
-    /// Whether the entry revokes a lease.
-    pub(crate) revokes: bool,
 }
 
 impl EntryDraft {
     pub(crate) const fn new(data: Bytes) -> Self {
-        Self { data, has_ttl: false, revokes: false }
+        Self { data, has_ttl: false }
     }
 }
 
@@ -81,8 +81,8 @@ struct PendingRequest {
 }
 
 impl PendingRequests {
-    pub(crate) fn has_capacity(&self, bounds: &Bounds) -> bool {
-        self.by_id.len() < bounds.requests && self.unproposed_bytes < bounds.request_bytes
+    pub(crate) fn has_capacity(&self, max_requests: usize) -> bool {
+        self.by_id.len() < max_requests && self.unproposed_bytes < MAX_UNPROPOSED_BYTES
     }
 
     pub(crate) fn add(
@@ -175,7 +175,7 @@ impl PendingRequests {
                     kind.must_wait(is_write_waiting)
                 });
             is_write_waiting |= awaits_checkpoint;
-            if awaits_checkpoint || draft.revokes && cx.revocations_wait_until().is_some() {
+            if awaits_checkpoint {
                 delayed += 1;
                 continue;
             }
@@ -288,10 +288,9 @@ impl PendingRequests {
         }
     }
 
-    pub(crate) fn deadline(&self, cx: &Context) -> Option<Instant> {
-        let timeout = Some(self.deadlines.front()?.0);
-        let revocations = self.unproposed.front().and_then(|_| cx.revocations_wait_until());
-        [timeout, self.lost_at, revocations].into_iter().flatten().min()
+    pub(crate) fn deadline(&self) -> Option<Instant> {
+        let (timeout, _) = *self.deadlines.front()?;
+        Some(self.lost_at.map_or(timeout, |lost_at| lost_at.min(timeout)))
     }
 
     pub(crate) fn redact(&mut self, redactor: &Redactor) {

@@ -32,7 +32,7 @@ impl Repacker {
     pub(super) fn observe(&mut self, cx: &Context) {
         let (store, keys) = (cx.state.store.as_image(), cx.state.keys.as_image());
         let bytes = store.bytes() + keys.index_bytes() + keys.lease_bytes();
-        if self.peak.observe(bytes, cx.config.bounds.segment_bytes()) {
+        if self.peak.observe(bytes, cx.thresholds().segment_bytes()) {
             let remaining = keys.len().max(store.max_nodes());
             *self = Self { peak: self.peak, remaining, ..Self::default() };
         }

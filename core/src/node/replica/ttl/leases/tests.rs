@@ -42,7 +42,7 @@ impl Leader {
         let mut state = State::new(Store::new(), 0);
         state.enable_v3();
         let owner = LogOwner { member: id, cluster: ClusterId(1) };
-        let leases = Leases::new(&config.bounds);
+        let leases = Leases::new(&config.thresholds);
         let cx = Context::new(config, owner, now, raft, state, Cluster::default(), None);
         let mut leader = Self { cx, leases, syncs: 0 };
         leader.run(1);
@@ -96,7 +96,7 @@ impl Leader {
 
     /// Keeps only the log.
     fn restart(&mut self) {
-        self.leases = Leases::new(&self.cx.config.bounds);
+        self.leases = Leases::new(&self.cx.config.thresholds);
     }
 
     /// Returns the seconds until the lease expires, with a `fault` after each `period`.

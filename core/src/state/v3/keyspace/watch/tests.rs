@@ -4,6 +4,7 @@ use alloc::vec;
 use bytes::Bytes;
 
 use super::*;
+use crate::base::thresholds::Threshold;
 use crate::proto::kv::{CompactionRequest, Operation, PutRequest, RequestOp, TxnRequest};
 use crate::state::v3::keyspace::Keyspace;
 
@@ -259,8 +260,9 @@ fn large_revision_is_deferred_only_for_watches_with_many_matches() {
     for (expected, is_deferred) in
         [(&events[400..401], false), (&events[500..510], true), (&events[..], true)]
     {
+        let pace = Pace { prefetch: Some(|_| true), ..Pace::UNLIMITED };
         let mut found =
-            stream.next_brief(keys.as_image(), ResponseHeader::default(), |_| true).unwrap().events;
+            stream.next_with(keys.as_image(), ResponseHeader::default(), pace).unwrap().events;
         let mut deferred = stream.take_deferred();
         assert_eq!(deferred.is_some(), is_deferred);
         while let Some(rest) = deferred.as_mut().filter(|rest| !rest.is_done()) {

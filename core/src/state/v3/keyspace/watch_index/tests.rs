@@ -4,6 +4,7 @@ use proptest::collection::vec as many;
 use proptest::prelude::*;
 
 use super::*;
+use crate::base::thresholds::Threshold;
 use crate::proto::kv::{CompactionRequest, PutRequest};
 use crate::state::span::KeySpan;
 use crate::state::v3::keyspace::Keyspace;

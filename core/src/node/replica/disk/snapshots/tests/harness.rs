@@ -13,6 +13,7 @@ use crate::base::disk::{DiskError, DiskErrorKind, Op};
 use crate::base::http::CallResponse;
 use crate::base::id::{CallId, ClientId, LogId, MemberId};
 use crate::base::note::Note;
+use crate::base::thresholds::Threshold;
 use crate::base::time::{Duration, Instant, Now, WallTime};
 use crate::base::transfer::EtcdSnapshotOrder;
 use crate::config::{Config, Settings};
@@ -90,10 +91,11 @@ impl Member {
 
     fn start_on(disk: MockDisk, settings: Settings) -> Self {
         let mut config = Config::validate(settings.clone(), [7; 32]).unwrap();
-        config.wal_segment_bytes = MIN_SEGMENT_BYTES;
-        (config.snapshot_count, config.snapshot_catch_up_entries) = (SNAPSHOT_COUNT, 1);
+        config.storage.wal_segment_bytes = MIN_SEGMENT_BYTES;
+        (config.storage.snapshot_count, config.storage.snapshot_catch_up_entries) =
+            (SNAPSHOT_COUNT, 1);
         // A few keys make several segments.
-        config.bounds.log_bytes = 16 << 10;
+        config.thresholds.set(Threshold::LogBytes, 16 << 10);
         let now = Now { mono: Instant::from_nanos(1), wall: WallTime::from_unix_nanos(1) };
         let mut member = Self {
             node: Node::new(config, [1; 32], now),

@@ -106,7 +106,7 @@ fn backlog_is_applied_in_bounded_batches() {
 
 #[test]
 fn batch_takes_all_entries_that_fit_into_its_bytes() {
-    let limit = crate::config::Bounds::default().apply_bytes;
+    let limit = Threshold::ApplyBytes.default_value();
     for (value_bytes, expected) in [(1, 5), (limit / 3, 2), (limit, 1)] {
         let value = vec![1; value_bytes].into();
         let put = Proposal::Put(PutRequest { key: "k".into(), value, ..PutRequest::default() });

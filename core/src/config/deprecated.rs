@@ -1,14 +1,19 @@
 //! The flags of etcd 0.4, as listed in etcd's clustering guide, and former names of later flags.
+//!
+//! A former name copies the format, the default and the scope of its successor. Code asks only for the
+//! successor: [`Settings`](super::Settings) falls back to the former name.
 
 use alloc::boxed::Box;
 use alloc::collections::BTreeMap;
 
 use once_cell::race::OnceBox;
 
-use super::experimental::{PREFIX, RENAMED_HELP, gated, renamed};
-use crate::config::feature_gates::FeatureGate;
-use crate::config::grammar::Grammar;
-use crate::config::{Flag, Scope};
+use super::feature_gates::{FeatureGate, GATES};
+use super::grammar::Grammar;
+use super::{Flag, Scope, TOPICS};
+
+const PREFIX: &str = "experimental-";
+const RENAMED_HELP: &str = "Former name of the flag without 'experimental-'.";
 
 const fn ignored(name: &'static str) -> Flag {
     Flag::text(name, "", "No longer supported; ignored with a warning.").with_scope(Scope::Ignored)
@@ -22,9 +27,33 @@ const fn address(name: &'static str, help: &'static str) -> Flag {
     Flag::new(name, "HOST:PORT", Grammar::Address, "", help)
 }
 
+/// The former name of a flag. The build fails if there is no flag without the prefix.
+const fn renamed(name: &'static str) -> Flag {
+    let (_, successor) = name.split_at(PREFIX.len());
+    let (mut topic, mut row) = (0, 0);
+    loop {
+        let (_, flags) = TOPICS[topic];
+        if row == flags.len() {
+            (topic, row) = (topic + 1, 0);
+        } else if flags[row].name.eq_ignore_ascii_case(successor) {
+            return Flag { name, help: RENAMED_HELP, ..flags[row] };
+        } else {
+            row += 1;
+        }
+    }
+}
+
+/// The flag that a feature gate replaced.
+const fn gated(gate: FeatureGate, help: &'static str) -> Flag {
+    let spec = &GATES[gate as usize];
+    let Some(name) = spec.former_flag else { panic!("the gate replaced no flag") };
+    let flag = if spec.default { Flag::switch_on(name, help) } else { Flag::switch(name, help) };
+    flag.with_scope(spec.scope)
+}
+
 /// The flags of etcd 0.4, and the `experimental-` flags that etcd 3.6 replaced. Those that still have
 /// an effect are translated to their successors.
-pub const DEPRECATED: &[Flag] = &[
+pub(super) const FLAGS: &[Flag] = &[
     address(
         "peer-addr",
         "Use -initial-advertise-peer-urls instead. Sets the only peer URL, and listens on its \
@@ -97,13 +126,13 @@ pub const DEPRECATED: &[Flag] = &[
 ];
 
 /// All former names, each with its successor.
-pub(in crate::config) fn renamings() -> impl Iterator<Item = (&'static str, &'static str)> {
-    let renamed = DEPRECATED.iter().filter(|flag| flag.help == RENAMED_HELP);
+pub(super) fn renamings() -> impl Iterator<Item = (&'static str, &'static str)> {
+    let renamed = FLAGS.iter().filter(|flag| flag.help == RENAMED_HELP);
     renamed.filter_map(|flag| Some((flag.name, flag.name.strip_prefix(PREFIX)?)))
 }
 
 /// The name that `flag` had in earlier releases of etcd. Each read of a setting asks for it.
-pub(in crate::config) fn former_name(flag: &str) -> Option<&'static str> {
+pub(super) fn former_name(flag: &str) -> Option<&'static str> {
     static BY_SUCCESSOR: OnceBox<BTreeMap<&str, &str>> = OnceBox::new();
     let table = || Box::new(renamings().map(|(former, successor)| (successor, former)).collect());
     BY_SUCCESSOR.get_or_init(table).get(flag).copied()
