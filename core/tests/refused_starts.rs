@@ -19,7 +19,7 @@ type ReadOverride = Option<Result<OpOutput, DiskError>>;
 fn start(disk: &mut Disk, inject: impl Fn(&str, u32) -> ReadOverride) -> Option<Refusal> {
     let mut now = member::clocks(0, 1_000_000_000);
     let mut member = Member::start(core::mem::take(disk), now, |config| {
-        config.storage.wal_segment_bytes = 1 << 16
+        config.storage.wal_segment_bytes = 1 << 16;
     });
     let mut reads = BTreeMap::new();
     let mut refusal = None;

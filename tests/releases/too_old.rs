@@ -96,6 +96,10 @@ fn old_members_keep_serving_and_the_upgraded_one_rolls_back_in_place() {
     let earlier = previous_binary();
     let mut cluster = started(3, &earlier);
     let writer = BackgroundWriter::start(&[cluster.url(1, ""), cluster.url(2, "")]);
+    let mut explain = clean_command(binary());
+    explain.arg("explain").args(cluster.command(0).get_args());
+    let explained = explain.output().expect("the command runs");
+    assert!(String::from_utf8_lossy(&explained.stdout).contains(REFUSAL), "{explained:?}");
     assert_eq!(cluster.terminate(0).code(), Some(0));
     start(&mut cluster, 0, &binary());
     for member in 0..3 {

@@ -27,6 +27,9 @@ const fn number(digits: &str) -> u16 {
 /// after an election. This release does not, so a revoked lease could be renewed.
 pub(crate) const OLDEST_PEER: Version = Version::new(0, 7, 0);
 
+/// The first release that refuses a peer before [`OLDEST_PEER`].
+pub(crate) const FIRST_WITH_OLDEST_PEER: Version = Version::new(0, 10, 0);
+
 /// The version of a Quorate member that reports none.
 pub(crate) const UNREPORTED_RELEASE: Version = Version::new(0, 1, 0);
 

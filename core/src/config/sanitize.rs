@@ -168,8 +168,9 @@ pub fn strip_assignment(name: &str, value: &str) -> (String, String) {
     let line = format!("{name}={value}");
     let inner = unquote(line.trim_matches(is_invisible)).and_then(|line| line.split_once('='));
     let (name, value) = inner.unwrap_or((name, value));
-    let name = name.trim_matches(|c| is_invisible(c) || is_quote(c));
-    (strip(name.strip_prefix("export ").unwrap_or(name)).into(), value.into())
+    // A variable with an unknown name is ignored, so a stray character must not stay in its name.
+    let name = name.replace(|c| c != ' ' && is_invisible(c) || is_quote(c), "");
+    (name.trim().trim_start_matches("export ").trim().into(), value.into())
 }
 
 /// The text between two matching quotation marks.

@@ -175,6 +175,13 @@ impl Explainer {
             if survey.is_removed() {
                 self.findings.mark_removed();
             }
+            if let Some(cause) = &survey.refused_release
+                && self.findings.refusal.is_empty()
+            {
+                let hint =
+                    "beside that member, the process would start, but take no part in the cluster";
+                self.findings.refuse(Refusal::new(cause).hint(hint));
+            }
             self.is_done = true;
             out.push(Output::Halt(Exit::Stopped(StopCause::Requested)));
         }

@@ -12,13 +12,16 @@ use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::format;
 use alloc::string::{String, ToString as _};
 use alloc::vec::Vec;
+use core::ops::Range;
 
 use super::remedy::{QuorumRemedy, START_EARLIER_MEMBERS, USE_CLIENT_PORT, endpoint_remedy};
 use super::report::{ClusterReport, Finding, MemberReport, Severity, UnavailableUrl};
 use super::responses::{EndpointResult, Responses};
 use crate::api::capacity::Capacity;
 use crate::base::http::call_error::CallErrorKind;
+use crate::base::release::{FIRST_WITH_OLDEST_PEER, OLDEST_PEER};
 use crate::base::time::{WallTime, rfc3339};
+use crate::base::version::Version;
 use crate::interface::condition::Election;
 
 /// This many elections within an hour indicate a problem.
@@ -259,10 +262,46 @@ fn check_releases(
     let compared = report.members.iter().filter(|member| !(is_migrating && is_etcd(member)));
     let releases = compared.map(|member| member.release.as_str());
     let releases: BTreeSet<&str> = releases.filter(|release| !release.is_empty()).collect();
-    if releases.len() > 1 {
+    if let Some(finding) = refused_release(report) {
+        // It is the cause of any missing quorum or link.
+        found.findings.insert(0, finding);
+    } else if releases.len() > 1 {
         found.advise(
             format!("the members run different releases: {}", Vec::from_iter(releases).join(", ")),
             "finish the upgrade, one member at a time",
         );
     }
+}
+
+/// Reports members that refuse each other, because one runs a release before [`OLDEST_PEER`].
+fn refused_release(report: &ClusterReport) -> Option<Finding> {
+    let running = |releases: Range<Version>| {
+        let runs = |it: &&MemberReport| {
+            Version::parse(&it.release).is_some_and(|it| releases.contains(&it))
+        };
+        Vec::from_iter(report.members.iter().filter(runs))
+    };
+    let old = running(Version::new(0, 0, 0)..OLDEST_PEER);
+    let new = running(FIRST_WITH_OLDEST_PEER..Version::new(u16::MAX, 0, 0));
+    let names = |members: &[&MemberReport]| {
+        Vec::from_iter(members.iter().map(|it| it.label())).join(" and ")
+    };
+    let oldest = old.first().filter(|_| !new.is_empty())?;
+    let voters = report.members.iter().filter(|it| it.votes).count();
+    let remedy = if new.iter().filter(|it| it.votes).count() > voters / 2 {
+        format!("upgrade {}; the new release opens the same data directory", names(&old))
+    } else {
+        format!(
+            "start the earlier binary on {} again, and upgrade all members to 0.9.6 first. Or stop \
+             them all, and upgrade them together",
+            names(&new)
+        )
+    };
+    let what = format!(
+        "{} runs Quorate {}, and {} cannot work beside a release before {OLDEST_PEER}",
+        oldest.label(),
+        oldest.release,
+        names(&new)
+    );
+    Some(Finding { severity: Severity::Error, what, remedy })
 }

@@ -110,6 +110,21 @@ fn healthy_cluster_has_no_findings() {
 }
 
 #[test]
+fn refused_release_is_the_first_finding_with_a_remedy_that_keeps_the_quorum() {
+    for (upgraded, remedy) in
+        [(1, "start the earlier binary on infra1 again"), (2, "upgrade infra3;")]
+    {
+        let report = survey(|member| {
+            let version = if member <= upgraded { "0.10.0" } else { "0.6.2" };
+            Ok(responses(member, 2, &json!({"version": version})))
+        });
+        let [only] = &report.findings[..] else { panic!("{:?}", report.findings) };
+        assert!(only.what.contains("runs Quorate 0.6.2"), "{only:?}");
+        assert!(only.severity == Severity::Error && only.remedy.starts_with(remedy), "{only:?}");
+    }
+}
+
+#[test]
 fn mismatch_is_reported_once_with_the_members_names() {
     let findings = |out_of_service: &str, mismatches: Value| -> Vec<String> {
         let report = survey(|member| {

@@ -268,7 +268,9 @@ fn setup_error(cause: &str) -> Refusal {
 fn malformed(pair: &str, error: &str) -> Refusal {
     let refusal = setup_error(error);
     if pair.contains('=') {
-        refusal.hint(format!("{pair:?} in -initial-cluster is not NAME=http://HOST:PORT"))
+        refusal.hint(format!(
+            "{pair:?} in -initial-cluster is not NAME=http://HOST:PORT; separate members by commas"
+        ))
     } else {
         refusal
             .hint(format!("{pair:?} in -initial-cluster has no \"=\"; write NAME=URL"))

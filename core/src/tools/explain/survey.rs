@@ -9,12 +9,14 @@ use crate::base::http::call_error::CallErrorKind;
 use crate::base::http::{Call, CallResponse};
 use crate::base::id::{CallId, LogOwner};
 use crate::base::member::{Member, display_name};
+use crate::base::release::{OLDEST_PEER, below_oldest_peer};
 use crate::base::time::{Duration, Instant};
 use crate::base::tls::TlsRole;
 use crate::interface::{Input, Output};
 use crate::node::join_versions;
 use crate::peer::members::report;
 use crate::peer::poll::PeerPoll;
+use crate::state::cluster::identity::Introduction;
 
 /// The timeout for the peers of a start that waits. The silent ones have had their time already.
 pub(super) const TIMEOUT_AFTER_WAIT: Duration = Duration::from_secs(2);
@@ -41,6 +43,8 @@ pub(super) struct DryRunSurvey {
     unlisted_by: usize,
     /// The URLs at which a call has timed out.
     pub(super) silent: Vec<String>,
+    /// Why this release would refuse a peer.
+    pub(super) refused_release: Option<String>,
 }
 
 impl DryRunSurvey {
@@ -77,7 +81,18 @@ impl DryRunSurvey {
         });
         // The driver enforces the timeout of each call, but name resolution may take longer.
         let deadline = now + timeout * 2;
-        (Self { poll, deadline, local, listed_by: 0, unlisted_by: 0, silent: Vec::new() }, peers)
+        (
+            Self {
+                poll,
+                deadline,
+                local,
+                listed_by: 0,
+                unlisted_by: 0,
+                silent: Vec::new(),
+                refused_release: None,
+            },
+            peers,
+        )
     }
 
     /// When the survey stops waiting for responses.
@@ -140,6 +155,10 @@ impl DryRunSurvey {
             }
             other => return Err(other.describe()),
         };
+        let release = Introduction::read(|name| response.header(name)).release;
+        if let Some(release) = release.filter(|release| *release < OLDEST_PEER) {
+            self.refused_release = Some(below_oldest_peer(&peer.name, release));
+        }
         peer.cluster = cluster.to_string();
         peer.members = members.iter().map(|member| display_name(&member.name, member.id)).collect();
         Ok(())

@@ -355,6 +355,7 @@ fn variables_tolerate_export_bom_quotes_and_spaces() {
         ("\u{feff}ETCD_NAME", "infra0"),
         ("\"ETCD_NAME", "infra0\""),
         ("ETCD_NAME ", " infra0"),
+        ("ETCD_NA\u{200b}ME", "infra0"),
     ] {
         let parsed = parse_with(&[], &[(name, value), ("ETCD_UNSUPPORTED_ARCH", "arm64")]).unwrap();
         assert_eq!(parsed.settings.text("name"), Some("infra0"), "{name:?}");

@@ -10,6 +10,8 @@ pub(super) const CERTIFICATE: &str = "CERTIFICATE";
 /// The label of a key in PKCS#8. The labels of the other formats end in it.
 pub(super) const PRIVATE_KEY: &str = "PRIVATE KEY";
 
+const BEGIN: &str = "-----BEGIN ";
+
 /// A file that should contain PEM.
 #[derive(Debug)]
 pub(super) struct PemFile<'a> {
@@ -33,12 +35,14 @@ impl<'a> PemFile<'a> {
         let (text, ..) = encoding_rs::UTF_8.decode(&bytes);
         // The parser finds a section anywhere in a line, so it would trust a CA that is commented out.
         // And it expects a blank line after headers, and nowhere else.
-        let lines = text.lines().map(str::trim).filter(|it| !it.is_empty() && !it.starts_with('#'));
+        let text = text.replace("----------BEGIN ", "-----\n-----BEGIN ");
+        let lines = text.split(['\r', '\n']).map(|it| it.trim_start_matches('\u{feff}').trim());
+        let lines = lines.filter(|it| !it.is_empty() && it.rfind(BEGIN).is_none_or(|at| at == 0));
         let text: String = lines
             .flat_map(|line| [line, if line.starts_with("DEK-Info:") { "\n\n" } else { "\n" }])
             .collect();
         // It also skips a last section without an end. That may be a CRL which is still being written.
-        let is_complete = |found: &Vec<Pem>| found.len() == text.matches("-----BEGIN ").count();
+        let is_complete = |found: &Vec<Pem>| found.len() == text.matches(BEGIN).count();
         let sections = pem::parse_many(&text).ok().filter(is_complete);
         Ok(Self { path, sections: sections.ok_or_else(|| damaged(path))?, bytes })
     }
@@ -60,7 +64,11 @@ impl<'a> PemFile<'a> {
     pub(super) fn lacks(&self, label: &str) -> String {
         let mut labels: Vec<&str> = self.sections.iter().map(Pem::tag).collect();
         labels.dedup();
-        let found = if labels.is_empty() { "none".to_owned() } else { labels.join(", ") };
+        let found = match labels[..] {
+            [] if self.bytes.trim_ascii().is_empty() => "an empty file".to_owned(),
+            [] => "none".to_owned(),
+            _ => labels.join(", "),
+        };
         let path = quote(self.path);
         let (noun, remedy) = match label {
             CERTIFICATE if found.ends_with(PRIVATE_KEY) => ("certificate", SWAPPED.to_owned()),
@@ -126,7 +134,9 @@ mod tests {
 
     #[test]
     fn section_is_skipped_if_commented_out_and_refused_if_truncated() {
-        assert_eq!(certificates(format!("#{PEM}{PEM}")), Ok(1));
+        for prefix in ["#", "; ", "// ", "REVOKED", "\u{feff}#"] {
+            assert_eq!(certificates(format!("{PEM}{prefix}{PEM}{PEM}")), Ok(2), "{prefix}");
+        }
         assert_eq!(certificates([PEM, &PEM[..33]].concat()), Err(damaged("f")));
     }
 
