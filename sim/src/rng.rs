@@ -239,8 +239,8 @@ impl Random for SimRng {
     }
 }
 
-/// Parses a seed: a number, or the 40 hexadecimal digits of a commit. CI can thus use the commit
-/// hash as the seed: new for each commit, yet reproducible.
+/// Parses a seed: a number, or the 40 hexadecimal digits of a hash. CI can thus use a hash of
+/// the sources as the seed: new for each change of those, yet reproducible.
 ///
 /// # Errors
 /// The text is neither.
