@@ -203,7 +203,6 @@ impl Oracles {
         let counts = [
             (Excuse::EarlyTtl, self.ttl.excused),
             (Excuse::RequestOvertaken, self.service.excused),
-            (Excuse::UnnoticedStall, self.health.iter().map(|it| u64::from(it.is_excused)).sum()),
             (Excuse::LateLease, self.v3.late_leases()),
             (Excuse::MissingName, self.replicated.excused),
             (Excuse::DirectoryLost, self.lost_directories.excused),
@@ -222,7 +221,7 @@ impl Oracles {
     /// Counts the results of `salvage` that were compared with a member's state, and the requests that
     /// had to be served.
     pub(crate) const fn count_checks(&self, stats: &mut Stats) {
-        stats.service_requests = self.service.checked;
+        self.service.count(stats);
         stats.enforced_secrets = self.peer_secrets.was_enforced as u64;
         stats.salvages_compared = self.salvages.compared;
         stats.salvages_with_losses = self.salvages.compared_incomplete;

@@ -14,7 +14,8 @@ const WORLD: WorldKind = WorldKind::Migration;
 const RUNS: u64 = 225;
 
 /// The counters that this world shares with the others.
-const COMMON_COUNTERS: [&str; 22] = [
+const COMMON_COUNTERS: [&str; 23] = [
+    "service_requests",
     "kills",
     "power_losses",
     "pauses",

@@ -26,6 +26,8 @@ const RARE_COUNTERS: &[&str] = &[
     "rebuilds_too_large",
     "torn_tails",
     "unopposed_forces",
+    "forces_refused",
+    "lost_files_refused",
     "losses_overridden",
     "cleared",
     "streamed_v3",

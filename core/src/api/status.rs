@@ -95,6 +95,8 @@ pub(crate) struct LogReport {
     pub(crate) last: LogId,
     /// The IDs of the learners. `/v2/members` does not tell them from voters.
     pub(crate) learners: Vec<String>,
+    /// The IDs of the voters, as of the last applied entry. Releases before 0.10 report none.
+    pub(crate) voters: Vec<String>,
     /// The cluster's nonce, in hex; empty if it has none.
     pub(crate) nonce: String,
     /// The v3 revision that the member has applied.
@@ -108,10 +110,14 @@ impl LogReport {
     /// `None` while the member has no log.
     fn of(view: &View) -> Option<Self> {
         let last = view.status.last_entry?;
-        let learners = view.cluster.iter().filter(|member| member.learner);
+        let ids = |is_learner| {
+            let members = view.cluster.iter().filter(|member| member.learner == is_learner);
+            members.map(|member| member.id.to_string()).collect()
+        };
         Some(Self {
             last,
-            learners: learners.map(|member| member.id.to_string()).collect(),
+            learners: ids(true),
+            voters: ids(false),
             nonce: view.said.nonce.map(|nonce| nonce.to_string()).unwrap_or_default(),
             revision: view.keys.revision(),
             summary: view.log_summary().cloned(),

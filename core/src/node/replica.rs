@@ -282,6 +282,7 @@ impl Replica {
         self.advance_phase();
         // After all phases that propose, so that their entries share one write and one message.
         self.flush_raft(fx);
+        self.log.time_own_operations(self.cx.now);
         self.expiry.tick(&self.cx, &self.peers, now);
         plant!(RespondBeforeView, fx.out.append(&mut self.cx.replies));
         // The view precedes the responses, so that a client can read its own write.

@@ -494,6 +494,8 @@ bugs! {
     YieldToEmptyCluster,
     /// A proxy stays with a member that serves its list, but no request.
     StayWithUnhealthyMember,
+    /// A write that must wait for a checkpoint is never proposed, and times out.
+    DropDelayedWrite,
     @regressions
     /// After each quorum check, a leader regards all followers as silent until they respond again.
     ForgetFollowersAtCheck,

@@ -59,7 +59,7 @@ const PREEMPTED: &[(&str, Bug)] = &[
     ("quorum_check", Bug::LeadWithoutQuorum),
     ("renewals", Bug::RefuseRenewalInElection),
     ("revisions", Bug::DeleteWithoutRevision),
-    ("service", Bug::StayWithUnhealthyMember),
+    ("service", Bug::DropDelayedWrite),
     ("snapshots", Bug::SnapshotOfOwnTerm),
     ("store_model", Bug::ListHiddenKeys),
     ("transfers", Bug::OfferDamagedFileAgain),

@@ -114,6 +114,12 @@ impl Network {
         self.link.changed_ppm = 0;
     }
 
+    /// Brings all sites together, and limits the mean delay of a message to `nanos`.
+    pub(crate) fn limit_delay(&mut self, nanos: u64) {
+        self.round_trip = 0;
+        self.link.mean = self.link.mean.min(nanos);
+    }
+
     /// The round trip that the distance between two hosts adds, in nanoseconds.
     pub(crate) fn round_trip(&self, from: usize, to: usize) -> u64 {
         let is_far = self.sites.get(from).zip(self.sites.get(to)).is_some_and(|(a, b)| a != b);

@@ -42,6 +42,15 @@ impl Options {
         self.log_bytes > 0 && self.backpressure + self.low_thresholds > 0
     }
 
+    /// Whether no limit of the run splits an ordinary request into many steps. Low thresholds do that to
+    /// large responses, and a small flow-control window to large messages.
+    pub(crate) const fn has_prompt_requests(&self) -> bool {
+        let splits_large = self.low_thresholds + self.v3_window_bytes + self.v3_bulk > 0;
+        !self.may_wait_for_checkpoints()
+            && self.tight_budget == 0
+            && !(self.v3_wide > 0 && splits_large)
+    }
+
     /// Whether a healthy member may refuse ordinary requests.
     pub(crate) const fn has_low_limits(&self) -> bool {
         self.waiting_requests + self.quota_bytes + self.tight_budget > 0

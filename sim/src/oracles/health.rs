@@ -22,18 +22,16 @@ const MAX_TIMEOUTS: u64 = 3;
 #[derive(Clone, Debug, Default)]
 pub(super) struct ProcessHealth {
     view: Option<Arc<View>>,
-    /// The open files of the log, and the offset of the last write to each.
-    log_files: BTreeMap<FileId, Option<u64>>,
-    /// The unfinished syncs of log records: when each began, and whether it begins a segment.
-    syncs: BTreeMap<Ticket, (u64, bool)>,
+    /// The open files of the log, and whether each was written to.
+    log_files: BTreeMap<FileId, bool>,
+    /// The unfinished syncs of log records, and when each began.
+    syncs: BTreeMap<Ticket, u64>,
     /// The unfinished allocations of log segments.
     allocations: BTreeSet<Ticket>,
     /// Whether the last allocation has found no space or file descriptor.
     is_full: bool,
     /// When the member last had a reason to believe in its leader or its quorum.
     last_contact: u64,
-    /// Whether the member has not noticed a stall while it left a damaged segment.
-    pub(super) is_excused: bool,
 }
 
 impl ProcessHealth {
@@ -82,18 +80,16 @@ impl ProcessHealth {
     fn on_disk_op(&mut self, op: &Op, now: u64) {
         match op {
             Op::Create { file, path } | Op::Open { file, path } if path.starts_with(wal::DIR) => {
-                self.log_files.insert(*file, None);
+                self.log_files.insert(*file, false);
             }
-            Op::Write { file, at, .. } => {
-                self.log_files.entry(*file).and_modify(|last| *last = Some(*at));
+            Op::Write { file, .. } => {
+                self.log_files.entry(*file).and_modify(|is_written| *is_written = true);
             }
             Op::Close { file } => {
                 self.log_files.remove(file);
             }
-            Op::Sync { file, ticket } => {
-                if let Some(Some(at)) = self.log_files.get(file) {
-                    self.syncs.insert(*ticket, (now, *at == 0));
-                }
+            Op::Sync { file, ticket } if self.log_files.get(file) == Some(&true) => {
+                self.syncs.insert(*ticket, now);
             }
             Op::Preallocate { file, ticket, .. } if self.log_files.contains_key(file) => {
                 self.allocations.insert(*ticket);
@@ -121,15 +117,7 @@ impl ProcessHealth {
         let is_long_ago = |time: &u64| now - time > MAX_TIMEOUTS * election_timeout;
         let needs_peers =
             || view.cluster.iter().any(|it| !it.learner && Some(it.id) != view.member);
-        let late = || self.syncs.values().filter(|(began, _)| is_long_ago(began));
-        let mut is_stalled = late().next().is_some();
-        if is_stalled && late().all(|(_, begins_segment)| *begins_segment) {
-            // A member times only the syncs of entries and votes. It also begins a segment to leave a damaged one.
-            let verdict = HealthVerdict::of(view);
-            is_stalled = !verdict.has(HealthProblem::DamagedFiles)
-                || verdict.has(HealthProblem::DiskStalled);
-            self.is_excused |= !is_stalled;
-        }
+        let is_stalled = self.syncs.values().any(is_long_ago);
         let is_cut_off = is_long_ago(&self.last_contact) && needs_peers();
         for (is_true, problem, truth) in [
             (is_stalled, HealthProblem::DiskStalled, "a sync of its log has long been pending"),

@@ -1,8 +1,11 @@
 //! The `service` oracle: a healthy majority serves while the faults of a minority last.
 //!
-//! A few election timeouts after the last fault has begun, each new request at a voter of the majority,
-//! or at a proxy, must succeed promptly. That includes renewals. No lease expires before its TTL, so a
-//! lease that is renewed there stays.
+//! A few election timeouts after the last fault has begun, clients stop giving up. Each new request at a
+//! voter of the majority, or at a proxy, must then succeed, or be refused by a limit that the run has
+//! set. That includes renewals. No lease expires before its TTL, so a lease that is renewed there stays.
+//!
+//! Unless a low limit splits requests into many steps, the disks and the network also return to fixed
+//! speeds, and each request must succeed within [`PROMPT`].
 
 use std::collections::BTreeMap;
 
@@ -13,6 +16,7 @@ use super::Violation;
 use crate::environment::requests::Outcome;
 use crate::environment::requests::v3::{self, V3Op};
 use crate::options::Options;
+use crate::report::stats::Stats;
 
 const NAME: &str = "service";
 
@@ -28,11 +32,12 @@ const TERM_TIMEOUTS: u64 = 3;
 /// For how many election timeouts the requests are checked.
 const WINDOW_TIMEOUTS: u64 = 4;
 
-/// The writes in flight can fill several log segments of this size.
-const TINY_SEGMENT_BYTES: u64 = 16_384;
+/// The longest latency at fixed speeds. It is below the shortest election timeout, so a request that
+/// waits for an election timer is too slow.
+const PROMPT: u64 = 450 * MS;
 
-/// The syncs that a write may then wait for: four for each new segment, and one for each removed segment.
-const SEGMENT_SYNCS: u64 = 32;
+/// The highest mean time of a sync, and of a message, at fixed speeds.
+pub(crate) const FIXED_DELAY_US: u64 = 1000;
 
 /// How a request has ended, as far as this oracle cares.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -56,23 +61,25 @@ impl Reply {
         }
     }
 
-    /// Classifies the outcome of a v3 request. `None` for one that may wait for another client, or for a sweep.
+    /// Classifies the outcome of a v3 request. `None` for one that may wait.
     pub(crate) const fn of_v3(op: &V3Op, outcome: &v3::Outcome) -> Option<Self> {
-        use RpcRequest::{Campaign, Compact, Defragment, Lock};
-        match (op, outcome) {
-            (V3Op::Call(request) | V3Op::CallAs(_, request), _)
-                if matches!(request, Lock(_) | Campaign(_) | Defragment(_))
-                    || matches!(request, Compact(it) if it.physical) =>
-            {
-                None
-            }
-            (_, v3::Outcome::Refused(None)) => Some(Self::Refused),
-            (_, v3::Outcome::Refused(Some(NodeError::NoLeader)) | v3::Outcome::Unknown) => {
+        match outcome {
+            _ if may_wait(op) => None,
+            v3::Outcome::Refused(None) => Some(Self::Refused),
+            v3::Outcome::Refused(Some(NodeError::NoLeader)) | v3::Outcome::Unknown => {
                 Some(Self::Failed)
             }
             _ => Some(Self::Served),
         }
     }
+}
+
+/// Whether a request may wait for another client, or for a sweep.
+const fn may_wait(op: &V3Op) -> bool {
+    use RpcRequest::{Campaign, Compact, Defragment, Lock};
+    let (V3Op::Call(request) | V3Op::CallAs(_, request)) = op else { return false };
+    matches!(request, Lock(_) | Campaign(_) | Defragment(_))
+        || matches!(request, Compact(it) if it.physical)
 }
 
 /// The demands of one run. All times are true times, in nanoseconds.
@@ -83,9 +90,9 @@ pub(crate) struct Service {
     /// When the fault began, and when service is due; `None` before the fault.
     window: Option<(u64, u64)>,
     election_timeout: u64,
-    max_latency: u64,
-    /// When the most impatient client gives up. That may be before `max_latency`.
-    patience: Option<u64>,
+    liveness_ms: u64,
+    /// Whether requests must meet [`PROMPT`].
+    is_prompt: bool,
     has_low_limits: bool,
     /// Whether a leader may retain fewer entries than are in flight, so that a healthy follower needs a snapshot.
     has_tiny_retention: bool,
@@ -93,12 +100,10 @@ pub(crate) struct Service {
     installs: BTreeMap<usize, u64>,
     /// Until when a transfer of leadership that a client has requested may hold up writes.
     transfer_until: u64,
-    /// The scans since the fault: the host, when each began, and how long it took.
-    scans: Vec<(usize, u64, u64)>,
     /// The highest term of any member.
     term: u64,
-    /// The requests that were checked.
-    pub(crate) checked: u64,
+    /// The requests that had to be served, and were.
+    served: u64,
     /// The requests that such a snapshot has overtaken.
     pub(super) excused: u64,
 }
@@ -110,22 +115,8 @@ impl Service {
         let election_ms = if options.election_ms == 0 { 1000 } else { options.election_ms };
         self.hosts = hosts;
         self.election_timeout = election_ms * MS;
-        // A request that waits for an election timer is slow. One that takes several steps, each with
-        // a new connection, a slow sync and a slow task, is not.
-        let step_us = 2 * (options.disk_sync_us + options.delay_mean_us + options.batch_us)
-            + 1000 * (options.round_trip_ms + options.slow_apply_ms);
-        // Nor is a message that is many times as large as its flow-control window.
-        let has_transfers = options.v3_wide > 0 && options.v3_window_bytes + options.v3_bulk > 0;
-        let transfer_ms = if has_transfers { 1000 } else { 0 };
-        self.max_latency = (election_ms / 2 + transfer_ms) * MS + 8 * step_us * 1000;
-        if options.segment_bytes <= TINY_SEGMENT_BYTES {
-            self.max_latency += SEGMENT_SYNCS * options.disk_sync_us * 1000;
-        }
-        if options.may_wait_for_checkpoints() {
-            self.max_latency = options.liveness_ms * MS;
-        }
-        // Some calls have a deadline of three quarters of the timeout, by a clock that may run fast.
-        self.patience = Some(options.client_timeout_ms * 7 / 10 * MS).filter(|it| *it > 0);
+        self.liveness_ms = options.liveness_ms;
+        self.is_prompt = options.has_prompt_requests();
         self.has_low_limits = options.has_low_limits();
         self.has_tiny_retention = options.catch_up_bytes + options.mixed_limits > 0;
         self.window = Some((now, now + FAILOVER_TIMEOUTS * self.election_timeout));
@@ -168,29 +159,49 @@ impl Service {
         }
     }
 
-    /// Records a scan. With low thresholds, one response may take a scan for each of its keys.
-    pub(crate) fn on_scan(&mut self, host: usize, now: u64, duration: u64) {
-        if self.was_demanded() {
-            self.scans.push((host, now, duration));
-        }
-    }
-
     /// Records that a host has installed a snapshot. It cannot respond to the writes in that.
     pub(super) fn on_install(&mut self, host: usize, now: u64) {
         self.installs.insert(host, now);
     }
 
-    /// How long a request may take. The time that its member has spent on scans meanwhile is added.
-    fn limit(&self, host: usize, called: u64) -> u64 {
-        let meanwhile = self.scans.iter().rev().take_while(|(_, began, _)| *began >= called);
-        let own = meanwhile.filter(|(scanner, ..)| *scanner == host);
-        self.max_latency + own.map(|(.., duration)| duration).sum::<u64>()
+    /// Whether a request that is sent to `host` at the time `called` must be served.
+    fn is_due(&self, host: usize, called: u64) -> bool {
+        self.window.is_some_and(|(_, due)| called >= due.max(self.transfer_until))
+            && self.needs_requests(called)
+            && self.hosts.contains(&host)
+    }
+
+    /// The timeout of a client for a request that must not wait. A client that gave up would hide whether
+    /// the request succeeds.
+    pub(crate) fn timeout_ms(&self, host: usize, now: u64, options: &Options) -> u64 {
+        if self.is_due(host, now) { self.liveness_ms } else { options.client_timeout_ms }
+    }
+
+    /// Like [`timeout_ms`](Self::timeout_ms), for any v3 request.
+    pub(crate) fn timeout_v3_ms(&self, op: &V3Op, host: usize, now: u64, options: &Options) -> u64 {
+        if may_wait(op) { options.client_timeout_ms } else { self.timeout_ms(host, now, options) }
+    }
+
+    /// Whether the disks and the network run at fixed speeds.
+    pub(crate) const fn has_fixed_speeds(&self) -> bool {
+        self.is_prompt
+    }
+
+    /// The mean time of a sync.
+    pub(crate) fn sync_us(&self, options: &Options) -> u64 {
+        options.disk_sync_us.min(if self.is_prompt { FIXED_DELAY_US } else { u64::MAX })
+    }
+
+    /// Counts the requests that were served.
+    pub(super) const fn count(&self, stats: &mut Stats) {
+        stats.service_requests = self.served;
+        stats.prompt_requests = if self.is_prompt { self.served } else { 0 };
     }
 
     /// Checks a request that was sent to `host` at the time `called`.
     ///
     /// # Errors
-    /// If it had to succeed promptly, and did not.
+    /// If it had to succeed in time, and did not.
     pub(crate) fn on_reply(
         &mut self,
         host: usize,
@@ -198,18 +209,14 @@ impl Service {
         reply: Option<Reply>,
         describe: impl FnOnce() -> String,
     ) -> Result<(), Violation> {
-        let (Some(reply), Some((began, due))) = (reply, self.window) else { return Ok(()) };
-        if called < due.max(self.transfer_until)
-            || !self.needs_requests(called)
-            || !self.hosts.contains(&host)
-        {
+        let (Some(reply), Some((began, _))) = (reply, self.window) else { return Ok(()) };
+        if !self.is_due(host, called) {
             return Ok(());
         }
-        self.checked += 1;
-        let is_served = reply == Reply::Served || reply == Reply::Refused && self.has_low_limits;
-        let has_given_up = self.patience.is_some_and(|patience| now - called >= patience);
-        let limit = self.limit(host, called);
-        if (is_served || has_given_up) && now - called <= limit {
+        let limit = if self.is_prompt { PROMPT } else { self.liveness_ms * MS };
+        let is_expected = reply == Reply::Served || reply == Reply::Refused && self.has_low_limits;
+        if is_expected && now - called <= limit {
+            self.served += u64::from(reply == Reply::Served);
             return Ok(());
         }
         if self.has_tiny_retention && self.installs.get(&host).is_some_and(|at| *at >= called) {
@@ -250,19 +257,31 @@ mod tests {
         let service = &mut service();
         assert!(passes(service, 0, 6 * SECOND - 1, SECOND, Reply::Failed));
         assert!(passes(service, 2, 6 * SECOND, SECOND, Reply::Failed));
-        assert!(passes(service, 0, 6 * SECOND, SECOND / 2, Reply::Served));
+        assert!(passes(service, 0, 6 * SECOND, PROMPT, Reply::Served));
         assert!(!passes(service, 0, 6 * SECOND, SECOND, Reply::Served));
         assert!(!passes(service, 1, 6 * SECOND, MS, Reply::Refused));
         assert!(!passes(service, 1, 6 * SECOND, MS, Reply::Failed));
     }
 
     #[test]
-    fn request_may_wait_for_the_scans_that_its_member_runs_meanwhile() {
+    fn tiny_checkpoints_allow_a_slow_request_but_no_timeout() {
+        let (log_bytes, backpressure, liveness_ms, client_timeout_ms) = (2000, 1, 40_000, 1000);
+        let options = Options {
+            log_bytes,
+            backpressure,
+            liveness_ms,
+            client_timeout_ms,
+            ..Options::default()
+        };
         let service = &mut service();
-        service.on_scan(0, 6 * SECOND, SECOND);
-        assert!(passes(service, 0, 6 * SECOND, SECOND, Reply::Served));
-        assert!(!passes(service, 1, 6 * SECOND, SECOND, Reply::Served));
-        assert!(!passes(service, 0, 7 * SECOND, SECOND, Reply::Served));
+        service.demand(vec![0, 1], &options, SECOND);
+        assert_eq!(
+            [0, 2].map(|host| service.timeout_ms(host, 6 * SECOND, &options)),
+            [40_000, 1000]
+        );
+        assert!(passes(service, 0, 6 * SECOND, 5 * SECOND, Reply::Served));
+        assert!(!passes(service, 0, 6 * SECOND, 5 * SECOND, Reply::Failed));
+        assert_eq!(service.served, 1);
     }
 
     #[test]

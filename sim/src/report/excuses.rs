@@ -25,14 +25,9 @@ excuses! {
     Undecided: 1,
     /// No voter has intact data, so only a backup could help. The run has no liveness phase.
     AllDataLost: 1,
-    /// A voter has lost its data before another has applied a removal, so the rest elect no leader. The status
-    /// does not recognize that. The run has no liveness phase.
-    UnappliedRemoval: 1,
     /// No healthy member has applied a new peer URL, and they cannot commit without it. The operator makes the
     /// old URL work again.
     UnappliedMove: 1,
-    /// All logs were damaged, and the newest has lost the commit of its own member's addition. The run ends.
-    LostCommitIndex: 1,
     /// An outage has wiped the last copy of the leader's damaged values, so no follower can catch up. The status
     /// says to salvage the data, which the operator cannot do here. The run has no liveness phase.
     LastCopyWiped: 1,
@@ -69,8 +64,6 @@ excuses! {
     /// A snapshot has overtaken a request, whose result is therefore unknown. That is the operator's request, or
     /// any while service is due and the leader retains a tiny log.
     RequestOvertaken: 1,
-    /// A member with a damaged log does not report that its disk hangs, because it has no entries to write.
-    UnnoticedStall: 1,
     /// Snapshots have copied or replaced a diverged state.
     DivergenceCopied: 6,
     /// A v2 key has expired early, because a wall clock stepped while the next leader was down.
@@ -94,14 +87,6 @@ excuses! {
     IndirectDamage: 5,
     /// A member is restarted to find its damage, because its scrubber would take an hour.
     HiddenDamage: 5,
-    /// A first start is refused, because a lookup has failed or returned wrong records.
-    RefusedAfterLookup: 12,
-    /// A log keeps its files, because the member had no descriptor for the marker that would reveal a loss.
-    UnmarkedLog: 1,
-    /// Files are missing until the operator puts them back, so any refusal with a hint passes.
-    RefusedAfterFileLoss: 10,
-    /// `-force-new-cluster` is refused for any reason, and the operator removes the flag.
-    ForceRefused: 10,
     /// A member has noticed its lost directory, so its rules, health and timers are not checked.
     DirectoryLost: 25,
     /// A member on an undetected older copy has broken a promise, with or without a consequence.

@@ -185,6 +185,10 @@ counters! {
     directories_lost,
     /// Members that got `-force-new-cluster` among faults.
     force_flags,
+    /// Those that were refused, after which the operator has removed the flag.
+    forces_refused,
+    /// Starts that were refused because an operator had taken files away.
+    lost_files_refused,
     /// Such starts that reached no quorum, so that the operator stopped the other members.
     unopposed_forces,
     /// Members that lost all their data.
@@ -386,8 +390,10 @@ counters! {
     lasting_faults,
     /// Members that failed for good after the others had converged.
     service_faults,
-    /// Requests that had to succeed promptly, beside the faults that last.
+    /// Requests that were served beside the faults that last.
     service_requests,
+    /// Those that also had to meet the fixed bound on latency.
+    prompt_requests,
     /// Completed v3 requests that went through the log.
     written_v3,
     /// Completed linearizable v3 reads.

@@ -7,8 +7,8 @@ use std::collections::BTreeMap;
 
 use crate::scenario::plan::EventKinds;
 
-/// A trigger that was armed this often without firing has probably lost its event.
-const MIN_ARMED: u64 = 20;
+/// A trigger that was armed in this many runs without firing has probably lost its event.
+const MIN_RUNS: usize = 20;
 
 /// How often the triggers of one name were armed, and how many of those fired.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -43,10 +43,12 @@ impl TriggerCounts {
 /// Checks the runs of a swarm.
 ///
 /// # Panics
-/// If the triggers of a name were often armed, and have never fired.
+/// If the triggers of a name were armed in many runs, and have never fired.
 pub fn assert_triggers_fire<'a>(runs: impl Iterator<Item = &'a TriggerCounts>) {
-    let mut sum = TriggerCounts::default();
-    runs.for_each(|run| sum.add(run));
-    sum.0.retain(|_, it| it.armed >= MIN_ARMED && it.fired == 0);
-    assert!(sum.0.is_empty(), "these triggers have never fired: {sum:?}");
+    let mut fired_by_run: BTreeMap<&str, Vec<u64>> = BTreeMap::new();
+    for (name, count) in runs.flat_map(|run| &run.0) {
+        fired_by_run.entry(name).or_default().push(count.fired);
+    }
+    fired_by_run.retain(|_, fired| fired.len() >= MIN_RUNS && fired.iter().all(|it| *it == 0));
+    assert!(fired_by_run.is_empty(), "these triggers have never fired: {:?}", fired_by_run.keys());
 }

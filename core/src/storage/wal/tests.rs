@@ -5,6 +5,7 @@ mod crash;
 mod full_disk;
 mod golden;
 mod harness;
+mod marking;
 mod rebuild;
 
 use alloc::string::String;

@@ -2,6 +2,7 @@
 //!
 //! A batch is written at once, or queued while the current segment is being repaired or replaced.
 
+mod marking;
 mod removal;
 mod rotation;
 mod space;
@@ -16,7 +17,7 @@ use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
 use super::batch::UnsealedBatch;
-use super::end_marker::{DurableMarker, EndMarker, move_marker};
+use super::end_marker::EndMarker;
 use super::header::{self, SegmentHeader};
 use super::log_state::LogState;
 use super::repair::SegmentRepair;
@@ -27,8 +28,8 @@ use crate::base::disk::{DiskOps, FileId, Op, OpResult, Ticket};
 use crate::base::failure::Failure;
 use crate::base::id::{LogId, LogOwner};
 use crate::raft::HardState;
-use crate::storage::disk_state::{ROOT, SNAP};
-use crate::storage::sync_dir;
+use crate::storage::disk_state::SNAP;
+use marking::Marking;
 
 /// The write-ahead log of a member.
 #[derive(Clone, Debug, Serialize, Deserialize)]
@@ -55,8 +56,10 @@ pub struct Wal {
     to_remove: VecDeque<Arc<str>>,
     removing: Option<Ticket>,
     failed: bool,
-    writes_end_markers: bool,
+    marking: Marking,
     end_marker: Option<EndMarker>,
+    /// The last batch that is durable, but is not reported until the log has a marker.
+    withheld: Option<Ticket>,
     /// To be removed when the repair after a start is durable.
     tail_markers: Vec<TailMarker>,
     /// Up to this offset, the first segment holds no state. A start discards such a log, so it gets
@@ -229,30 +232,12 @@ impl Wal {
             to_remove: VecDeque::new(),
             removing: None,
             failed: false,
-            writes_end_markers: false,
+            marking: Marking::Off { has_marker: false },
             end_marker: None,
+            withheld: None,
             tail_markers: Vec::new(),
             blank_until: header::LEN,
         }
-    }
-
-    /// Makes the log record how far it reaches. Only a running member does so, because an
-    /// interrupted import writes its log again.
-    pub(crate) const fn with_end_markers(mut self) -> Self {
-        self.writes_end_markers = true;
-        self
-    }
-
-    /// Returns the last end marker that was written.
-    pub(crate) const fn end_marker(&self) -> Option<EndMarker> {
-        self.end_marker
-    }
-
-    /// Returns how far the log is durable. `None` until the log has an end marker, because a restart
-    /// must first write the recovered batches again.
-    pub(crate) fn durable_marker(&self) -> Option<DurableMarker> {
-        let current = self.end_marker.and(self.current.as_ref())?;
-        Some(DurableMarker { sequence: current.sequence, offset: current.durable })
     }
 
     /// Returns the path of the segment that batches are appended to, and its minimum length.
@@ -342,6 +327,9 @@ impl Wal {
     /// Handles the result of a disk operation.
     pub fn handle(&mut self, done: &OpResult, ops: &mut DiskOps) -> WalEvent {
         let ticket = done.ticket;
+        if self.marking == Marking::Creating(ticket) && !self.failed {
+            return self.handle_first_marker(done, ops);
+        }
         let flight = self.inflight.iter().position(|flight| flight.ticket == ticket);
         let is_spare = self.spare.ticket() == Some(ticket);
         let is_removal = self.removing == Some(ticket);
@@ -381,7 +369,7 @@ impl Wal {
             WalEvent::Progress
         };
         self.advance(ops);
-        event
+        self.withhold_until_marked(event)
     }
 
     fn handle_repair_done(&mut self, ticket: Ticket, ops: &mut DiskOps) -> WalEvent {
@@ -436,20 +424,6 @@ impl Wal {
         };
         if needs_spare && self.spare == SpareSegment::Absent {
             self.spare = SpareSegment::prepare(self.segment_bytes, ops);
-        }
-    }
-
-    fn write_end_marker(&mut self, ops: &mut DiskOps) {
-        if !self.writes_end_markers {
-            return;
-        }
-        let Some(current) = &self.current else { return };
-        let marker = EndMarker { sequence: current.sequence, len: current.file_len() };
-        let has_state = current.sequence > 0 || current.durable > self.blank_until;
-        if has_state && self.end_marker != Some(marker) {
-            move_marker(self.end_marker.replace(marker).map(EndMarker::path), marker.path(), ops);
-            // Operations run in order, so no batch has to wait for the result.
-            sync_dir(ROOT, ops);
         }
     }
 

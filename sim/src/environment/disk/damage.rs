@@ -198,11 +198,6 @@ impl FileSystem {
         self.end_marker().is_none()
     }
 
-    /// Whether the member has lacked a descriptor for each attempt to create its first marker.
-    pub(crate) fn was_refused_first_marker(&self) -> bool {
-        self.has_refused_marker && self.has_no_end_marker()
-    }
-
     /// Whether no start could tell that the newest log file was deleted or truncated.
     pub(crate) fn lacks_end_marker(&self) -> bool {
         self.end_marker() < self.log_end()

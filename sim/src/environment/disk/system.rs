@@ -71,8 +71,6 @@ pub struct FileSystem {
     no_space: u64,
     fd_exhaustion: FdExhaustion,
     failed_opens: u64,
-    /// Whether the creation of a marker of the log's end has ever failed for lack of descriptors.
-    pub(super) has_refused_marker: bool,
     pub(super) misread: Option<Rot>,
     pub(super) repeats_misread: bool,
     pub(super) misreads: u64,
@@ -356,7 +354,6 @@ impl FileSystem {
     /// # Errors
     /// The file exists, its directory does not, or no descriptor is left.
     pub fn create(&mut self, path: &str) -> Result<Inode, DiskError> {
-        self.has_refused_marker |= self.is_out_of_fds() && path.ends_with(".wal-end");
         self.check_fd()?;
         self.begin_change()?;
         let mut mapper = self.mapper;

@@ -101,6 +101,7 @@ pub(super) fn suits(bug: Bug, it: &Options) -> bool {
         FollowHeirOfAddress => it.reused_address == 2,
         ServeBesideListedCluster | YieldToEmptyCluster => it.lone_members > 0,
         StayWithUnhealthyMember => it.proxy > 0 && it.service_fault > 0,
+        DropDelayedWrite => it.may_wait_for_checkpoints() && it.service_fault > 0,
         ForceUnasked | ForceWithoutRaise => it.forced_starts > 0,
         SkipLazyWrite => it.operations > 0,
         HashLaterState => it.corrupt_check_ms > 0,

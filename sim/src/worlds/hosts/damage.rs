@@ -18,7 +18,6 @@ use quorate_core::state::cluster::json;
 use quorate_core::state::v3::keyspace::remap::first_damaged_value;
 
 use super::interface::{Hosts, WorldParts};
-use super::lost_files::excuse_unmarked_log;
 use super::{DataLoss, HostState, HostStates, data};
 use crate::environment::disk::damage::Damage;
 use crate::environment::disk::log_damage::EntryId;
@@ -206,7 +205,7 @@ fn can_hit(world: &mut impl Hosts, host: usize, damage: Damage) -> bool {
     let is_away = files.is_unlinked() || files.can_undo_loss();
     match damage {
         // A start that loses a file between its listing and its read cannot tell what has happened.
-        Damage::Loss(loss) => !is_away && !is_booting && !excuse_unmarked_log(world, host, loss),
+        Damage::Loss(_) => !is_away && !is_booting,
         // These files are the only evidence of some losses, and of a flag that is left over.
         Damage::Rot(Rot { file: FileKind::Advisory, .. }) => {
             !is_away && !world.parts().options.needs_advisory_files()

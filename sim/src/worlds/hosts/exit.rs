@@ -16,10 +16,22 @@ use crate::options::Options;
 use crate::oracles::configurations::ConfigHistory;
 use crate::report::Subject;
 use crate::report::branches::Branch;
-use crate::report::excuses::Excuse;
 use crate::report::stats::Stats;
 use crate::report::{Kind, Violation};
 use crate::scenario::plan::{Crash, WrongList};
+
+/// The refusals that deleted or truncated files can cause.
+const LOST_FILES: [FailureKind; 9] = [
+    FailureKind::DamagedIdentity,
+    FailureKind::MissingIdentity,
+    FailureKind::DamagedLogHeader,
+    FailureKind::DamagedLog,
+    FailureKind::MissingLog,
+    FailureKind::MissingLogSegment,
+    FailureKind::MissingLogEnd,
+    FailureKind::MissingSnapshot,
+    FailureKind::InconsistentLog,
+];
 
 /// The faults that a process has encountered and that can explain its exit.
 #[derive(Clone, Copy, Debug)]
@@ -308,7 +320,7 @@ impl HostStates {
         let explained = match exit {
             _ if removed => true,
             _ if is_force_refused => {
-                stats.excuse(Excuse::ForceRefused);
+                stats.forces_refused += 1;
                 true
             }
             Exit::Stopped(StopCause::NotReadmitted) => host_state.nodes.is_waiting(),
@@ -318,8 +330,10 @@ impl HostStates {
                 stats.files_refused += u64::from(lacks_fds);
                 true
             }
-            Exit::Refused(refusal, _) if files.can_undo_loss() => {
-                stats.excuse(Excuse::RefusedAfterFileLoss);
+            Exit::Refused(refusal, it)
+                if files.can_undo_loss() && LOST_FILES.contains(&it.kind) =>
+            {
+                stats.lost_files_refused += 1;
                 !refusal.hints.is_empty()
             }
             // An interrupted reset leaves no log. Only a quorum can continue it, and no forced start.
@@ -374,10 +388,7 @@ fn count_refusal(cause: Option<RefusalCause>, stats: &mut Stats) {
         Some(RefusalCause::Impostor) => stats.twins_refused += 1,
         Some(RefusalCause::Join) => stats.joins_refused += 1,
         Some(RefusalCause::WrongList) => stats.lists_refused += 1,
-        Some(RefusalCause::Dns) => {
-            stats.names_refused += 1;
-            stats.excuse(Excuse::RefusedAfterLookup);
-        }
+        Some(RefusalCause::Dns) => stats.names_refused += 1,
         Some(RefusalCause::Corruption) => stats.damage_refused += 1,
         Some(RefusalCause::Swapped) => stats.swapped_refused += 1,
         None => {}

@@ -4,12 +4,11 @@
 use super::interface::{FaultEvent, Hosts, WorldParts};
 use crate::environment::disk::FileKind;
 use crate::environment::disk::loss::FileLoss;
-use crate::report::excuses::Excuse;
 use crate::scenario::plan::Crash;
 
 /// Stops a member, damages its files, and starts it. It must refuse, or keep all its promises.
 pub(super) fn lose_files(world: &mut impl Hosts, host: usize, loss: FileLoss, length_us: u64) {
-    if !is_serving(world, host) || excuse_unmarked_log(world, host, loss) {
+    if !is_serving(world, host) {
         return;
     }
     restart(world, host);
@@ -20,15 +19,6 @@ pub(super) fn lose_files(world: &mut impl Hosts, host: usize, loss: FileLoss, le
         world.parts().stats.files_lost += 1;
         world.schedule_fault(length_us, FaultEvent::PutBack(host));
     }
-}
-
-/// Whether no start could notice this loss. `docs/operate/repair.md` lists that as a limit.
-pub(super) fn excuse_unmarked_log(world: &mut impl Hosts, host: usize, loss: FileLoss) -> bool {
-    let is_excused = loss.file == FileKind::Log && world.files(host).was_refused_first_marker();
-    if is_excused {
-        world.parts().stats.excuse(Excuse::UnmarkedLog);
-    }
-    is_excused
 }
 
 pub(super) fn lose_directory(world: &mut impl Hosts, host: usize, length_us: u64) {

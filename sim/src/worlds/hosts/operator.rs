@@ -51,6 +51,8 @@ pub(super) struct Recovery {
     next_reading: Option<u64>,
     /// The IDs of the members that the operator has started, or has waited for.
     awaited: BTreeSet<String>,
+    /// Whether a quorum has run for the whole liveness period, and has not served.
+    has_waited_in_vain: bool,
     forced_start: Option<ForcedStart>,
 }
 
@@ -118,8 +120,9 @@ pub(crate) fn end_faults(world: &mut impl Liveness) {
 /// Returns whether the run continues.
 pub(crate) fn time_out(world: &mut impl Liveness, healthy: &[usize], why: &str) -> bool {
     if newest_log_lacks_its_vote(world, healthy) {
-        world.parts().stats.excuse(Excuse::LostCommitIndex);
-        return false;
+        begin_recovery(world);
+        update(world, |recovery| recovery.has_waited_in_vain = true);
+        return true;
     }
     if let Some(host) = known_only_at_retired_url(world, healthy) {
         let WorldParts { host_states, stats, .. } = world.parts();
@@ -193,6 +196,7 @@ fn begin_recovery(world: &mut impl Liveness) {
         deadline: now + options.liveness_ms * 1_000_000 + RECOVERY_TIMEOUT,
         next_reading: Some(now + REMEDY_TIMEOUT),
         awaited: BTreeSet::new(),
+        has_waited_in_vain: false,
         forced_start: None,
     });
     let all = host_states.member_hosts();
@@ -323,16 +327,17 @@ fn apply(world: &mut impl Liveness, remedy: &QuorumRemedy) {
         }
         QuorumRemedy::Reconnect(missing) => start_named(world, missing),
         QuorumRemedy::RestoreVoters { missing, unable, survivor } => {
-            let mut is_news = false;
+            let (mut is_news, mut is_stuck) = (false, false);
             update(world, |recovery| {
+                is_stuck = recovery.has_waited_in_vain;
                 for member in missing.iter().chain(unable) {
                     is_news |= recovery.awaited.insert(member.id.clone());
                 }
             });
             let WorldParts { host_states, oracles, plan, .. } = world.parts();
             // A quorum with its data must return without a forced start, however long that takes.
-            let may_return =
-                is_news || host_states.choose_quorum(&plan.liveness, oracles).is_some();
+            let may_return = is_news
+                || !is_stuck && host_states.choose_quorum(&plan.liveness, oracles).is_some();
             // The faults of the disks have ended, so unsynced writes become durable by themselves.
             let survivor = survivor.as_ref().filter(|it| it.unsynced.is_empty());
             let configs = oracles.committed_log().configurations();
@@ -471,9 +476,7 @@ fn give_up(world: &mut impl Liveness, status: &ClusterStatus) {
     let needs_salvage =
         first.is_some_and(|it| it.remedy.contains("salvage its data")) && has_lost_last_copy(world);
     let WorldParts { host_states, oracles, stats, .. } = world.parts();
-    let excuse = if host_states.lacks_quorum_before_removal(oracles) {
-        Some(Excuse::UnappliedRemoval)
-    } else if host_states.healthy_voters(None, oracles).is_empty() {
+    let excuse = if host_states.healthy_voters(None, oracles).is_empty() {
         Some(Excuse::AllDataLost)
     } else {
         needs_salvage.then_some(Excuse::LastCopyWiped)

@@ -120,18 +120,6 @@ impl HostStates {
         })
     }
 
-    /// Whether the healthy voters are a quorum, but one of them still counts a removed voter, and so sees none.
-    pub(super) fn lacks_quorum_before_removal(&self, oracles: &Oracles) -> bool {
-        let (log, healthy) = (oracles.committed_log(), self.healthy_voters(None, oracles));
-        let configs = log.configurations();
-        let mut applied = healthy.iter().filter_map(|host| configs.at(log.max_applied(*host)));
-        healthy.len() * 2 > self.latest_config(configs).voters.len()
-            && applied.any(|Configuration { voters, .. }| {
-                healthy.len() * 2 <= voters.len()
-                    && voters.iter().any(|id| configs.was_removed(*id))
-            })
-    }
-
     /// How many requested additions may yet add a voter. Until the log says that all members run
     /// Quorate, an added member may be a voter at once.
     fn pending_voters(&self, configs: &ConfigHistory) -> usize {

@@ -3,6 +3,7 @@
 
 use super::interface::WorldParts;
 use super::liveness::{FOREVER_US, Liveness};
+use crate::oracles::service::FIXED_DELAY_US;
 use crate::report::record::Traced;
 use crate::scenario::plan::{Crash, Fault};
 
@@ -47,9 +48,12 @@ pub(crate) fn demand(
     if let Some(host) = victim {
         fail_for_good(world, host, spared);
     }
-    let WorldParts { options, oracles, .. } = world.parts();
+    let WorldParts { options, oracles, network, .. } = world.parts();
     let now = oracles.time();
     oracles.service.demand(hosts, options, now);
+    if oracles.service.has_fixed_speeds() {
+        network.limit_delay(FIXED_DELAY_US * 1000);
+    }
 }
 
 fn fail_for_good(world: &mut impl Liveness, host: usize, spared: &[usize]) {

@@ -97,7 +97,10 @@ impl World {
             self.oracles.on_watch(number, request);
         }
         self.recorder.record(self.time, Actor::Client(number), || Traced::request(host, &op));
-        let timeout = self.options.client_timeout_ms * if watch { 4 } else { 1 };
+        let timeout = match watch {
+            true => 4 * self.options.client_timeout_ms,
+            false => self.oracles.service.timeout_ms(host, called, &self.options),
+        };
         self.queue.push(self.time + timeout * MS, Event::Timeout { client: number, seq });
         let delay = if self.clients[number].is_bursty { BURST_DELAY } else { self.client_delay() };
         let op = Box::new(op);

@@ -359,7 +359,11 @@ impl World {
 
     fn submit_disk_op(&mut self, process: Process, op: Op) {
         let sync = matches!(op, Op::Sync { .. } | Op::SyncDir { .. });
-        let mean = if sync { self.options.disk_sync_us } else { self.options.disk_op_us };
+        let mean = if sync {
+            self.oracles.service.sync_us(&self.options)
+        } else {
+            self.options.disk_op_us
+        };
         let is_instant = disk::is_instant(&op);
         let mut latency = if is_instant { 0 } else { self.rngs.disk.exp_delay(mean * 1000) };
         if !is_instant && self.healthy.is_none() && self.rngs.disk.hit_ppm(self.options.stall_ppm) {

@@ -176,8 +176,9 @@ impl World {
             request: brief(&op),
             watch: false,
         });
+        let deadline = self.time
+            + self.oracles.service.timeout_v3_ms(&op, host, self.time, &self.options) * MS;
         self.v3.clients[number].pending = Some(InFlight { called: self.time, host, id, op });
-        let deadline = self.time + self.options.client_timeout_ms * MS;
         self.queue.push(deadline, Event::V3(V3Event::Timeout { client: number, seq }));
         let delay = if self.v3.clients[number].is_bursty { BURST_DELAY } else { self.delay_v3() };
         self.queue.push(self.time + delay, Event::V3(V3Event::Request { client: number, seq }));

@@ -111,7 +111,7 @@ impl Migration<'_> {
         self.clients[client].pending =
             Some(InFlight { id, host, server, called, request: request.clone(), acknowledged });
         let timeout = Status::new(GrpcCode::DeadlineExceeded, "timed out");
-        let timeout_ms = self.world.options.client_timeout_ms;
+        let timeout_ms = self.world.oracles.service.timeout_ms(host, called, &self.world.options);
         self.schedule(timeout_ms * MS, Event::Response(id, Box::new(Err(timeout))));
         if let Some(process) =
             self.world.process_on(host).filter(|_| self.world.hosts[host].is_listening())

@@ -95,9 +95,9 @@ impl WorldState {
         let client = &mut self.clients[number];
         let op = self.workloads[client.workload].next(client.number, rng);
         let options = &self.scenario.options;
-        let mut timeout = options.client_timeout_ms * MS;
+        let mut timeout = self.oracles.service.timeout_ms(host, called, options) * MS;
         if let V2Op::Watch(request) = &op {
-            timeout *= 4;
+            timeout = 4 * options.client_timeout_ms * MS;
             self.oracles.on_watch(number, request);
         }
         if self.healthy.is_none() && rng.hit_ppm(options.client_loss_ppm) {

@@ -193,7 +193,7 @@ impl WorldState {
     /// Draws the latency of the next disk step, in nanoseconds.
     pub(super) fn disk_latency(&mut self, process: Process, sync: bool) -> u64 {
         let options = &self.scenario.options;
-        let mean = if sync { options.disk_sync_us } else { options.disk_op_us };
+        let mean = if sync { self.oracles.service.sync_us(options) } else { options.disk_op_us };
         let mut latency = self.rngs.disk.exp_delay(mean * 1000);
         if self.healthy.is_none() && self.rngs.disk.hit_ppm(options.stall_ppm) {
             self.stats.stalls += 1;

@@ -243,7 +243,6 @@ impl WorldState {
         if self.options().tight_budget > 0 && self.healthy.is_none() {
             latency += self.rngs.hosts.below(CONTENDED_SCAN_TIME);
         }
-        self.oracles.service.on_scan(process.host, now, latency);
         if let Some(running) = self.running(process) {
             running.busy_until = running.busy_until.max(now + latency);
             self.check_client_memory(process.host);

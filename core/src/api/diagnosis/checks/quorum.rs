@@ -52,7 +52,7 @@ pub(super) fn check(
     } else if writes_fail {
         let state = if report.formed { "are reachable" } else { "have reported" };
         let problem = format!("{problem}: {present} of {} voters {state}", voters.len());
-        let problem = with_causes(problem, report, &unable);
+        let mut problem = with_causes(problem, report, &unable);
         let may_force = !may_have_leader(report, members) && !found.has_two_clusters;
         let survivor = if may_force { survivor(members) } else { None };
         // Deleted files may never return, and only a quorum can replace their member. So that member
@@ -79,6 +79,16 @@ pub(super) fn check(
             QuorumRemedy::RestoreVoters { missing, unable, survivor }
         } else if !rejected.is_empty() {
             QuorumRemedy::RestoreVoters { missing, unable: rejected, survivor }
+        } else if report.leader.is_empty()
+            && present + missing.len() == voters.len()
+            && let Some(newest) = blocks_each_election(members)
+        {
+            problem.push_str(&format!(
+                ". None of them can be elected: {} has the newest log, but it has not applied the \
+                 last change of the members",
+                newest.label
+            ));
+            QuorumRemedy::RestoreVoters { missing, unable: Vec::from([newest]), survivor }
         } else {
             QuorumRemedy::Reconnect(missing)
         };
@@ -208,6 +218,27 @@ fn is_learner_ahead(members: &[Respondent<'_>]) -> bool {
     let mut voters = members.iter().filter(|(member, _)| member.votes).peekable();
     voters.peek().is_some()
         && voters.all(|(_, own)| own.log_summary().is_some_and(|log| log.last < committed))
+}
+
+/// The member with the newest log, if no respondent could win an election with the votes of the others.
+///
+/// A candidate counts the votes by the members that it has applied, and gets none from a newer log. So
+/// the newest log blocks every election if its member still counts a voter that is gone, or does not
+/// know that it is a voter itself. Only a leader could tell it otherwise.
+fn blocks_each_election(members: &[Respondent<'_>]) -> Option<NamedMember> {
+    let able = members.iter().filter(|(member, own)| member.votes && !own.cannot_vote());
+    let logs: Vec<_> = able
+        .map(|(member, own)| {
+            let log = own.vars.log.as_ref().filter(|log| !log.voters.is_empty())?;
+            Some((*member, (log.last.term, log.last.index), &log.voters))
+        })
+        .collect::<Option<_>>()?;
+    let can_win = logs.iter().any(|(candidate, last, voters)| {
+        let votes = logs.iter().filter(|(it, own, _)| own <= last && voters.contains(&it.id));
+        voters.contains(&candidate.id) && votes.count() > voters.len() / 2
+    });
+    let (newest, ..) = logs.iter().max_by_key(|(_, last, _)| *last).filter(|_| !can_win)?;
+    Some(NamedMember::of(newest))
 }
 
 /// Adds to `problem` which voters cannot vote, and what the members wait for.

@@ -1,4 +1,5 @@
 use super::*;
+use crate::api::diagnosis::report::Finding;
 
 /// The responses of a member without a leader, whose log ends at this term and index.
 fn leaderless(member: usize, (term, index): (u64, u64), problems: &[&str]) -> Vec<CallResponse> {
@@ -23,6 +24,37 @@ fn forced_start_is_suggested_for_the_newest_log_if_a_majority_has_lost_data() {
     assert!(first.what.ends_with("reachable, but infra2 and infra3 cannot vote"), "{first:?}");
     assert!(first.remedy.contains("start infra2 with -force-new-cluster"), "{first:?}");
     assert!(first.remedy.contains("directory of each other member aside"), "{first:?}");
+}
+
+/// The first finding if members 1 and 2 run, and 2 has the newer log and has applied these voters.
+fn finding_if_newest_counts(voters: &[&str], is_third_up: bool) -> Finding {
+    let report = survey(|member| {
+        if member == 3 && !is_third_up {
+            return Err(connection_refused());
+        }
+        let (index, voters) = if member == 2 { (101, voters) } else { (100, &["1", "2", "3"][..]) };
+        let mut all = leaderless(member, (5, index), &[]);
+        let mut vars: Value = serde_json::from_slice(&all[1].body).unwrap();
+        vars["quorate.log"]["voters"] = json!(voters);
+        all[1] = response(200, &vars.to_string());
+        Ok(all)
+    });
+    report.findings[0].clone()
+}
+
+#[test]
+fn forced_start_is_suggested_if_the_newest_log_blocks_each_election() {
+    // It has not applied the removal of 4, or its own addition.
+    for voters in [&["1", "2", "3", "4"][..], &["1", "3"]] {
+        let first = finding_if_newest_counts(voters, false);
+        assert!(first.what.contains("elected: infra2 has the newest log"), "{first:?}");
+        assert!(first.remedy.starts_with("start infra3"), "{first:?}");
+        assert!(first.remedy.contains("start infra2 with -force-new-cluster"), "{first:?}");
+        let first = finding_if_newest_counts(voters, true);
+        assert!(!first.remedy.contains("-force-new-cluster"), "1 and 3 can elect: {first:?}");
+    }
+    let first = finding_if_newest_counts(&["1", "2", "3"], false);
+    assert!(first.remedy.contains("cannot reach each other"), "{first:?}");
 }
 
 #[test]

@@ -33,6 +33,7 @@ use crate::storage::disk_state::{JOIN_MEMBERS, ROOT};
 use crate::storage::join_members;
 use crate::storage::origin::ClusterOrigin;
 use crate::storage::snap::{self, SnapshotCandidate, SnapshotDir};
+use crate::storage::wal::end_marker::EndMarker;
 use crate::storage::wal::{self, LogExtent, RecoveredWal, Wal, WalReader};
 
 /// Loads a member from disk, one file at a time.
@@ -518,18 +519,19 @@ impl MemberLoader {
         ops: &mut DiskOps,
     ) -> Result<LoadedMember, Failure> {
         let StartPlan { recovered, snapshot, fallback, keeps_all_but, mut notes, repairs } = plan;
-        let [_, snapshot_files, segment_files, _] = self.files();
+        let [_, snapshot_files, segment_files, root] = self.files();
         if let Some(wal::TornTail { file, at, cut }) = recovered.tail.clone() {
             notes.push(Note::TornTail { file, at, cut });
         }
         let owner = recovered.owner;
         let hard = recovered.hard_state;
         let marks = recovered.marks.clone();
-        let wal = recovered.into_wal(
+        let mut wal = recovered.into_wal(
             self.config.wal_entropy(),
             self.config.storage.wal_segment_bytes,
             ops,
         );
+        wal.set_has_marker(EndMarker::find(root).next().is_some());
         let snap_dir =
             SnapshotDir::with_max_files(self.config.storage.snapshots, snapshot_files, &marks, ops);
         let catalog = snapshot.as_ref().and_then(|snapshot| snapshot.catalog.as_ref());

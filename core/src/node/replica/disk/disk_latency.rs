@@ -32,7 +32,7 @@ const MAX_CAMPAIGN_DELAY: u32 = 2;
 pub(crate) struct DiskLatency {
     /// When each pending write was submitted.
     unsynced: VecDeque<(Ticket, Instant)>,
-    /// Since when entries wait for a new WAL segment, without any progress of the disk.
+    /// Since when the WAL has been making room or repairing its end, without any progress of the disk.
     blocked_since: Option<Instant>,
     /// When the disk last completed an operation.
     progress_at: Instant,
@@ -56,7 +56,7 @@ impl DiskLatency {
         self.uncommitted.extend(last_index.map(|index| (index, now)));
     }
 
-    /// Records that entries must wait until the WAL has made room.
+    /// Records that the WAL waits for the disk, or entries wait until it has made room.
     pub(crate) fn record_blocked(&mut self, now: Instant) {
         self.blocked_since.get_or_insert(now);
     }

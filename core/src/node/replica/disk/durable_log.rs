@@ -150,6 +150,14 @@ impl DurableLog {
         event
     }
 
+    /// Times the operations that the WAL has begun by itself. Otherwise a member without entries to
+    /// write would not notice that its disk hangs.
+    pub(crate) fn time_own_operations(&mut self, now: Instant) {
+        if self.wal.awaits_own_operation() {
+            self.latency.record_blocked(now);
+        }
+    }
+
     /// Removes the WAL segments that end before `index`.
     pub(crate) fn remove_before(&mut self, index: u64, ops: &mut DiskOps) {
         ops.with_owner(Owner::Log, |ops| self.wal.release(index, ops));

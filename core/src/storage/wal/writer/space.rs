@@ -1,6 +1,6 @@
 //! Accounts for the WAL's preallocated space, and continues after a full disk.
 
-use super::{Wal, WalStage};
+use super::{Marking, Wal, WalStage};
 use crate::base::disk::{DiskError, DiskOps, Op, Ticket};
 use crate::storage::wal::header;
 use crate::storage::wal::repair::SegmentRepair;
@@ -43,18 +43,29 @@ impl Wal {
         }
     }
 
-    /// Returns the disk error if there was no space for the next segment or for a batch.
+    /// Returns the disk error if there was no space for the next segment, a batch or the first marker.
     pub(crate) const fn space_error(&self) -> Option<&DiskError> {
-        match (&self.stage, &self.spare) {
-            (_, SpareSegment::Full(error)) => Some(error),
-            (WalStage::Repairing(repair), _) => repair.space_error.as_ref(),
+        match (&self.stage, &self.spare, &self.marking) {
+            (_, SpareSegment::Full(error), _) | (_, _, Marking::Failed(error)) => Some(error),
+            (WalStage::Repairing(repair), ..) => repair.space_error.as_ref(),
             _ => None,
         }
     }
 
-    /// Whether the next segment is being allocated, which may still fail for lack of space.
+    /// Whether the next segment or the first marker is being created, which may still fail for lack of
+    /// space.
     pub(crate) const fn is_allocating(&self) -> bool {
-        self.spare.ticket().is_some()
+        self.spare.ticket().is_some() || matches!(self.marking, Marking::Creating(_))
+    }
+
+    /// Whether the log waits for an operation that belongs to no batch, such as the sync of a new header.
+    pub(crate) const fn awaits_own_operation(&self) -> bool {
+        self.is_allocating()
+            || match &self.stage {
+                WalStage::WritingHeader(..) | WalStage::Renaming(..) => true,
+                WalStage::Repairing(repair) => repair.space_error.is_none(),
+                WalStage::Open | WalStage::Cutting => false,
+            }
     }
 
     /// Handles an operation that failed for lack of space. Returns whether the log can continue.
@@ -110,6 +121,10 @@ impl Wal {
             ops.push(Op::Close { file: current.file });
             let writes = core::mem::take(&mut repair.writes);
             (*repair, current.file) = SegmentRepair::begin(writes, &segment.path, ops);
+        }
+        if matches!(self.marking, Marking::Failed(_)) {
+            self.marking = Marking::Missing;
+            self.write_end_marker(ops);
         }
         plant!(NeverRetrySpare, return self.remove_next(ops));
         if matches!(self.spare, SpareSegment::Full(_)) {

@@ -20,7 +20,6 @@ use super::super::{Event, MS, Process, World, WorldState};
 use crate::environment::members;
 use crate::oracles::guide::{Guide, NAME, Outcome};
 use crate::report::Violation;
-use crate::report::excuses::Excuse;
 use crate::report::record::{Actor, Traced};
 use crate::scenario::deployment::{Deployment, Flags};
 use crate::worlds::hosts::{ExitReasons, HostEvent, Hosts as _, Lookups, fire_triggers};
@@ -210,7 +209,7 @@ impl WorldState {
                 {
                     return self.on_last_exit(host, &exit);
                 }
-                self.stats.excuse(Excuse::RefusedAfterLookup);
+                self.stats.names_refused += 1;
                 RESTART_DELAY_US
             }
         };

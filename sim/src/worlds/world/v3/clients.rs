@@ -140,7 +140,7 @@ impl WorldState {
             options.token = Some(token.clone());
         }
         let settings = &self.scenario.options;
-        let timeout_ms = settings.client_timeout_ms;
+        let timeout_ms = self.oracles.service.timeout_v3_ms(&op, options.host, called, settings);
         options.deadline_ms = v3.rng.coin().then_some(timeout_ms * 3 / 4);
         let cancels_early = self.healthy.is_none() && v3.rng.hit_ppm(settings.client_loss_ppm);
         let timeout = if cancels_early { v3.rng.exp_delay(3 * MS) } else { timeout_ms * MS };

@@ -175,6 +175,10 @@ impl PendingRequests {
                     kind.must_wait(is_write_waiting)
                 });
             is_write_waiting |= awaits_checkpoint;
+            plant!(DropDelayedWrite if awaits_checkpoint, {
+                self.remove_unproposed(id);
+                continue;
+            });
             if awaits_checkpoint {
                 delayed += 1;
                 continue;
