@@ -8,15 +8,15 @@ use crate::base::peer_secret::{PeerSecret, SecretHash, SecretRecord, SecretStatu
 pub(crate) struct BootSecret {
     /// The secret from the file, or a loan.
     held: Option<PeerSecret>,
-    /// The hash of the secret in the file.
-    pub(crate) saved: Option<SecretHash>,
+    /// The secret in the file.
+    pub(crate) saved: Option<PeerSecret>,
     /// The hash that the roster requires.
     pub(crate) roster_hash: Option<SecretHash>,
 }
 
 impl BootSecret {
-    pub(super) fn stored(file: Option<PeerSecret>, roster_hash: Option<SecretHash>) -> Self {
-        Self { held: file, saved: file.map(|secret| secret.hash()), roster_hash }
+    pub(crate) fn stored(file: Option<PeerSecret>, roster_hash: Option<SecretHash>) -> Self {
+        Self { held: file, saved: file, roster_hash }
     }
 
     pub(crate) fn borrow(&mut self, loan: PeerSecret) {

@@ -3,6 +3,8 @@
 pub(super) mod attempt;
 pub(super) mod background_apply;
 mod damage;
+#[cfg(test)]
+pub(crate) mod fixture;
 mod gate;
 mod leadership;
 mod links;

@@ -39,10 +39,10 @@ pub(crate) struct SecretKeeper {
     /// The hash that the roster requires. It stands in for the state until this member has caught up.
     roster_hash: Option<SecretHash>,
     file: DurableFile,
-    /// The hash of the secret in the file.
-    saved: Option<SecretHash>,
+    /// The secret in the file.
+    saved: Option<PeerSecret>,
     /// The same for the write in flight.
-    written: Option<SecretHash>,
+    written: Option<PeerSecret>,
     pub(crate) rollout: Rollout,
     /// When to log the current obstacle, unless that is done.
     report_at: Option<Instant>,
@@ -110,19 +110,20 @@ impl SecretKeeper {
     ) {
         let record = cx.secret_record();
         let drawn = self.port.map(|(spare, _)| spare);
-        let held = drawn
-            .filter(|it| record.is_some_and(|record| record.hash == it.hash()))
-            .or(self.status.held);
+        // A wrong loan may have displaced the saved secret while the record could still be outdated.
+        let saved = self.saved.filter(|_| cx.ready || record.is_some_and(|it| it.is_enforced));
+        let is_recorded = |it: &PeerSecret| record.is_some_and(|record| record.hash == it.hash());
+        let held = drawn.into_iter().chain(saved).find(is_recorded).or(self.status.held);
         cx.view_dirty |= core::mem::replace(&mut self.status.held, held) != held;
         // An unchecked loan must not replace the file.
         let current = held.filter(|_| self.holds_current(cx));
         match current {
-            Some(secret) if self.saved != Some(secret.hash()) => self.save(cx.now, secret, fx.ops),
+            Some(secret) if self.saved != Some(secret) => self.save(cx.now, secret, fx.ops),
             _ => self.file.mark_clean(),
         }
-        let report = self
-            .port
-            .map(|(_, admits_strangers)| SecretReport { admits_strangers, saved: self.saved });
+        let saved = self.saved.as_ref().map(PeerSecret::hash);
+        let report =
+            self.port.map(|(_, admits_strangers)| SecretReport { admits_strangers, saved });
         if let Some(report) = report {
             self.rollout.advance(cx, drawn, current.is_some(), report, fx);
         }
@@ -158,7 +159,7 @@ impl SecretKeeper {
             self.file.mark_dirty();
         }
         if self.file.is_due(now) {
-            self.written = Some(secret.hash());
+            self.written = Some(secret);
             self.file.begin(ops, |ops| peer_secret::write(secret, ops));
         }
     }
@@ -278,5 +279,31 @@ impl SecretKeeper {
     pub(crate) fn deadline(&self) -> Option<Instant> {
         let delayed = self.delayed.as_ref().map(|it| it.until);
         [self.file.deadline(), self.rollout.deadline(), delayed].into_iter().flatten().min()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::base::peer_secret::SecretRecord;
+    use crate::base::safeguards::Safeguards;
+    use crate::config::Settings;
+    use crate::node::replica::context::fixture::joiner;
+
+    /// A stranger could otherwise make all members of a restarting cluster forget the secret.
+    #[test]
+    fn saved_secret_returns_after_a_wrong_loan() {
+        let [right, wrong] = [1, 2].map(|byte| PeerSecret::new([byte; 32]));
+        let mut cx = joiner(Settings::new(), None);
+        let mut keeper = SecretKeeper::new(BootSecret::stored(Some(right), None));
+        keeper.borrow(&mut cx, wrong);
+        for (is_enforced, held) in [(false, wrong), (true, right)] {
+            let peer_secret = Some(SecretRecord { hash: right.hash(), is_enforced });
+            cx.state.store.set_safeguards(Safeguards { peer_secret, ..Safeguards::default() });
+            let (mut ops, mut calls, mut out) = (DiskOps::default(), 0, Vec::new());
+            let fx = &mut Effects::new(&mut ops, &mut calls, &mut out);
+            keeper.advance(&mut cx, &KnownPeers::default(), true, fx);
+            assert_eq!(keeper.status.held, Some(held));
+        }
     }
 }

@@ -8,15 +8,15 @@ use bytes::Bytes;
 
 use super::*;
 use crate::base::disk::DiskOps;
-use crate::base::id::{ClusterId, LogId, LogOwner, MemberId};
+use crate::base::id::MemberId;
 use crate::base::member::Member;
-use crate::base::rng::{Rng, RngStream};
 use crate::base::time::{Duration, Now, WallTime};
 use crate::base::url::Url;
-use crate::config::{Config, Settings};
+use crate::config::Settings;
 use crate::interface::request::ClientToken;
 use crate::interface::{Effects, Output};
 use crate::node::replica::context::InternalRequest as _;
+use crate::node::replica::context::fixture::{LOCAL, joiner};
 use crate::node::replica::membership::peers::KnownPeers;
 use crate::node::replica::membership::promote;
 use crate::node::replica::membership::versions::Versions;
@@ -26,42 +26,21 @@ use crate::node::replica::serving::clients::reads::{LeaseRequest, ReadQueue};
 use crate::node::replica::ttl::leases::Leases;
 use crate::proto::lease::LeaseGrantRequest;
 use crate::proto::log::{LeaseCheckpoint, LeaseCheckpointRequest, Proposal, SessionsRequest};
-use crate::raft::{Conf, EntryKind, HardState, InitialState, Log, Raft, RaftSettings};
-use crate::state::cluster::Cluster;
+use crate::raft::EntryKind;
 use crate::state::cluster::entry::ClusterEntry;
 use crate::state::cluster::identity::{Incarnation, Introduction};
 use crate::state::cluster::mode::ClusterMode;
 use crate::state::cluster::version::Version;
 use crate::state::entry::conf_change::{ConfChange, ConfChangeKind};
 use crate::state::entry::request::EntryRequest;
-use crate::state::machine::{ENABLE_V3_PATH, State};
-use crate::state::v2::store::Store;
+use crate::state::machine::ENABLE_V3_PATH;
 
-const LOCAL: MemberId = MemberId(1);
 const CLIENT: ClientId = ClientId(7);
 const QUORATE: &str = "Quorate";
 const UNKNOWN: &str = "unknown";
 
 fn member(id: MemberId) -> Member {
     Member { id, ..Member::listed("x", &[], "") }
-}
-
-/// A member with an empty state, which has joined a cluster of `join_version`.
-fn joiner(settings: Settings, join_version: Option<Version>) -> Context {
-    let config = Arc::new(Config::validate(settings, [1; 32]).unwrap());
-    let Config { heartbeat_interval, election_timeout, .. } = *config;
-    let conf = Conf { voters: [LOCAL].into(), ..Conf::default() };
-    let log = Log::new(LogId::default(), []);
-    let now = Now { mono: Instant::default(), wall: WallTime::from_unix_nanos(0) };
-    let raft = Raft::new(
-        RaftSettings { id: LOCAL, heartbeat_interval, election_timeout },
-        InitialState { hard: HardState::default(), log, conf, applied: 0 },
-        Rng::new([0; 32], RngStream::Election),
-        now.mono,
-    );
-    let owner = LogOwner { member: LOCAL, cluster: ClusterId(1) };
-    let state = State::new(Store::new(), 0);
-    Context::new(config, owner, now, raft, state, Cluster::default(), join_version)
 }
 
 /// The leader of a cluster of this version. Its peers, from ID 2 on, run these servers.
