@@ -65,6 +65,8 @@ impl Reply {
     pub(crate) const fn of_v3(op: &V3Op, outcome: &v3::Outcome) -> Option<Self> {
         match outcome {
             _ if may_wait(op) => None,
+            // A voter has never connected, so it may run etcd. `v3_enabled` checks when that must end.
+            v3::Outcome::Refused(Some(NodeError::NotCapable)) => None,
             v3::Outcome::Refused(None) => Some(Self::Refused),
             v3::Outcome::Refused(Some(NodeError::NoLeader)) | v3::Outcome::Unknown => {
                 Some(Self::Failed)

@@ -119,7 +119,10 @@ pub(crate) fn end_faults(world: &mut impl Liveness) {
 /// removal has locked one of them out, or has cost their quorum, or none of them has applied a new peer URL.
 /// Returns whether the run continues.
 pub(crate) fn time_out(world: &mut impl Liveness, healthy: &[usize], why: &str) -> bool {
-    if newest_log_lacks_its_vote(world, healthy) {
+    // Repairs of all logs can leave none that may lead. The status must then say what to do.
+    let host_states = &world.parts().host_states;
+    let may_be_stuck = host_states.shares_damage && !host_states.was_forced();
+    if may_be_stuck && !healthy.iter().any(|host| world.is_leader(*host)) {
         begin_recovery(world);
         update(world, |recovery| recovery.has_waited_in_vain = true);
         return true;
@@ -171,17 +174,6 @@ fn known_only_at_retired_url(world: &mut impl Liveness, healthy: &[usize]) -> Op
             member.is_some_and(|it| it.peer_urls.iter().all(is_retired))
         })
     })
-}
-
-/// Whether the cluster waits for the member with the newest log, which cannot campaign: a repair has lost
-/// its commit index, so it has not applied its own addition. `docs/operate/repair.md` lists that as a limit.
-fn newest_log_lacks_its_vote(world: &mut impl Liveness, healthy: &[usize]) -> bool {
-    let last = |host: &&usize| world.inspect(**host, |node, _| node.last());
-    let Some(&newest) = healthy.iter().max_by_key(last) else { return false };
-    let WorldParts { host_states, .. } = world.parts();
-    let (has_shared_damage, id) = (host_states.shares_damage, host_states[newest].assigned);
-    let votes = world.inspect(newest, |node, _| Some(node.voters()?.contains(&id?))).flatten();
-    has_shared_damage && votes == Some(false) && !healthy.iter().any(|host| world.is_leader(*host))
 }
 
 fn begin_recovery(world: &mut impl Liveness) {
@@ -238,7 +230,9 @@ pub(crate) fn poll(world: &mut impl StatusSource) -> NextStep {
         }
         return NextStep::Wait;
     }
-    let Some(Recovery { next_reading, forced_start, .. }) = host_states.recovery else {
+    let Some(Recovery { next_reading, forced_start, has_waited_in_vain, .. }) =
+        host_states.recovery
+    else {
         // After a fork, there is no log to converge to. An acknowledged write ends the run.
         let is_done = has_forked && world.progress().0;
         return if is_done { NextStep::EndRun } else { NextStep::CheckConvergence };
@@ -253,6 +247,10 @@ pub(crate) fn poll(world: &mut impl StatusSource) -> NextStep {
             finish_forced_start(world, forced);
             return NextStep::Wait;
         }
+    } else if quorum.is_some() && has_waited_in_vain {
+        let detail = "the quorum has needed no forced start, but has missed its deadline";
+        world.check(Err(Violation::liveness("liveness", detail.to_owned())));
+        return NextStep::EndRun;
     } else if let Some(quorum) = quorum {
         let WorldParts { host_states, oracles, plan, .. } = world.parts();
         host_states.recovery = None;

@@ -45,6 +45,7 @@ impl Versions {
 
     /// Proposes to enable the v3 API once every member runs Quorate.
     pub(crate) fn propose_enable_v3(&mut self, cx: &mut Context) {
+        plant!(V3WaitsForAll if cx.other_members().any(|it| !cx.links.is_connected(it.id)), return);
         let term = cx.raft.term();
         if cx.is_established_leader()
             && cx.mode() == ClusterMode::PureV2
