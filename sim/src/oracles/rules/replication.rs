@@ -228,7 +228,7 @@ impl Follower {
         );
 
         let restarts = status.feed != old.feed || old.counts && !status.counts;
-        let is_blind = step.is_opaque || step.view.is_none();
+        let is_blind = step.may_hide_messages();
         self.is_probed &= !(restarts || is_blind || is_rejection);
         if let Some(&Body::AppendRejected { index, hint }) = body
             && self.probe_at == Some(index)
@@ -260,7 +260,7 @@ impl Follower {
     /// Checks the messages for this follower. The previous wake has `announced` that commit index.
     fn check_messages(&mut self, step: &Step<'_>, announced: u64) -> Result<(), Violation> {
         let (before, after, id) = (&step.before, &step.after, self.id);
-        if step.is_opaque || step.view.is_none() {
+        if step.may_hide_messages() {
             self.heartbeat_at = step.now;
             return Ok(());
         }

@@ -99,6 +99,11 @@ impl Step<'_> {
         self.is_opaque
     }
 
+    /// Whether Raft may have sent messages that the step does not show.
+    pub(super) fn may_hide_messages(&self) -> bool {
+        self.is_opaque || self.view.is_none() || self.may_be_mute && self.decided.is_empty()
+    }
+
     /// Whether the input has had no effect on Raft, and needs none.
     pub(super) const fn is_idle(&self) -> bool {
         matches!(self.process.cause, Cause::Other)
