@@ -228,7 +228,7 @@ impl Config {
         Self { entropy, rejoin_cause, ..self.clone() }
     }
 
-    /// The layout of the data directory; see [`Settings::layout_found`].
+    /// The layout of the data directory. The driver must map paths as it says.
     pub const fn layout(&self) -> DirLayout {
         self.host.layout
     }

@@ -1,6 +1,6 @@
 //! The status page, which shows the report of `quorate ctl status` in a browser.
 //!
-//! `/` serves the page and [`REPORT_PATH`] its data; the page loads nothing else. It works without
+//! `/` serves the page and `/quorate/status` its data; the page loads nothing else. It works without
 //! a quorum, because the serving member queries the others directly. Open pages share one survey.
 
 mod html;

@@ -58,7 +58,7 @@ pub enum Task {
         /// The last revision to include; 0 for the current one.
         revision: i64,
     },
-    /// Compute the layout of a snapshot: [`etcd_db::DatabaseContents::compute_snapshot_layout`].
+    /// Compute the layout of a snapshot in etcd's format.
     LayOut(etcd_db::DatabaseContents, store::StoreImage),
     /// Find the prefixes whose keys take the most space.
     FindLargest {

@@ -1,6 +1,6 @@
 //! The protocol by which a follower fetches a checkpoint from its leader. etcd does not have it.
 //!
-//! 1. The leader requests [`STATUS_PATH`] from the follower. etcd and earlier releases respond with
+//! 1. The leader requests `/quorate/transfer` from the follower. etcd and earlier releases respond with
 //!    404, and get the whole state in one message.
 //! 2. The leader sends a snapshot message whose data is only an offer: the byte 3, followed by a
 //!    list of files in protobuf.

@@ -194,7 +194,7 @@ impl Raft {
     }
 
     /// Takes the snapshot to install, if any. Call [`Raft::installed`] once it is durable, or
-    /// [`Raft::not_installed`] if it is unusable.
+    /// `not_installed` if it is unusable.
     pub fn take_incoming_snapshot(&mut self) -> Option<Snapshot> {
         self.pending_snapshot.take()
     }

@@ -115,7 +115,7 @@ pub struct WalBatch<'a> {
 pub enum WalEvent {
     /// The batch with this ticket is durable, and so are all batches before it.
     Durable(Ticket),
-    /// The results of [`Wal::has_room`] and [`Wal::space_error`] may have changed.
+    /// The result of [`Wal::has_room`], or its cause, may have changed.
     RoomChanged,
     /// A write or sync failed, so the state on disk is unknown. No further batch will be reported
     /// as durable, and the process must exit.

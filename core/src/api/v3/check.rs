@@ -1,7 +1,7 @@
 //! Validates v3 requests, as far as that needs no state.
 //!
 //! Clients see which error comes first, so the order is etcd's: the message [`size`], admission,
-//! the space quota, the [`fields`], the user, and the [size of the log entry](entry_size).
+//! the space quota, the [`fields`], the user, and the size of the log entry.
 
 mod overlap;
 

@@ -25,6 +25,7 @@ use crate::peer::join::{OTHER_TOKEN_HEADER, STANDBY_HEADER, STATUS_OWN_REQUEST};
 use crate::peer::records::STATE_REPAIRING;
 use crate::state::cluster::identity::{Incarnation, Introduction, Nonce};
 use crate::state::cluster::json;
+use crate::state::cluster::version::Version;
 
 /// What one call has shown about a peer.
 #[derive(Clone, Debug)]
@@ -74,6 +75,8 @@ pub(crate) struct EmptyPeer {
 #[derive(Clone, Debug)]
 pub(crate) struct ClusterInfo {
     pub(crate) runs_quorate: bool,
+    /// `None` for etcd.
+    pub(crate) release: Option<Version>,
     /// The responding member. The list may have another member at that URL.
     pub(crate) responder: Option<MemberId>,
     pub(crate) incarnation: Option<Incarnation>,
@@ -164,7 +167,7 @@ impl MembersReport {
             ClusterId::parse_hex(id).ok_or_else(|| format!("its cluster ID {id:?} is invalid"))
         };
         let members = || json::decode_members(&response.body).map_err(|error| error.to_string());
-        let Introduction { incarnation, nonce, .. } = Introduction::read(header);
+        let Introduction { incarnation, nonce, release, .. } = Introduction::read(header);
         let responder = header(MEMBER_HEADER).and_then(MemberId::parse_hex);
         let log: Option<LogSummary> =
             header(LOG_HEADER).and_then(|it| serde_json::from_str(it).ok());
@@ -196,6 +199,7 @@ impl MembersReport {
                 };
                 Self::Running(Box::new(ClusterInfo {
                     runs_quorate: state.is_some(),
+                    release,
                     responder,
                     incarnation,
                     cluster,

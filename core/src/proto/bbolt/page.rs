@@ -107,7 +107,7 @@ impl Meta {
         out.put_u64_le(checksum);
     }
 
-    /// Reads the content after the [`PageHeader`]; `None` if it is corrupt or of another version.
+    /// Reads the content after the page header; `None` if it is corrupt or of another version.
     pub fn read(content: &[u8]) -> Option<Self> {
         let (mut checked, mut after) = content.split_at_checked(CHECKSUMMED_LEN)?;
         let valid = after.try_get_u64_le().ok()? == checksum(checked);

@@ -24,7 +24,7 @@ pub enum JsonError {
     /// A peer URL is invalid.
     #[error("{0}")]
     Url(#[from] crate::base::url::UrlError),
-    /// The text is longer than [`TEXT_MAX`].
+    /// The text is longer than 1 MiB.
     #[error("longer than {TEXT_MAX} bytes")]
     TooLong,
 }
@@ -135,7 +135,7 @@ pub fn encode_members<'a>(members: impl IntoIterator<Item = &'a Member>) -> Stri
 /// Decodes the body of `GET /members`.
 ///
 /// # Errors
-/// The text is not JSON of the expected shape, has an invalid URL, or exceeds [`TEXT_MAX`].
+/// The text is not JSON of the expected shape, has an invalid URL, or exceeds 1 MiB.
 pub fn decode_members(text: &[u8]) -> Result<Vec<Member>, JsonError> {
     let raw: Option<Vec<RawMember>> = from_slice(text)?;
     raw.unwrap_or_default().into_iter().map(RawMember::into_member).collect()

@@ -52,7 +52,7 @@ pub struct SnapshotDir {
 }
 
 impl SnapshotDir {
-    /// Retains [`MAX_MARKS`] snapshots. See [`with_max_files`](Self::with_max_files).
+    /// Retains as many snapshots as the log has marks for, and removes temporary and unmarked files.
     pub fn new(listing: &[DirEntry], marks: &[LogId], ops: &mut DiskOps) -> Self {
         Self::with_max_files(MAX_MARKS, listing, marks, ops)
     }

@@ -43,7 +43,7 @@ pub struct RecoveredWal {
     pub base: LogId,
     /// The entries after `base`, each index once.
     pub entries: Vec<Entry>,
-    /// The incomplete end that [`into_wal`](Self::into_wal) will truncate.
+    /// The incomplete end, which is truncated before the next write.
     pub tail: Option<TornTail>,
     pub(super) index: LogIndex,
     pub(super) position: AppendPosition,

@@ -16,7 +16,6 @@ use crate::interface::{Input, Output};
 use crate::node::join_versions;
 use crate::peer::members::report;
 use crate::peer::poll::PeerPoll;
-use crate::state::cluster::identity::Introduction;
 
 /// The timeout for the peers of a start that waits. The silent ones have had their time already.
 pub(super) const TIMEOUT_AFTER_WAIT: Duration = Duration::from_secs(2);
@@ -146,6 +145,9 @@ impl DryRunSurvey {
             }
             report::MembersReport::Running(info) => {
                 peer.is_quorate = info.runs_quorate;
+                if let Some(release) = info.release.filter(|release| *release < OLDEST_PEER) {
+                    self.refused_release = Some(below_oldest_peer(&peer.name, release));
+                }
                 match self.local.filter(|local| local.cluster == info.cluster) {
                     Some(local) if info.member(local.member).is_some() => self.listed_by += 1,
                     Some(_) => self.unlisted_by += 1,
@@ -155,10 +157,6 @@ impl DryRunSurvey {
             }
             other => return Err(other.describe()),
         };
-        let release = Introduction::read(|name| response.header(name)).release;
-        if let Some(release) = release.filter(|release| *release < OLDEST_PEER) {
-            self.refused_release = Some(below_oldest_peer(&peer.name, release));
-        }
         peer.cluster = cluster.to_string();
         peer.members = members.iter().map(|member| display_name(&member.name, member.id)).collect();
         Ok(())

@@ -194,7 +194,7 @@ impl StoreImage {
         self.0.clock
     }
 
-    /// Returns the value of [`Store::set_safeguards`](super::Store::set_safeguards).
+    /// Returns the replicated safeguards.
     pub fn safeguards(&self) -> Safeguards {
         self.0.safeguards
     }

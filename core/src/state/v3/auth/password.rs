@@ -4,9 +4,9 @@
 //!
 //! 1. [`take`] takes the password out of the request.
 //! 2. The caller hashes it.
-//! 3. [`set_hash`] puts the hash into the request.
+//! 3. `set_hash` puts the hash into the request.
 //!
-//! etcd 3.4 writes plaintext passwords to the log, and each member hashes them. [`lacks_hash`]
+//! etcd 3.4 writes plaintext passwords to the log, and each member hashes them. `lacks_hash`
 //! detects such an entry, which goes through the same steps before it is applied.
 
 use alloc::string::String;

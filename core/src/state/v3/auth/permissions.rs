@@ -16,7 +16,7 @@ use crate::proto::watch::WatchCreateRequest;
 /// More roles of a user are merged, so that the cost of a check does not grow with them.
 const MAX_UNMERGED_ROLES: usize = if cfg!(test) { 1 } else { 8 };
 
-/// A user's permissions at one auth revision. Failed checks are [denials](AuthError::is_denial).
+/// A user's permissions at one auth revision. Failed checks are denials.
 #[derive(Clone)]
 pub struct UserPermissions<'a>(PermissionScope<'a>);
 
@@ -131,7 +131,7 @@ impl UsersImage {
     /// Checks that `caller` may make a proposal. `keys_of` returns the keys of a lease.
     ///
     /// # Errors
-    /// Those of [`permissions_of`](Self::permissions_of), and [`AuthError::PermissionDenied`].
+    /// The request has no user, the password has changed since its login, or permission is denied.
     pub fn authorize<K>(
         &self,
         caller: &RequestHeader,

@@ -140,7 +140,7 @@ impl UsersImage {
     /// Identifies the client of a request, and returns the header for its log entry. The caller
     /// adds the request ID. The header is empty if auth is disabled.
     ///
-    /// - `token` is a session token. For a JWT, use [`identify_jwt`](Self::identify_jwt).
+    /// - `token` is a session token. For a JWT, use `identify_jwt`.
     /// - `common_name` comes from a required and verified client certificate, and is used only
     ///   without a token. If no such user exists, the client has no permissions.
     /// - `now` is compared with the session's timestamp, and `ttl` is its idle timeout.
@@ -230,7 +230,7 @@ impl UsersImage {
 
 impl Users {
     /// Starts a session for the login at log index `index`. The caller must have verified the
-    /// password against its [hash](UsersImage::password_hash), at the auth revision in `header`.
+    /// password against its hash, at the auth revision in `header`.
     ///
     /// A JWT login has an empty `simple_token`. It starts no session and returns no token.
     ///

@@ -11,8 +11,8 @@ impl Wal {
         self.min_segments = segments;
     }
 
-    /// Removes the segments that hold only entries below `keep_from`, except those to be
-    /// [kept](Self::set_min_segments). Never removes entries that no durable snapshot covers.
+    /// Removes the segments that hold only entries below `keep_from`, but keeps the minimum number of
+    /// segments. Never removes entries that no durable snapshot covers.
     pub fn release(&mut self, keep_from: u64, ops: &mut DiskOps) {
         self.needed_from = keep_from.min(self.durable_snapshot_index.saturating_add(1));
         self.remove_all_but(self.min_segments, ops);

@@ -175,7 +175,7 @@ impl BackupFollower {
     /// Handles the body of a response.
     ///
     /// # Errors
-    /// As for [`handle_failure`](Self::handle_failure).
+    /// All members have failed, and only the operator can change that.
     pub fn handle_body(&mut self, body: &Bytes, poll: PollTimes) -> Result<FollowerStep, Refusal> {
         let mut batch = match ChangeBatch::decode(body) {
             Ok(batch) => batch,
