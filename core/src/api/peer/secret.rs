@@ -15,6 +15,7 @@ use crate::interface::{Input, View};
 use crate::peer::headers::sender_id;
 use crate::peer::records::RECORDS_PATH;
 use crate::peer::secret;
+use crate::peer::transfer::FILE_PREFIX;
 
 const MISSING: &str =
     "this cluster restricts its clients, so the peer port requires the peer secret";
@@ -49,16 +50,23 @@ pub fn header_for(view: &View, to: MemberId, echo: Option<PeerSecret>) -> Option
     Some(secret::header(secret?, LogOwner { cluster: view.cluster_id?, member: to }))
 }
 
-/// Adds the header to a call of the node, if that goes to a listed peer URL.
+/// Adds the header to a call of the node, if that goes to a listed peer URL, or fetches the leader's
+/// checkpoint.
+///
+/// A member that is behind may not list the URL in the leader's offer. To trust it gives nothing away:
+/// whoever this member follows can also change its list.
 pub fn add_to_call(view: &View, call: &mut Call) {
-    if call.role != TlsRole::Peer || held(view).is_none() {
+    let (TlsRole::Peer, Some(secret), Some(cluster)) = (call.role, held(view), view.cluster_id)
+    else {
         return;
-    }
+    };
     let target = origin(&call.url);
     let mut members = view.cluster.iter();
-    let receiver =
-        members.find(|it| it.peer_urls.iter().any(|url| origin(&url.join("")) == target));
-    call.headers.extend(receiver.and_then(|member| header_for(view, member.id, None)));
+    let listed = members.find(|it| it.peer_urls.iter().any(|url| origin(&url.join("")) == target));
+    let leader = view.leader.filter(|_| call.url.contains(FILE_PREFIX));
+    let receiver = listed.map(|member| member.id).or(leader);
+    call.headers
+        .extend(receiver.map(|member| secret::header(secret, LogOwner { cluster, member })));
 }
 
 /// The input for a request that offers this member another secret than it holds.
@@ -151,7 +159,7 @@ mod tests {
     }
 
     #[test]
-    fn secret_is_sent_only_to_listed_peer_urls() {
+    fn secret_is_sent_only_to_listed_peer_urls_and_for_a_checkpoint() {
         let view = view_with_secret();
         let listed = view.cluster.iter().next().unwrap().peer_urls[0].join("/members");
         let is_sent = |url: &str, role| {
@@ -162,6 +170,8 @@ mod tests {
         assert!(is_sent(&listed, TlsRole::Peer));
         assert!(!is_sent(&listed, TlsRole::Public));
         assert!(!is_sent(&listed.replace("/members", "1/members"), TlsRole::Peer));
+        let file = format!("1{FILE_PREFIX}0.seg");
+        assert!(is_sent(&listed.replace("/members", &file), TlsRole::Peer), "the leader has moved");
         let (unlisted, echo) = (MemberId(77), PeerSecret::new([2; 32]));
         assert_eq!(header_for(&view, unlisted, None), None);
         assert_eq!(shown(&head(header_for(&view, unlisted, Some(echo)))), Some(echo));
