@@ -167,7 +167,7 @@ impl Service {
     }
 
     /// Whether a request that is sent to `host` at the time `called` must be served.
-    fn is_due(&self, host: usize, called: u64) -> bool {
+    pub(crate) fn is_due(&self, host: usize, called: u64) -> bool {
         self.window.is_some_and(|(_, due)| called >= due.max(self.transfer_until))
             && self.needs_requests(called)
             && self.hosts.contains(&host)

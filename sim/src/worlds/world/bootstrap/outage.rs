@@ -52,12 +52,15 @@ impl Operator {
                 }
             };
             let reply = Some(if is_served { Reply::Served } else { Reply::Failed });
-            let times = (called, self.now());
-            self.world
-                .lock()
-                .oracles
-                .service
-                .on_reply(host, times, reply, || request.to_owned())?;
+            let now = self.now();
+            {
+                let service = &mut self.world.lock().oracles.service;
+                // An early request of the only client may hang for longer than requests are checked.
+                if !service.is_due(host, called) {
+                    service.postpone(now);
+                }
+                service.on_reply(host, (called, now), reply, || request.to_owned())?;
+            }
             self.sleep(REQUEST_INTERVAL).await;
         }
     }
