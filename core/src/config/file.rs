@@ -86,7 +86,9 @@ impl Settings {
     /// The file is not YAML, or a value is invalid for its key. The refusal names the line. Or a
     /// setting that restricts access would be ignored.
     pub fn from_file(&self, path: &str, bytes: &[u8]) -> Result<(Self, Vec<String>), Refusal> {
-        let text = decode(bytes).map_err(|cause| read_error(path, &cause.to_string()))?;
+        let text = decode(bytes).map_err(|cause| {
+            read_error(path, &cause.to_string()).hint("an editor or iconv can change the encoding")
+        })?;
         let read = entries(&text).and_then(|entries| ConfigFile::from_entries(&entries));
         let mut contents = read.map_err(|error| error.into_refusal(path, &text))?;
         if let Some((key, line, meant)) = &contents.misspelt {
