@@ -95,6 +95,8 @@ pub(crate) struct Service {
     liveness_ms: u64,
     /// Whether requests must meet [`PROMPT`].
     is_prompt: bool,
+    /// Whether requests may wait for checkpoints in tiny steps. On a slow disk, those outlast a request.
+    may_wait_for_checkpoints: bool,
     has_low_limits: bool,
     /// Whether a leader may retain fewer entries than are in flight, so that a healthy follower needs a snapshot.
     has_tiny_retention: bool,
@@ -119,6 +121,7 @@ impl Service {
         self.election_timeout = election_ms * MS;
         self.liveness_ms = options.liveness_ms;
         self.is_prompt = options.has_prompt_requests();
+        self.may_wait_for_checkpoints = options.may_wait_for_checkpoints();
         self.has_low_limits = options.has_low_limits();
         self.has_tiny_retention = options.catch_up_bytes + options.mixed_limits > 0;
         self.window = Some((now, now + FAILOVER_TIMEOUTS * self.election_timeout));
@@ -186,12 +189,12 @@ impl Service {
 
     /// Whether the disks and the network run at fixed speeds.
     pub(crate) const fn has_fixed_speeds(&self) -> bool {
-        self.is_prompt
+        self.is_prompt || self.may_wait_for_checkpoints
     }
 
     /// The mean time of a sync.
     pub(crate) fn sync_us(&self, options: &Options) -> u64 {
-        options.disk_sync_us.min(if self.is_prompt { FIXED_DELAY_US } else { u64::MAX })
+        options.disk_sync_us.min(if self.has_fixed_speeds() { FIXED_DELAY_US } else { u64::MAX })
     }
 
     /// Counts the requests that were served.
