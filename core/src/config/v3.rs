@@ -55,7 +55,7 @@ pub(super) const FLAGS: &[Flag] = &[
     Flag::count(
         "bcrypt-cost",
         "10",
-        "Cost of the bcrypt hashes of new passwords of the v3 API, from 4 to 16. A lower number counts as 10.",
+        "Cost of the bcrypt hashes of new passwords, from 4 to 16. A lower number counts as 10.",
     ),
 ];
 

@@ -282,9 +282,10 @@ impl<P: Platform> ClientPort<P> {
     async fn apply_auth_change(
         &self,
         caller: &ConnectInfo,
-        mut change: AuthChange,
+        change: AuthChange,
         body: &mut Incoming<'_>,
     ) -> Result<Reply, Reply> {
+        let mut change = change.with_password_cost(self.shared.options.v3.password_cost);
         let mut step = change.begin();
         loop {
             step = match step {

@@ -26,6 +26,8 @@ const MAX_RETRIES: u32 = 16;
 pub struct AuthChange {
     op: AuthOp,
     salt: [u8; 32],
+    /// The bcrypt cost of a new password.
+    cost: u32,
     /// The hash of the password, once it is computed.
     hash: Option<String>,
     /// The writes that remain, and the reply after the last one.
@@ -85,7 +87,21 @@ impl AuthChange {
                 return Err(reply::method_not_allowed(&[Method::Get]));
             }
         };
-        Ok(Self { op, salt, hash: None, writes: VecDeque::new(), reply: None, retries: 0 })
+        Ok(Self {
+            op,
+            salt,
+            cost: DEFAULT_COST,
+            hash: None,
+            writes: VecDeque::new(),
+            reply: None,
+            retries: 0,
+        })
+    }
+
+    /// Sets the bcrypt cost of a new password.
+    #[must_use]
+    pub fn with_password_cost(self, cost: u32) -> Self {
+        Self { cost, ..self }
     }
 
     /// Returns the first step.
@@ -142,7 +158,7 @@ impl AuthChange {
             let salt = core::array::from_fn(|index| self.salt[index]);
             let current = auth.user(&form.user).map(|user| user.password.clone());
             let password = NewPassword { password: form.password.clone(), current };
-            return AuthStep::Compute(Task::HashPassword { cost: DEFAULT_COST, password, salt });
+            return AuthStep::Compute(Task::HashPassword { cost: self.cost, password, salt });
         }
         match self.plan_writes(auth) {
             Err(refused) => AuthStep::Answer(refused),

@@ -96,7 +96,8 @@ impl Operator<'_> {
         let view = self.view(host)?;
         let mut change = match auth::parse(head, target, body, &view, self.rng.seed()) {
             AuthAction::Read(reply) => return Ok(reply),
-            AuthAction::Change(change) => change,
+            // The default cost would take longer than the rest of the run.
+            AuthAction::Change(change) => change.with_password_cost(password::COST_MIN),
         };
         let mut step = change.begin();
         loop {
@@ -106,9 +107,8 @@ impl Operator<'_> {
                     let response = self.request(host, Request::Keys(command))?;
                     change.answered(&response, &*self.view(host)?)
                 }
-                AuthStep::Compute(Task::HashPassword { password, salt, .. }) => {
-                    // The default cost would take longer than the rest of the run.
-                    let hash = password.hash(password::COST_MIN, salt);
+                AuthStep::Compute(Task::HashPassword { cost, password, salt }) => {
+                    let hash = password.hash(cost, salt);
                     change.hashed(hash, &*self.view(host)?)
                 }
                 AuthStep::Compute(task) => {
