@@ -10,7 +10,7 @@
 mod bugs;
 
 #[cfg(any(test, feature = "planted"))]
-pub use bugs::{Bug, choose, is};
+pub use bugs::{Bug, choose, enable_assertions, has_assertions, is};
 
 /// Whether one of these planted bugs is enabled. Only `plant!` may ask.
 #[cfg(feature = "planted")]
@@ -38,6 +38,26 @@ macro_rules! plant {
     ($($bug:ident)|+ $(if $condition:expr)?, $fault:expr) => {
         if planted!($($bug)|+) $(&& $condition)? {
             $fault;
+        }
+    };
+}
+
+/// Replaces the standard macro, so that a search can see the harm that follows a broken rule.
+#[cfg(feature = "planted")]
+macro_rules! debug_assert {
+    ($($argument:tt)+) => {
+        if $crate::planted::has_assertions() {
+            assert!($($argument)+);
+        }
+    };
+}
+
+/// Like [`debug_assert!`].
+#[cfg(feature = "planted")]
+macro_rules! debug_assert_eq {
+    ($($argument:tt)+) => {
+        if $crate::planted::has_assertions() {
+            assert_eq!($($argument)+);
         }
     };
 }

@@ -32,6 +32,7 @@ mod fingerprint;
 mod follower;
 mod inflight;
 mod integrity;
+mod invariants;
 mod leader;
 mod learners;
 mod limits;
@@ -70,6 +71,7 @@ use crate::base::note::Note;
 use crate::base::rng::Rng;
 use crate::base::time::{Duration, Instant};
 use election::Candidate;
+use invariants::StateBeforeMessage;
 use leader::Leader;
 use reorder::ReorderBuffer;
 
@@ -260,9 +262,14 @@ impl Raft {
     pub fn step(&mut self, now: Instant, message: Message) {
         assert_eq!(message.to, self.settings.id, "the message is addressed to this member");
         self.now = now;
-        if !self.check_term(now, &message) {
-            return;
+        let before = StateBeforeMessage::new(self, &message);
+        if self.check_term(now, &message) {
+            self.dispatch(now, message);
         }
+        self.check_effect(before);
+    }
+
+    fn dispatch(&mut self, now: Instant, message: Message) {
         let Message { from, term, body, .. } = message;
         match body {
             Body::Propose { entries } => self.handle_propose(entries),
@@ -276,7 +283,7 @@ impl Raft {
             // A late grant of an earlier pre-vote could depose the leader elected since then.
             Body::VoteResponse { pre: true, granted: true, .. } if term != self.term + 1 => {}
             Body::VoteResponse { pre, granted, .. } => {
-                self.handle_vote_response(now, from, pre, granted);
+                self.handle_vote_response(now, from, term, pre, granted);
             }
             Body::Snapshot(snapshot) => self.handle_snapshot(now, from, snapshot),
             Body::Heartbeat { commit, context } => {
@@ -358,6 +365,7 @@ impl Raft {
 
     fn send(&mut self, to: MemberId, gate: Gate, body: Body) {
         let message = Message { from: self.settings.id, to, term: self.term, body };
+        self.check_outgoing(&message);
         self.outbox.push(Outgoing { message, gate });
     }
 
@@ -368,6 +376,7 @@ impl Raft {
 
     fn send_with_term(&mut self, to: MemberId, term: u64, body: Body) {
         let message = Message { from: self.settings.id, to, term, body };
+        self.check_outgoing(&message);
         self.outbox.push(Outgoing { message, gate: Gate::HardState });
     }
 
@@ -416,11 +425,6 @@ impl Raft {
     /// Takes the outgoing messages, in order.
     pub fn take_messages(&mut self) -> impl Iterator<Item = Outgoing> {
         self.outbox.drain(..)
-    }
-
-    /// The messages that [`Raft::take_messages`] would return.
-    pub(crate) fn outbox(&self) -> impl Iterator<Item = &Message> {
-        self.outbox.iter().map(|outgoing| &outgoing.message)
     }
 
     /// Takes the events for logs and metrics, in order.
@@ -570,44 +574,5 @@ impl Raft {
     /// The configuration as of the last applied entry.
     pub const fn conf(&self) -> &Conf {
         &self.conf
-    }
-
-    /// Checks the invariants that must hold after every input.
-    ///
-    /// # Panics
-    /// If an invariant is violated.
-    pub fn check_invariants(&self) {
-        assert!(self.applied <= self.commit, "only committed entries are applied");
-        assert!(self.commit <= self.log.last().index, "only entries that exist are committed");
-        assert!(self.log.base().index <= self.applied, "only applied entries are compacted");
-        assert!(self.log.last().term <= self.term, "no entry is of a later term");
-        if self.leads() {
-            assert_eq!(self.leader, Some(self.settings.id), "a leader records itself as leader");
-        }
-        debug_assert!(self.last_written.0 <= self.term, "the term never goes back");
-        debug_assert!(self.conf_scan_index <= self.commit, "only committed entries are searched");
-        match &self.role {
-            RaftRole::Leader(leader) => {
-                debug_assert_eq!(self.vote, Some(self.settings.id), "a leader has its own vote");
-                debug_assert!(!self.installing, "a leader installs no snapshot");
-                leader.check_invariants(self.settings.id, &self.conf, self.log.last().index);
-            }
-            RaftRole::Candidate(_) => {
-                debug_assert_eq!(self.leader, None, "a candidate follows nobody");
-            }
-            RaftRole::Follower => {}
-        }
-    }
-
-    /// See [`recount`](crate::node::inspect::recount).
-    pub(crate) fn recount(&self) {
-        self.log.recount();
-        self.reordered.recount();
-        let RaftRole::Leader(leader) = &self.role else { return };
-        let uncommitted = (self.commit + 1..=self.log.last().index).filter_map(|i| self.log.get(i));
-        // The entries of earlier terms are not counted.
-        let bytes: usize = uncommitted.map(|entry| entry.data.len()).sum();
-        assert!(leader.uncommitted <= bytes, "committed bytes are released");
-        leader.progress.values().for_each(progress::FollowerProgress::recount);
     }
 }

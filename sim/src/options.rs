@@ -80,8 +80,6 @@ options! {
     heartbeat_ms,
     /// The members' election timeout.
     election_ms,
-    /// Whether the rule oracles check each decision of a member.
-    rule_checks,
     /// Whether the oracle `replicated_state` is off, so that others see the harm of a difference.
     skips_views,
     /// Applied entries between two snapshots.

@@ -17,6 +17,7 @@ pub mod fairness;
 mod fallback;
 mod false_alarms;
 pub(crate) mod forced_start;
+mod fresh_reads;
 mod full_disk;
 #[cfg(feature = "world")]
 pub(crate) mod guide;
@@ -44,9 +45,9 @@ mod raise;
 mod releases;
 pub mod repetition;
 mod replicated_state;
+mod responses;
 mod restarts;
 mod restores;
-mod rules;
 pub(crate) mod salvage;
 pub(crate) mod service;
 mod snapshots;
@@ -111,8 +112,8 @@ pub struct Oracles {
     swapped_directories: swapped_directories::SwappedDirectories,
     incarnations: incarnations::Incarnations,
     repetition: repetition::Repetition,
-    /// `None` in runs that do not check rules.
-    rules: Option<rules::Rules>,
+    /// For each host; `None` until a process starts, and once it has lost its directory.
+    requests: Vec<Option<(responses::Responses, fresh_reads::FreshReads)>>,
     transfers: transfers::Transfers,
     full_disk: full_disk::FullDisk,
     health: Vec<health::ProcessHealth>,
@@ -165,7 +166,7 @@ impl Oracles {
             swapped_directories: swapped_directories::SwappedDirectories::new(members),
             incarnations: incarnations::Incarnations::new(members),
             repetition: repetition::Repetition::new(members),
-            rules: None,
+            requests: (0..members).map(|_| None).collect(),
             transfers: transfers::Transfers::default(),
             full_disk: full_disk::FullDisk::new(members),
             health: vec![health::ProcessHealth::default(); members],
@@ -205,12 +206,8 @@ impl Oracles {
             (Excuse::RequestOvertaken, self.service.excused),
             (Excuse::LateLease, self.v3.late_leases()),
             (Excuse::MissingName, self.replicated.excused),
-            (Excuse::DirectoryLost, self.lost_directories.excused),
-            (Excuse::BrokenPromise, u64::from(self.undetected_loss.is_some())),
             (Excuse::RepeatedTransferFailure, self.transfers.excused),
             (Excuse::ResentEntries, u64::from(self.repetition.is_excused.get())),
-            (Excuse::OpaqueStep, self.rules.as_ref().map_or(0, |rules| rules.excused)),
-            (Excuse::IgnoredAppend, self.rules.as_ref().map_or(0, |rules| rules.ignored_appends)),
             (Excuse::UnknownLastChange, u64::from(self.events.is_excused.get())),
         ];
         for (excuse, _) in counts.into_iter().filter(|(_, count)| *count > 0) {
@@ -222,6 +219,7 @@ impl Oracles {
     /// had to be served.
     pub(crate) const fn count_checks(&self, stats: &mut Stats) {
         self.service.count(stats);
+        stats.broken_promises = self.undetected_loss.is_some() as u64;
         stats.enforced_secrets = self.peer_secrets.was_enforced as u64;
         stats.salvages_compared = self.salvages.compared;
         stats.salvages_with_losses = self.salvages.compared_incomplete;
@@ -474,23 +472,20 @@ impl Oracles {
     /// Records an input that a member is about to handle.
     pub fn on_input<M: Machine>(&mut self, node: usize, machine: &M, now: Now, input: &Input) {
         self.lost_directories.on_input(node, input);
-        if let Some(rules) = &mut self.rules
-            && self.lost_directories.has_noticed(node)
-        {
-            rules.forget(node);
-        }
+        self.requests[node].take_if(|_| self.lost_directories.has_noticed(node));
         self.health[node].on_input(input, self.time);
         if matches!(input, Input::Disk(done) if done.result.is_err()) {
             self.v3.admission.on_disk_error(node);
         }
         // After a fork, the committed log is that of the earlier history.
         let committed = if self.has_forked() { 0 } else { self.committed_log.last_index() };
-        if let (Some(rules), Some(member)) = (&mut self.rules, machine.as_node()) {
-            rules.on_input(node, member, now.mono, input, committed);
+        if let Some((responses, reads)) = &mut self.requests[node] {
+            responses.on_input(machine, now.mono, input);
+            reads.on_input(machine, input, committed);
         }
     }
 
-    /// Checks the decisions that a member has made about the input of [`on_input`](Self::on_input).
+    /// Checks the responses among the outputs for the input of [`on_input`](Self::on_input).
     ///
     /// # Errors
     /// The violation that an oracle detected.
@@ -502,20 +497,10 @@ impl Oracles {
     ) -> Result<(), Violation> {
         self.health[node].on_outputs(outputs, self.time);
         self.lost_directories.on_outputs(node, outputs);
-        if let Some(rules) = &mut self.rules
-            && self.lost_directories.has_noticed(node)
-        {
-            rules.forget(node);
-        }
-        match (&mut self.rules, machine.as_node()) {
-            (Some(rules), Some(member)) => {
-                // A fork may excuse the violation, but the other rules have then missed this step.
-                rules
-                    .on_outputs(node, member, outputs, self.time)
-                    .inspect_err(|_| rules.forget(node))
-            }
-            _ => Ok(()),
-        }
+        self.requests[node].take_if(|_| self.lost_directories.has_noticed(node));
+        let Some((responses, reads)) = &mut self.requests[node] else { return Ok(()) };
+        responses.on_outputs(node, machine, outputs)?;
+        reads.on_outputs(node, machine, outputs)
     }
 
     /// Records that the faults have ended.

@@ -2,6 +2,7 @@
 
 pub mod branches;
 pub mod excuses;
+pub mod floors;
 pub mod paths;
 pub mod record;
 pub mod stats;

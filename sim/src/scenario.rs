@@ -45,6 +45,7 @@ impl Scenario {
         plan.add_orchestrator(&options, seed);
         plan.add_late_name(&options, seed);
         plan.add_rare_mistakes(&options, seed);
+        plan.add_unapplied_changes(&options, seed);
         plan.add_unwitnessed_rollback(&options, seed);
         plan.add_unreadable_values(&options, seed);
         Self { seed, options, plan }

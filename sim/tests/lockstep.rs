@@ -77,9 +77,16 @@ fn swarm_finds_no_violation_and_covers_all_counters() {
         // cluster know each other before they send messages, so hardly any message is held.
         // A start rarely meets both a small memory and damage to each of its snapshots.
         // The event loop leaves mapped values to tasks, so its own restart is only a last resort.
+        // The last three are coincidences that no run aims at.
         let optional = matches!(
             name,
-            "torn_tails" | "unknown_dropped" | "rebuilds_too_large" | "loop_restarts"
+            "torn_tails"
+                | "unknown_dropped"
+                | "rebuilds_too_large"
+                | "loop_restarts"
+                | "late_removals"
+                | "misled_starts"
+                | "outdated_rosters"
         );
         // Few clusters begin with one member, or shrink to one. Few leaders stay long enough to
         // give up on a lost snapshot. Few runs have values in segments, where they can be damaged.
@@ -106,6 +113,11 @@ fn swarm_finds_no_violation_and_covers_all_counters() {
                 | "deletions_reserved"
                 | "back_in_service"
                 | "unopposed_forces"
+                | "forks"
+                | "founders_interrupted"
+                | "broken_promises"
+                | "restarts_for_damage"
+                | "divergences_copied"
                 | "forces_refused"
                 | "prompt_requests"
                 | "lost_files_refused"

@@ -50,7 +50,7 @@ fn assert_clean(script: &str, is_misled: bool) {
     for seed in 0..REGRESSION_SEEDS {
         assert_eq!(script.check(seed, None), Ok(()), "seed {seed}");
         let stats = script.run(seed, false).stats;
-        assert_eq!(stats.has_excuse(Excuse::MisledStart), is_misled, "seed {seed}");
+        assert_eq!(stats.misled_starts > 0, is_misled, "seed {seed}");
     }
 }
 
@@ -87,7 +87,7 @@ fn pod_that_is_locked_out_need_not_converge() {
     for seed in 0..REGRESSION_SEEDS {
         let report = script.run(seed, false);
         assert_eq!(report.violation, None, "seed {seed}");
-        assert!(report.stats.has_excuse(Excuse::LateRemoval), "seed {seed}");
+        assert!(report.stats.late_removals > 0, "seed {seed}");
     }
 }
 

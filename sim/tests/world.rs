@@ -61,6 +61,15 @@ const RARE_COUNTERS: &[&str] = &[
     "secret_loans",
     "late_mounts",
     "promotions",
+    "forks",
+    "late_removals",
+    "founders_interrupted",
+    "broken_promises",
+    "misled_starts",
+    "outdated_rosters",
+    "restarts_for_damage",
+    "divergences_copied",
+    "pipelines",
     "promotions_refused",
 ];
 

@@ -32,6 +32,9 @@ pub fn reply(response: &Response, view: &View, stats: &MemberStats) -> Reply {
         fields.uint("term", view.term);
         fields.uint("committed", progress.committed);
         fields.uint("last", progress.last);
+        if let Some(stall) = progress.commit_stall {
+            fields.uint("stalledSeconds", stall.as_secs());
+        }
         fields.value("members", |w| {
             w.array(&progress.members, |w, member| {
                 w.object(|fields| write_member(fields, member, view, stats));
@@ -131,6 +134,7 @@ mod tests {
         Response::Progress(Some(Box::new(Progress {
             committed: 8,
             last: 9,
+            commit_stall: None,
             members: vec![
                 MemberProgress {
                     id: OTHER,

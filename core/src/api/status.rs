@@ -104,6 +104,9 @@ pub(crate) struct LogReport {
     pub(crate) summary: Option<LogSummary>,
     #[serde(rename = "hasForceFlag")]
     pub(crate) has_force_flag: bool,
+    /// Whether the log does not list its own member, which therefore refuses a forced start.
+    #[serde(rename = "lacksOwnAddition", skip_serializing_if = "core::ops::Not::not")]
+    pub(crate) lacks_own_addition: bool,
 }
 
 impl LogReport {
@@ -122,6 +125,7 @@ impl LogReport {
             revision: view.keys.revision(),
             summary: view.log_summary().cloned(),
             has_force_flag: view.status.has_force_flag,
+            lacks_own_addition: view.status.lacks_own_addition,
         })
     }
 }

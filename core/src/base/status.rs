@@ -55,6 +55,8 @@ pub struct MemberStatus {
     pub(crate) learner_serves: bool,
     /// `-election-timeout`; 0 until the member runs.
     pub(crate) election_timeout_ms: u64,
+    /// Whether the applied log does not list this member, as at a learner that has not caught up.
+    pub(crate) lacks_own_addition: bool,
     /// Whether the member runs with `-force-new-cluster`, which its next start would then ignore.
     pub(crate) has_force_flag: bool,
     /// If the member has formed alone, and never had a peer: how its flags describe a larger cluster.

@@ -3,6 +3,7 @@
 use alloc::vec::Vec;
 
 use crate::base::id::MemberId;
+use crate::base::time::Duration;
 use crate::raft::{FollowerStatus, LagReason};
 
 /// The leader's view of replication.
@@ -12,6 +13,8 @@ pub struct Progress {
     pub committed: u64,
     /// The index of the last entry in the leader's log.
     pub last: u64,
+    /// See [`Raft::commit_stall`](crate::raft::Raft::commit_stall).
+    pub commit_stall: Option<Duration>,
     /// The members, by ID.
     pub members: Vec<MemberProgress>,
 }

@@ -3,7 +3,7 @@
 use super::{Node, NodePhase};
 use crate::base::thresholds::Thresholds;
 use crate::interface::progress::Progress;
-use crate::raft::{LimitsReached, Message, Raft};
+use crate::raft::{LimitsReached, Raft};
 use crate::state::cluster::Cluster;
 use crate::state::v2::store::StoreImage;
 use crate::state::v3::keyspace;
@@ -45,15 +45,6 @@ impl Node {
                 reached: replica.cx.raft.limits_reached(),
             }),
             NodePhase::Booting(..) | NodePhase::Proxying(_) | NodePhase::Halted(None) => None,
-        }
-    }
-
-    /// The Raft messages that wait for a sync or for the next wake, oldest first. `None` unless
-    /// this is a running member.
-    pub fn unsent_messages(&self) -> Option<impl Iterator<Item = &Message>> {
-        match &self.phase {
-            NodePhase::Running(replica) => Some(replica.unsent_messages()),
-            _ => None,
         }
     }
 

@@ -62,7 +62,7 @@ use crate::interface::progress::Progress;
 use crate::interface::{Effects, Exit, Output, PeerMessage, View};
 use crate::node::boot::{BootOutcome, RestoredState};
 use crate::peer::headers::LocalMember;
-use crate::raft::{Body, InitialState, Message, Raft, RaftSettings};
+use crate::raft::{Body, InitialState, Raft, RaftSettings};
 use crate::state::cluster::boots::AckPosition;
 use crate::state::cluster::identity::Introduction;
 use crate::state::entry::redactor::Redactor;
@@ -306,9 +306,12 @@ impl Replica {
     /// Ends a drain that is complete. Fails the remaining requests before any exit.
     fn exit_if_due(&mut self, fx: &mut Effects<'_>) {
         let Self { cx, clients, leases, lifecycle: Lifecycle { stop, .. }, .. } = self;
-        if stop.is_stopping()
-            && stop.is_complete(cx, clients.has_requests(cx) || leases.request_count() > 0)
-        {
+        let has_requests = |cx: &Context| clients.has_requests(cx) || leases.request_count() > 0;
+        if stop.is_stopping() && stop.is_complete(cx, has_requests(cx)) {
+            debug_assert!(
+                !cx.ready || !has_requests(cx) || stop.is_overdue(cx),
+                "a drain fails requests only at its timeout"
+            );
             cx.exit.get_or_insert_with(|| stop.exit());
             self.directory.record_stop(self.log.wal(), fx.ops);
         }
@@ -566,6 +569,7 @@ impl Replica {
             leader_priority: Some(cx.config.role.leader_priority),
             learner_serves: cx.config.role.learner_serves,
             election_timeout_ms: cx.config.election_timeout.as_millis() as u64,
+            lacks_own_addition: !cx.state.cluster.members.contains_key(&cx.owner.member),
             has_force_flag: cx.config.role.force_new_cluster,
             // Until the member is ready, it may not have applied the addition of its peers.
             stray_flags: self
@@ -723,11 +727,6 @@ impl Replica {
     /// The replication progress of all members, if this member leads.
     pub(crate) fn progress(&self) -> Option<Progress> {
         promote::progress(&self.cx)
-    }
-
-    /// The messages that wait for a sync, then those that wait for the next wake.
-    pub(crate) fn unsent_messages(&self) -> impl Iterator<Item = &Message> {
-        self.log.durability.held().map(|(_, message)| message).chain(self.cx.raft.outbox())
     }
 
     /// Whether a state snapshot and the serialized replica together restore this member exactly.

@@ -226,7 +226,14 @@ fn handle_running(
     input: Input,
     fx: &mut Effects<'_>,
 ) -> Transition {
+    let first_output = fx.out.len();
     replica.handle(now, input, fx);
+    debug_assert!(
+        !(fx.out[first_output..].iter())
+            .skip_while(|output| !matches!(output, Output::Reply { .. }))
+            .any(|output| matches!(output, Output::Publish(_))),
+        "a view precedes the responses that reflect it"
+    );
     replica.cx.exit.take().map_or(Transition::Stay, Transition::Exit)
 }
 

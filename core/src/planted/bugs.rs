@@ -1,6 +1,6 @@
 //! The catalogue of planted bugs, and the process-wide setting that enables one of them.
 
-use core::sync::atomic::{AtomicUsize, Ordering};
+use core::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 
 macro_rules! bugs {
     (
@@ -496,6 +496,18 @@ bugs! {
     StayWithUnhealthyMember,
     /// A write that must wait for a checkpoint is never proposed, and times out.
     DropDelayedWrite,
+    /// A member campaigns although committed changes of the members are not applied.
+    CampaignBeforeChanges,
+    /// A forced start leaves a learner a learner, so the cluster has no voter.
+    ForceWithoutPromotion,
+    /// A clone starts although its peer URL leads to the running original.
+    StartBesideOriginal,
+    /// A founder that was refused forgets that it has seen a cluster.
+    ForgetSeenCluster,
+    /// A proxy never marks a failed endpoint as down.
+    NeverMarkDown,
+    /// Under backpressure, a deletion overtakes a waiting put.
+    DeleteBeforePut,
     @regressions
     /// After each quorum check, a leader regards all followers as silent until they respond again.
     ForgetFollowersAtCheck,
@@ -573,10 +585,24 @@ bugs! {
     KeepOutdatedFullReport,
     /// The status names no forced start while a voter that the quorum needs runs without its files.
     AwaitLostDirectory,
+    /// The status says that a cluster works, although its leader commits nothing.
+    HideStalledCommits,
 }
 
 /// 0 for none, else one more than the position of the bug in [`Bug`].
 static CHOSEN: AtomicUsize = AtomicUsize::new(0);
+
+static HAS_ASSERTIONS: AtomicBool = AtomicBool::new(true);
+
+/// Turns the core's debug assertions on or off, for the whole process. They are on at first.
+pub fn enable_assertions(is_enabled: bool) {
+    HAS_ASSERTIONS.store(is_enabled, Ordering::SeqCst);
+}
+
+/// Whether the core checks its debug assertions.
+pub fn has_assertions() -> bool {
+    HAS_ASSERTIONS.load(Ordering::Relaxed)
+}
 
 /// Enables one bug, or none, for the whole process.
 pub fn choose(bug: Option<Bug>) {

@@ -44,6 +44,12 @@ impl Conf {
         self.voters.contains(&id) || self.learners.contains(&id)
     }
 
+    /// Whether more than half of the voters are `counted`. Assertions use this definition, because it
+    /// shares no arithmetic with the decisions.
+    pub(super) fn is_majority(&self, counted: impl Fn(MemberId) -> bool) -> bool {
+        self.voters.iter().filter(|id| counted(**id)).count() * 2 > self.voters.len()
+    }
+
     /// Applies a change.
     pub fn apply(&mut self, change: MemberChange) {
         match change {

@@ -49,6 +49,8 @@ impl Raft {
 
     /// Whether this member may become the leader.
     pub(super) fn may_campaign(&self) -> bool {
+        let applied = self.applied;
+        plant!(CampaignBeforeChanges, let applied = self.commit);
         // The vote of a learner, or of a removed member, counts in no quorum.
         self.conf.is_voter(self.settings.id)
             // It would vote for itself, and may have forgotten another vote, or a committed entry.
@@ -64,10 +66,14 @@ impl Raft {
             && !self.disk_full
             // A configuration takes effect when it is applied. Two changes later, a majority of the old
             // voters need not overlap with one of the new.
-            && self.first_conf_change(self.applied + 1, self.commit).is_none()
+            && self.first_conf_change(applied + 1, self.commit).is_none()
     }
 
     fn become_candidate(&mut self, now: Instant, kind: ElectionKind) {
+        debug_assert!(
+            self.first_conf_change(self.applied + 1, self.commit).is_none(),
+            "a candidate counts the votes by the latest committed configuration"
+        );
         let pre = kind == ElectionKind::PreVote;
         let transfer = kind == ElectionKind::Transfer;
         let mut votes = BTreeMap::new();
@@ -82,6 +88,7 @@ impl Raft {
             };
             plant!(CampaignAgain if self.vote == Some(self.settings.id), let step = 0);
             self.term += step;
+            debug_assert!(self.term > self.last_written.0, "each election has a term of its own");
             self.vote = Some(self.settings.id);
             self.clear_reordered();
         }
@@ -171,6 +178,7 @@ impl Raft {
         &mut self,
         now: Instant,
         from: MemberId,
+        term: u64,
         pre: bool,
         granted: bool,
     ) {
@@ -181,6 +189,10 @@ impl Raft {
         if !is_for_this_election {
             return;
         }
+        debug_assert!(
+            !granted || term == self.term + u64::from(candidate.pre),
+            "a grant counts only for the term that it names"
+        );
         candidate.votes.entry(from).or_insert(granted);
         self.tally_votes(now);
     }
@@ -189,12 +201,18 @@ impl Raft {
     pub(super) fn count_own_vote(&mut self, now: Instant) {
         let pre_vote = false;
         let granted = true;
-        self.handle_vote_response(now, self.settings.id, pre_vote, granted);
+        self.handle_vote_response(now, self.settings.id, self.term, pre_vote, granted);
     }
 
     fn tally_votes(&mut self, now: Instant) {
         let RaftRole::Candidate(candidate) = &self.role else { return };
-        match (vote_result(&self.conf.voters, &candidate.votes), candidate.pre) {
+        let result = vote_result(&self.conf.voters, &candidate.votes);
+        debug_assert_eq!(
+            result == VoteResult::Won,
+            self.conf.is_majority(|id| candidate.votes.get(&id) == Some(&true)),
+            "a candidate wins if, and only if, a majority has voted for it"
+        );
+        match (result, candidate.pre) {
             (VoteResult::Won, true) => self.become_candidate(now, ElectionKind::Vote),
             (VoteResult::Won, false) => self.become_leader(now),
             (VoteResult::Lost, _) => self.become_follower(now, self.term, None),

@@ -73,6 +73,7 @@ impl Hash for Leader {
             heartbeat_at: _,
             check_quorum_at: _,
             checked_index: _,
+            stalled_checks: _,
             pending_change,
             queued_changes,
             uncommitted,

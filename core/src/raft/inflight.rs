@@ -44,6 +44,11 @@ impl Inflight {
         self.appends.len() >= limits.inflight || self.bytes >= limits.inflight_bytes
     }
 
+    /// The number of appends in flight.
+    pub(super) fn count(&self) -> usize {
+        self.appends.len()
+    }
+
     pub(super) fn push(&mut self, last: u64, bytes: usize) {
         self.appends.push_back((last, bytes));
         self.bytes += bytes;

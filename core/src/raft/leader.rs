@@ -11,11 +11,15 @@ use super::read_index::ReadIndexQueue;
 use super::{Body, Conf, Entry, EntryKind, Gate, Raft, RaftRole, quorum};
 use crate::base::id::{LogId, MemberId};
 use crate::base::note::Note;
-use crate::base::time::Instant;
+use crate::base::time::{Duration, Instant};
 use crate::base::timer::Timer;
 
 /// How many configuration changes may wait for the previous one. Further ones become empty entries.
 const MAX_QUEUED_CHANGES: usize = 64;
+
+/// After this many quorum checks without a commit, the commits are stalled. Even if every sync
+/// outlasts the election timeout, a commit takes less.
+const STALLED_CHECKS: u32 = 5;
 
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub(super) struct Leader {
@@ -25,6 +29,8 @@ pub(super) struct Leader {
     pub(super) check_quorum_at: Instant,
     /// The last index of the log at the latest quorum check, or at the election.
     pub(super) checked_index: u64,
+    /// The quorum checks since the last commit that have found the `checked_index` uncommitted.
+    pub(super) stalled_checks: u32,
     /// The index of the last configuration change. No other is appended until it is applied.
     pub(super) pending_change: u64,
     /// Configuration changes that were proposed meanwhile, in order.
@@ -100,6 +106,7 @@ impl Raft {
             heartbeat_at: now,
             check_quorum_at: now + self.settings.election_timeout,
             checked_index: last.index,
+            stalled_checks: 0,
             // The uncommitted tail may hold a configuration change.
             pending_change: last.index,
             queued_changes: VecDeque::new(),
@@ -226,14 +233,32 @@ impl Raft {
         if !is_of_own_term {
             return;
         }
+        debug_assert!(
+            self.conf.is_majority(|id| match leader.progress.get(&id) {
+                Some(progress) => progress.in_quorum && progress.matched >= index,
+                None => id == self.settings.id && self.log.durable() >= index,
+            }),
+            "a majority has a committed entry on disk"
+        );
         let committed = (self.commit + 1..=index).filter_map(|i| self.log.get(i));
         let bytes: usize = committed.map(|entry| entry.data.len()).sum();
         // The count lacks the entries of earlier terms, which this term's first commit includes.
         leader.uncommitted = leader.uncommitted.saturating_sub(bytes);
         leader.commit_moved = true;
+        leader.stalled_checks = 0;
         self.commit = index;
         self.notes.push(Note::Committed { last: LogId { term, index } });
         self.start_read_round();
+    }
+
+    /// For how long at least this leader has had entries to commit, and has committed none. `None`
+    /// unless that is several election timeouts.
+    ///
+    /// Followers that respond to heartbeats keep a leader in place, even if they store no entry.
+    pub fn commit_stall(&self) -> Option<Duration> {
+        let RaftRole::Leader(leader) = &self.role else { return None };
+        (leader.stalled_checks >= STALLED_CHECKS)
+            .then(|| self.settings.election_timeout.saturating_mul(leader.stalled_checks))
     }
 
     pub(super) fn tick_leader(&mut self, now: Instant) {
@@ -273,6 +298,8 @@ impl Raft {
             return;
         }
         leader.check_quorum_at = now + self.settings.election_timeout;
+        let is_stalled = self.commit < leader.checked_index;
+        leader.stalled_checks = leader.stalled_checks.saturating_add(is_stalled.into());
         leader.checked_index = self.log.last().index;
         let is_active = |id: &&MemberId| {
             **id == self_id || leader.progress.get(*id).is_some_and(|p| p.active && p.in_quorum)
@@ -295,6 +322,11 @@ impl Raft {
         }
         plant!(LeadWithoutQuorum, return);
         if !quorum {
+            debug_assert!(
+                !self.conf.is_majority(|id| id == self_id
+                    || leader.progress.get(&id).is_some_and(|it| it.was_active && it.in_quorum)),
+                "a leader that hears a majority stays"
+            );
             self.notes.push(Note::QuorumLost { term: self.term });
             self.become_follower(now, self.term, None);
         }

@@ -89,6 +89,11 @@ impl FollowerProgress {
         matches!(&self.state, ProgressState::Replicate(inflight) if inflight.is_full(limits))
     }
 
+    /// Whether no more appends are in flight than the limits allow.
+    pub(super) fn is_within(&self, limits: &RaftLimits) -> bool {
+        !matches!(&self.state, ProgressState::Replicate(it) if it.count() > limits.inflight)
+    }
+
     /// Records that an append was sent, with `bytes` of entries up to `last`.
     pub(super) fn record_sent(&mut self, now: Instant, last: u64, bytes: usize) {
         match &mut self.state {

@@ -136,6 +136,10 @@ impl Raft {
             read.acks.intersection(voters).count() >= majority(voters.len())
         };
         let Some(last) = leader.reads.pending.iter().rposition(is_confirmed) else { return };
+        debug_assert!(
+            self.conf.is_majority(|id| leader.reads.pending[last].acks.contains(&id)),
+            "a majority has confirmed the leader since the read arrived"
+        );
         let confirmed: Vec<_> = leader.reads.pending.drain(..=last).collect();
         for ReadIndexStatus { from, context, index, .. } in confirmed {
             if from == self.settings.id {

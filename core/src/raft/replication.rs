@@ -15,6 +15,10 @@ impl Raft {
         self.append_queued_change();
         let RaftRole::Leader(leader) = &mut self.role else { return };
         let commit_moved = core::mem::take(&mut leader.commit_moved);
+        debug_assert!(
+            !commit_moved || self.log.term_at(self.commit) == Some(self.term),
+            "a leader commits earlier entries only through one of its own term"
+        );
         let has_reads = leader.reads.take_heartbeat_due();
         let ids: Vec<MemberId> = leader.progress.keys().copied().collect();
         for id in ids {
@@ -22,10 +26,19 @@ impl Raft {
             while self.maybe_send_append(id, send_if_empty) {
                 send_if_empty = false;
             }
+            debug_assert!(!self.has_entries_to_send(id), "only flow control delays an entry");
         }
         if has_reads {
             self.send_heartbeats();
         }
+    }
+
+    /// Whether a follower may get entries now, and the log still has them.
+    fn has_entries_to_send(&self, id: MemberId) -> bool {
+        let RaftRole::Leader(leader) = &self.role else { return false };
+        let last = self.log.last().index;
+        let range = leader.progress.get(&id).and_then(|it| it.next_range(last, &self.limits));
+        range.is_some_and(|(from, to)| from <= to && from > self.log.base().index)
     }
 
     /// Sends one append, if flow control allows it and there are entries or `send_if_empty` is set.

@@ -10,10 +10,17 @@ impl Raft {
     pub fn tick(&mut self, now: Instant) {
         self.now = now;
         if self.leads() {
-            return self.tick_leader(now);
+            self.tick_leader(now);
+        } else {
+            self.tick_election(now);
         }
+        debug_assert!(self.deadline().is_none_or(|(at, _)| at > now), "all due timers have fired");
+    }
+
+    fn tick_election(&mut self, now: Instant) {
         self.campaign_if_requested(now);
         if now >= self.election_at {
+            debug_assert!(!self.hears_leader(now), "a follower waits for a whole election timeout");
             if self.may_campaign() {
                 self.campaign(now);
             } else if self.campaigns() {
@@ -107,9 +114,13 @@ impl Raft {
     /// the election timeout.
     pub(super) fn in_lease(&self, now: Instant) -> bool {
         plant!(VoteDespiteLeader, return self.leads());
-        let has_live_leader = self.leader.is_some()
+        self.release.has_leases() && (self.leads() || self.hears_leader(now))
+    }
+
+    /// Whether the leader has sent a message within the election timeout, and is still connected.
+    pub(super) fn hears_leader(&self, now: Instant) -> bool {
+        self.leader.is_some()
             && !self.leader_closed
-            && now.since(self.leader_contact) < self.settings.election_timeout;
-        self.release.has_leases() && (self.leads() || has_live_leader)
+            && now.since(self.leader_contact) < self.settings.election_timeout
     }
 }

@@ -16,7 +16,7 @@ use std::{env, fs, thread};
 use cache::Cache;
 use sim_planted::report::Report;
 use sim_planted::runner::planted::{
-    BASE_SEEDS, Bug, SEED_BUDGET, parse_bug, suitable_seeds, with_bug, world_of,
+    BASE_SEEDS, Bug, SEED_BUDGET, parse_bug, suitable_seeds, with_bug_for, world_of,
 };
 use sim_planted::runner::run_many;
 use sim_planted::worlds::script::{Script, script_files};
@@ -34,7 +34,6 @@ const SEEDS_PER_THREAD: usize = 8;
 const PREEMPTED: &[(&str, Bug)] = &[
     ("acknowledged_writes", Bug::ProposeTwice),
     ("counter", Bug::ApplyTwice),
-    ("disturbance", Bug::RequireAllVoters),
     ("durability", Bug::AckBeforeSync),
     ("election_safety", Bug::LeadInLaterTerm),
     ("elections", Bug::ProclaimAfterResigning),
@@ -74,13 +73,14 @@ const PROVEN_ELSEWHERE: [&str; 4] = ["fairness", "isolation", "repetition", "tak
 const FOUND_WITH_OPTIONS: Bug = Bug::ForgetFounders;
 
 /// The oracles that [`oracle_names`] cannot find in the sources.
-const BUILT_IN_ORACLES: [&str; 8] = [
+const BUILT_IN_ORACLES: [&str; 9] = [
     "explained_exit",
     "fault_halts",
     "guide",
     "liveness",
     "no_panic",
     "operations",
+    "pipelines",
     "progress",
     "routines",
 ];
@@ -126,8 +126,7 @@ impl Target {
         let (WorldKind::Lockstep, Some(oracle)) = (world, self.oracle) else {
             return world.run(&scenario, false);
         };
-        // Their violations would end a step before the other oracles have seen it.
-        scenario.options.rule_checks = u64::from(oracle == "disturbance");
+        // Its violations would end a step before the other oracles have seen it.
         scenario.options.skips_views = 1;
         lockstep::run_with_oracle(&scenario, oracle)
     }
@@ -225,7 +224,8 @@ impl Searches {
                 self.verdicts.set(&key(report.scenario.seed), verdict(&report).to_owned());
                 !target.accepts(verdict(&report))
             };
-            with_bug(Some(target.bug), || run_many(0, seeds.len() as u64, jobs, &run, &mut record));
+            let search = || run_many(0, seeds.len() as u64, jobs, &run, &mut record);
+            with_bug_for(Some(target.bug), target.oracle, search);
         }
     }
 

@@ -10,7 +10,7 @@ use cache::Cache;
 use sim_planted::options::Options;
 use sim_planted::oracles::Kind;
 use sim_planted::report::Report;
-use sim_planted::runner::planted::{Bug, check_regression, with_bug};
+use sim_planted::runner::planted::{Bug, check_regression, with_bug, with_bug_for};
 use sim_planted::scenario::Scenario;
 use sim_planted::scenario::plan::{Fault, TimedFault};
 use sim_planted::worlds::script::{REGRESSION_SEEDS, Script, script_files};
@@ -55,7 +55,6 @@ fn losing_quorum(seed: u64, options: &Options) -> Scenario {
         safety_ms: 8000,
         keys: 1,
         isolate_mean_ms: 2000,
-        rule_checks: 0,
         ..*options
     };
     let mut scenario = Scenario::with(seed, options);
@@ -110,15 +109,15 @@ fn client_history_is_checked_when_no_quorum_is_left() {
 #[test]
 fn cluster_that_cannot_commit_violates_only_liveness() {
     let violation = |seed| {
-        // The rule oracles and the operator would object before the liveness phase.
-        let options =
-            Options { rule_checks: 0, operations: 0, neighbours: 0, ..Options::draw(seed) };
+        // The operator would object before the liveness phase.
+        let options = Options { operations: 0, neighbours: 0, ..Options::draw(seed) };
         let violation = WorldKind::Lockstep.run(&Scenario::with(seed, options), false).violation;
         // The options for sick disks and damaged files bring the operator back.
         violation.filter(|(_, it)| it.oracle != "operations")
     };
-    let violations: Vec<_> =
-        with_bug(Some(Bug::RequireAllVoters), || (0..30).filter_map(violation).collect());
+    let violations: Vec<_> = with_bug_for(Some(Bug::RequireAllVoters), Some("liveness"), || {
+        (0..30).filter_map(violation).collect()
+    });
     assert!(violations.iter().any(|(_, it)| it.oracle == "liveness"));
     assert!(violations.iter().all(|(_, it)| it.kind == Kind::Liveness), "{violations:#?}");
 }

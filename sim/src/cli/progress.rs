@@ -19,7 +19,7 @@ pub(super) struct RunProgress {
     pub(super) done: u64,
     pub(super) stats: Stats,
     /// For each counter, the number of runs in which it is above 0.
-    runs_with: Stats,
+    pub(super) runs_with: Stats,
 }
 
 impl RunProgress {

@@ -3,6 +3,7 @@
 use std::thread;
 
 use sim::oracles::Kind;
+use sim::report::floors::silent_oracles;
 use sim::rng::parse_seed;
 use sim::runner::{FailedRun, run_many};
 use sim::scenario::Scenario;
@@ -103,13 +104,19 @@ impl Run {
         for (seed, oracle) in failures {
             print_line(format_args!("FAILED: {} seed {seed}, by {oracle}", world.name()));
         }
-        // The ceilings hold for the options as they are drawn.
-        let is_ordinary = self.settings.assignments().is_empty();
+        // The ceilings and the floors hold for the options as they are drawn.
+        if !self.settings.assignments().is_empty() {
+            return Ok(worst);
+        }
         for (excuse, runs) in &progress.stats.excuses {
-            if is_ordinary && excuse.exceeds_ceiling(*runs, progress.done) {
+            if excuse.exceeds_ceiling(*runs, progress.done) {
                 print_line(format_args!("FAILED: {world} needs the excuse {excuse:?} too often"));
                 worst = worse(worst, Some(Kind::Liveness));
             }
+        }
+        for oracle in silent_oracles(world.name(), &progress.runs_with, progress.done) {
+            print_line(format_args!("FAILED: in {world}, too few runs have a verdict of {oracle}"));
+            worst = worse(worst, Some(Kind::Liveness));
         }
         Ok(worst)
     }

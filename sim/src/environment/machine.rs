@@ -61,7 +61,7 @@ pub trait Machine: Sized {
     /// The Raft status; `None` without a log to inspect.
     fn raft_status(&self) -> Option<RaftStatus>;
 
-    /// The core's node, if this is one. The rule oracles check only that.
+    /// The core's node, if this is one.
     fn as_node(&self) -> Option<&quorate_core::Node> {
         None
     }

@@ -12,7 +12,6 @@ impl Options {
             spares: [0, 1, 1, 2][rng.index(4)],
             safety_ms: 60_000,
             liveness_ms: 40_000,
-            rule_checks: 1,
             heartbeat_ms: [100, 100, 50, 50][rng.index(4)],
             snapshot_count: [50, 100, 500, 10_000][rng.index(4)],
             catch_up_entries: [1, 10, 100, 1000][rng.index(4)],

@@ -19,7 +19,6 @@ impl Options {
             // The operator ends this phase earlier.
             safety_ms: 300_000,
             liveness_ms: 40_000,
-            rule_checks: 1,
             heartbeat_ms: 100,
             election_ms: 1000,
             snapshot_count: self.snapshot_count,

@@ -42,6 +42,11 @@ impl Options {
         self.log_bytes > 0 && self.backpressure + self.low_thresholds > 0
     }
 
+    /// Whether a client pipelines puts and deletions. It has no login, and needs room for both.
+    pub(crate) const fn has_pipelines(&self) -> bool {
+        self.may_wait_for_checkpoints() && self.v3_tenants == 0 && !self.has_low_limits()
+    }
+
     /// Whether no limit of the run splits an ordinary request into many steps. Low thresholds do that to
     /// large responses, and a small flow-control window to large messages.
     pub(crate) const fn has_prompt_requests(&self) -> bool {

@@ -14,9 +14,7 @@ pub(crate) const REMEDIES: &str = "remedies";
 /// The oracles that also hold after a fork. Panics and unexplained exits always fail a run.
 const WITHOUT_HISTORY: &[&str] = &[
     "log_matching",
-    "following",
-    "replication",
-    "read_index",
+    "fresh_reads",
     "responses",
     REMEDIES,
     status::NAME,

@@ -9,7 +9,7 @@ mod error_cases;
 mod ids;
 mod writes;
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 pub(crate) use error_cases::TokenState;
@@ -42,6 +42,8 @@ pub(crate) enum Outcome {
     Proxy,
     /// It exits with this status, a message that contains this text, and a remedy.
     Refused(u8, String),
+    /// It must not take part in a cluster, but may wait or exit.
+    Excluded,
     /// It exits with status 0, and says that it was removed.
     Removed,
     /// It belongs to another cluster, such as that of the discovery service.
@@ -59,6 +61,8 @@ struct Observed {
     is_serving: bool,
     /// The client URLs to which it forwards requests.
     endpoints: BTreeSet<String>,
+    /// How often it has failed to forward a request to each of them.
+    failures: BTreeMap<String, u64>,
 }
 
 /// The expected outcomes of a deployment.
@@ -147,6 +151,16 @@ impl Guide {
             Observed { has_discovery_flag: flags.has("discovery"), ..Observed::default() };
     }
 
+    pub(crate) fn on_failover(&mut self, proxy: usize, url: String) {
+        *self.observed[proxy].failures.entry(url).or_default() += 1;
+    }
+
+    /// How often a proxy has failed to forward a request to a member.
+    pub(crate) fn failovers(&self, proxy: usize, member: usize) -> u64 {
+        let url = &self.deployment.machines[member].client_url;
+        self.observed[proxy].failures.get(url).copied().unwrap_or(0)
+    }
+
     /// Checks the outputs for one input, at the true time `now`.
     pub(crate) fn on_outputs(
         &mut self,
@@ -218,6 +232,7 @@ impl Guide {
     pub(crate) fn on_exit(&self, host: usize, exit: &Exit) -> Result<(), String> {
         let is_expected = match (&self.outcomes[host], exit) {
             (Outcome::Removed, Exit::Stopped(StopCause::Removed)) => exit.code() == 0,
+            (Outcome::Excluded, Exit::Refused(refusal, _)) => !refusal.hints.is_empty(),
             (Outcome::Alone, Exit::Refused(refusal, _)) => {
                 exit.code() == 1 && refusal.message.starts_with("conflicting cluster ID")
             }

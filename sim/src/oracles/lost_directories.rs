@@ -19,8 +19,6 @@ const GRACE_PERIOD: u64 = 2_000_000_000;
 #[derive(Debug)]
 pub(crate) struct LostDirectories {
     processes: Vec<Process>,
-    /// How many steps the other oracles have skipped.
-    pub(super) excused: u64,
 }
 
 #[derive(Clone, Copy, Debug, Default)]
@@ -38,7 +36,7 @@ struct Process {
 
 impl LostDirectories {
     pub(super) fn new(hosts: usize) -> Self {
-        Self { processes: vec![Process::default(); hosts], excused: 0 }
+        Self { processes: vec![Process::default(); hosts] }
     }
 
     /// Whether the last process on a host has become ready, and has its directory.
@@ -71,7 +69,6 @@ impl LostDirectories {
         let process = &mut self.processes[node];
         let closes = |output: &Output| matches!(output, Output::Peers(peers) if peers.is_empty());
         process.has_noticed |= process.has_lost_log_file && outputs.iter().any(closes);
-        self.excused += u64::from(process.has_noticed);
     }
 
     fn is_lost(&self, node: usize) -> bool {

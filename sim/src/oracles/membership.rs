@@ -325,7 +325,7 @@ fn is_change(entry: &Entry) -> bool {
 }
 
 /// The learner that an entry promotes, if any.
-pub(super) fn promoted_learner(entry: &Entry) -> Option<MemberId> {
+fn promoted_learner(entry: &Entry) -> Option<MemberId> {
     let change = Some(entry).filter(|entry| is_change(entry))?;
     let change = ConfChange::decode(change.data.clone()).ok()?;
     let context = ConfChangeContext::decode(&change.context).ok()?;

@@ -4,9 +4,8 @@ use quorate_core::Config;
 use quorate_core::base::id::MemberId;
 use quorate_core::interface::Exit;
 
-use super::{Oracles, Violation, health, rules};
+use super::{Oracles, Violation, fresh_reads, health, responses};
 use crate::environment::machine::Machine;
-use crate::options::Options;
 
 impl Oracles {
     /// Records that a member starts.
@@ -36,12 +35,10 @@ impl Oracles {
     }
 
     /// Records the configuration of a process that starts on one of the run's hosts.
-    pub fn on_config(&mut self, node: usize, options: &Options, config: &Config) {
-        if options.rule_checks > 0 {
-            self.rules
-                .get_or_insert_with(|| rules::Rules::new(options.hosts()))
-                .on_start(node, config);
-        }
+    pub fn on_config(&mut self, node: usize, config: &Config) {
+        let responses = responses::Responses::new(config.election_timeout);
+        self.requests[node] = Some((responses, fresh_reads::FreshReads::default()));
+        self.v3.admission.on_config(node, config);
     }
 
     /// Records that a process resumes after a pause.

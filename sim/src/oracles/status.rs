@@ -37,6 +37,8 @@ pub(crate) struct ProcessTruth {
     /// The leader, unless that has been silent for too long.
     leader: Option<MemberId>,
     has_lost_data: bool,
+    /// Whether it leads, and has long committed nothing.
+    is_stalled: bool,
     verdict: HealthVerdict,
     config: Configuration,
     has_started_learner: bool,
@@ -63,6 +65,8 @@ pub(crate) struct WorkingQuorum {
     leader: MemberId,
     term: u64,
     pub(crate) hosts: Vec<usize>,
+    /// Whether the leader has long committed nothing all the same.
+    pub(crate) is_stalled: bool,
 }
 
 impl ProcessTruth {
@@ -78,6 +82,7 @@ impl ProcessTruth {
             term,
             leader: if verdict.has(HealthProblem::NoLeader) { None } else { leader },
             has_lost_data,
+            is_stalled: raft.and_then(Raft::commit_stall).is_some(),
             verdict,
             config: Configuration { voters: ids(false), learners: ids(true) },
             has_started_learner: view.cluster.iter().any(|it| it.learner && !it.name.is_empty()),
@@ -118,12 +123,23 @@ impl ClusterTruth {
                 && it.config == *config
                 && it.member.is_some_and(|id| config.voters.contains(&id))
         };
-        let leader = self.running().find(|(_, it)| is_current(it) && it.is_leader())?.1.member?;
+        let (_, leading) = self.running().find(|(_, it)| is_current(it) && it.is_leader())?;
+        let (leader, is_stalled) = (leading.member?, leading.is_stalled);
         let following =
             self.running().filter(|(_, it)| is_current(it) && it.leader == Some(leader));
         let hosts: Vec<usize> = following.map(|(host, _)| host).collect();
-        (hosts.len() > config.voters.len() / 2).then_some(WorkingQuorum { leader, term, hosts })
+        (hosts.len() > config.voters.len() / 2).then_some(WorkingQuorum {
+            leader,
+            term,
+            hosts,
+            is_stalled,
+        })
     }
+}
+
+/// Whether the status names a member for a forced start.
+pub(crate) const fn suggests_forced_start(status: &ClusterStatus) -> bool {
+    matches!(quorum_remedy(status), Some(QuorumRemedy::RestoreVoters { survivor: Some(_), .. }))
 }
 
 /// A status, and what it must agree with.
@@ -168,13 +184,6 @@ impl StatusCheck<'_> {
         self.truth.running().filter(|(host, _)| self.has_responded(*host)).map(|(_, it)| it)
     }
 
-    fn suggests_forced_start(&self) -> bool {
-        matches!(
-            quorum_remedy(self.status),
-            Some(QuorumRemedy::RestoreVoters { survivor: Some(_), .. })
-        )
-    }
-
     /// The status names the leader of the highest term that a respondent follows. If there is none,
     /// that is an error with a remedy.
     fn check_leader(&self) -> Result<(), String> {
@@ -216,18 +225,23 @@ impl StatusCheck<'_> {
         let (Some(quorum), Some(config)) = (self.truth.working_quorum(), &self.truth.config) else {
             return Ok(());
         };
-        let WorkingQuorum { leader, term, hosts } = &quorum;
+        let WorkingQuorum { leader, term, hosts, is_stalled } = &quorum;
         let works = format!("{leader} leads the quorum {hosts:?} in term {term}");
         if !hosts.iter().any(|host| self.has_responded(*host)) {
             return Ok(());
         }
-        if self.suggests_forced_start() {
+        if suggests_forced_start(self.status) {
             return Err(format!("{works}, but the status suggests a forced start"));
         }
         let healthy = Contact::Responded { passes_health_check: true };
         let is_evident = hosts.iter().all(|host| self.has_responded(*host))
             || hosts.iter().any(|host| self.contacts[*host] == healthy);
-        if is_evident && quorum_remedy(self.status).is_some() {
+        let has_reported = self.respondents().any(|it| it.member == Some(*leader));
+        if *is_stalled && has_reported && self.status.headline != "The cluster does not work" {
+            return Err(format!("{leader} commits nothing, but: {}", self.status.headline));
+        }
+        let remedy = quorum_remedy(self.status);
+        if is_evident && !matches!(remedy, None | Some(QuorumRemedy::UnblockCommits(_))) {
             return Err(format!("{works}, but the status finds no quorum"));
         }
         let ids = |votes: bool| -> BTreeSet<MemberId> {

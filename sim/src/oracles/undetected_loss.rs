@@ -12,7 +12,7 @@ const CONSEQUENCES: [&str; 7] = [
     "leader_completeness",
     "state_machine_safety",
     "log_matching",
-    "read_index",
+    "fresh_reads",
     "linearizability",
     "backups",
 ];

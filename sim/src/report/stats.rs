@@ -231,7 +231,13 @@ counters! {
     changes,
     /// Pairs of routines that overlapped while a member was out.
     guide_overlaps,
-    /// Removals among them that were not acknowledged until that member was back.
+    /// Learners that were started with `-force-new-cluster`.
+    guide_forced_learners,
+    /// Copies of a running member that started with its name and URLs.
+    guide_clones,
+    /// Clusters whose founders all started without their volumes, after each had once been refused.
+    guide_missing_volumes,
+    /// Removals among overlapping routines that were not acknowledged until that member was back.
     guide_held_removals,
     /// Members that were added and have joined.
     joined,
@@ -303,6 +309,27 @@ counters! {
     members_started,
     /// Members that served alone after a forced start that removed the others.
     forced_recoveries,
+    /// Such starts that dropped committed entries, which no running member had.
+    forks,
+    /// Runs whose histories were compared with the final state of the members.
+    final_states,
+    /// Runs whose cluster had to serve only with the operator's help, or without a pod, because a pending
+    /// removal took effect after the faults.
+    late_removals,
+    /// Wiped founders that the operator interrupted, because they reached no peer.
+    founders_interrupted,
+    /// Runs in which a member on an undetected older copy broke a promise, with or without a consequence.
+    broken_promises,
+    /// Starts that misread an intact file twice, and so waited for a repair.
+    misled_starts,
+    /// Damaged members that counted as lost, because their rosters led to no quorum any more.
+    outdated_rosters,
+    /// Restarts that let a member find its damage, for which its scrubber would take an hour.
+    restarts_for_damage,
+    /// Divergences that a snapshot copied or replaced before a check found them.
+    divergences_copied,
+    /// Pairs of a put and a deletion whose order was checked.
+    pipelines,
     /// Snapshots saved.
     snapshots_saved,
     /// Snapshots installed from a leader.

@@ -13,7 +13,7 @@ use std::sync::{Mutex, PoisonError};
 
 pub use aims::world_of;
 pub use quorate_core::planted::Bug;
-use quorate_core::planted::{choose, is};
+use quorate_core::planted::{choose, enable_assertions, is};
 
 use crate::worlds::script::Script;
 
@@ -46,15 +46,26 @@ pub fn parse_bug(name: &str) -> Result<Bug, String> {
     found.copied().ok_or_else(|| format!("core/src/planted/bugs.rs has no bug {name:?}"))
 }
 
+/// The oracle that reports a failed assertion.
+pub const NO_PANIC: &str = "no_panic";
+
 /// Calls `work` with one bug enabled, or none.
 pub fn with_bug<T>(bug: Option<Bug>, work: impl FnOnce() -> T) -> T {
+    with_bug_for(bug, None, work)
+}
+
+/// Like [`with_bug`], to see whether `oracle` finds the bug. A debug assertion of the core would end the
+/// run before any other oracle has seen the harm, so those are off then.
+pub fn with_bug_for<T>(bug: Option<Bug>, oracle: Option<&str>, work: impl FnOnce() -> T) -> T {
     let _guard = ACTIVE_BUG.lock().unwrap_or_else(PoisonError::into_inner);
+    enable_assertions(oracle.is_none_or(|oracle| oracle == NO_PANIC));
     // A panic of a member counts as a detection. Its message would only fill the terminal.
     let hook = panic::take_hook();
     panic::set_hook(Box::new(|_| {}));
     choose(bug);
     let result = work();
     choose(None);
+    enable_assertions(true);
     panic::set_hook(hook);
     result
 }
@@ -64,7 +75,7 @@ pub fn with_bug<T>(bug: Option<Bug>, work: impl FnOnce() -> T) -> T {
 pub fn check_regression(script: &Script, seeds: Range<u64>) -> Vec<String> {
     let check = |label: &str, bug, oracle| -> Vec<String> {
         let check_seed = |seed| {
-            let error = with_bug(bug, || script.check(seed, oracle)).err()?;
+            let error = with_bug_for(bug, oracle, || script.check(seed, oracle)).err()?;
             Some(format!("seed {seed} {label}: {error}"))
         };
         seeds.clone().filter_map(check_seed).collect()

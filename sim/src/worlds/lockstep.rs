@@ -21,6 +21,7 @@ mod mixed;
 mod node;
 mod operations;
 mod peer_secret;
+mod pipelines;
 mod process;
 mod queue;
 mod script;
@@ -95,6 +96,7 @@ pub(crate) struct World {
     workloads: Vec<Box<dyn Workload>>,
     v3: v3::V3Clients,
     backups: backup::Backups,
+    pipelines: Vec<pipelines::Pipeline>,
     pub(super) oracles: Oracles,
     /// Only in the `migration` world.
     pub(super) mixed: Option<MixedCluster>,
@@ -137,6 +139,7 @@ impl World {
         world.schedule_faults();
         world.schedule_status_sample();
         world.schedule_stream_update();
+        world.schedule_pipeline();
         world.queue.push(world.options.safety_ms * MS, Event::BeginLiveness);
         world
     }
@@ -180,6 +183,7 @@ impl World {
             workloads,
             v3: v3::V3Clients::new(&options, seed),
             backups: backup::Backups::new(&options, seed),
+            pipelines: Vec::new(),
             oracles: Oracles::new(host_count),
             mixed: None,
             new_wrapper: None,
@@ -276,9 +280,6 @@ impl World {
         }
         self.stats.count_commits(self.oracles.committed_log(), self.options.members);
         self.oracles.count_excuses(&mut self.stats);
-        if self.oracles_ended && self.mixed.is_none() {
-            self.stats.excuse(Excuse::OraclesEnded);
-        }
         self.oracles.count_checks(&mut self.stats);
         if let Some(mixed) = &self.mixed {
             mixed.oracles.count(&mut self.stats);
@@ -318,6 +319,7 @@ impl World {
             Event::WatchItem { client, seq, event } => self.deliver_event(client, seq, &event),
             Event::Timeout { client, seq } => self.time_out(client, seq),
             Event::Burst(host) => self.send_burst(host),
+            Event::SendPipeline => self.send_pipeline(),
             Event::V3(event) => self.dispatch_v3(event),
             Event::Backup(event) => self.dispatch_backup(event),
             Event::Crash(process, crash) => self.fire_crash(process, crash),
@@ -473,6 +475,8 @@ enum Event {
     },
     /// Clients send a burst of requests to a host.
     Burst(usize),
+    /// A client sends a put and a deletion, without waiting between them.
+    SendPipeline,
     /// An event of a v3 client.
     V3(V3Event),
     /// An event of the continuous backup.
@@ -533,6 +537,7 @@ impl Event {
             }
             Self::Timeout { client, .. } => add_event(digest, 13, *client),
             Self::Burst(host) => add_event(digest, 46, *host),
+            Self::SendPipeline => add_event(digest, 47, 0),
             Self::Backup(_) => add_event(digest, 201, 0),
             Self::Fault(event) => {
                 let (kind, subject) = event.digest_key();

@@ -86,6 +86,8 @@ pub(crate) enum Action {
     Rename { role: Role, to: Role },
     /// Asks a member to add a new one, which does not start yet.
     Add { role: Role, via: Role, at: AddUrl, auto: bool },
+    /// Asks a member to list one at its address. With `careless_changes`, its name then stops working.
+    Move { role: Role, via: Role },
     /// Asks a member to remove one.
     Remove { role: Role, via: Role },
 }
@@ -182,7 +184,6 @@ pub(super) fn default_options() -> Options {
         liveness_ms: 40_000,
         heartbeat_ms: 100,
         election_ms: 1000,
-        rule_checks: 1,
         legacy_percent: 100,
         snapshot_count: 10_000,
         catch_up_entries: 1000,

@@ -38,8 +38,8 @@ pub struct Survivor {
     pub unsynced: Vec<NamedMember>,
     /// The members that cannot be forced, but may have newer writes.
     pub may_be_newer: Vec<NamedMember>,
-    /// Whether only learners have listed the members. A learner that has not caught up lacks the voters
-    /// that were added since, and those may have all the data.
+    /// Whether the list of the members may be outdated: only learners have responded, or it lacks an
+    /// endpoint that is down. The voters that were added since may have all the data.
     pub may_omit_voters: bool,
 }
 
@@ -80,7 +80,43 @@ impl fmt::Display for Survivor {
     }
 }
 
-/// What an operator must do for a cluster without a quorum.
+/// Why a leader commits nothing, although a quorum responds to it.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum CommitObstacle {
+    /// This leader has damaged values, so it sends no snapshot.
+    DamagedLeader(NamedMember),
+    /// The transfer of a snapshot fails.
+    FailingTransfer,
+    /// These followers store none of the new entries, for no reported cause.
+    Followers(Vec<NamedMember>),
+}
+
+impl fmt::Display for CommitObstacle {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str("start each member that is down and has its data")?;
+        match self {
+            // The only intact index of a damaged segment may be in the leader's memory.
+            Self::DamagedLeader(leader) => write!(
+                f,
+                ", because it may have an intact copy. If this error stays, do not stop {} yet: it \
+                 may serve keys that its files have lost. Save those, and then salvage its data, as \
+                 docs/runbooks/damaged-files.md describes",
+                leader.label
+            ),
+            Self::FailingTransfer => {
+                f.write_str(", or fix the cause of the failed transfer, which is named below")
+            }
+            Self::Followers(followers) => write!(
+                f,
+                ". Check the log of {}, and that the leader reaches the peer URLs in quorate member \
+                 list. A peer URL that was changed must work until that list has the new one",
+                labels(followers)
+            ),
+        }
+    }
+}
+
+/// What an operator must do for a cluster that commits no writes.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum QuorumRemedy {
     /// No member responds: start them all.
@@ -105,6 +141,8 @@ pub enum QuorumRemedy {
     RepairDisks,
     /// These members have committed different entries, and neither side has a quorum.
     ChooseLog([NamedMember; 2]),
+    /// A quorum follows the leader, but too few of its members store the entries.
+    UnblockCommits(CommitObstacle),
 }
 
 impl fmt::Display for QuorumRemedy {
@@ -133,9 +171,9 @@ impl fmt::Display for QuorumRemedy {
                 let Some(survivor) = survivor else { return Ok(()) };
                 if survivor.may_omit_voters {
                     f.write_str(
-                        ". Also start each member that is not listed here, because only a learner \
-                         has listed them, and its list may be outdated. Then run quorate status again, \
-                         with their client URLs in --endpoints too",
+                        ". Also start each member that is not listed here, because the members that \
+                         respond may have an outdated list. Then run quorate status again, with \
+                         their client URLs in --endpoints too",
                     )?;
                 }
                 write!(f, ". If no majority can return with its data, {survivor}")
@@ -156,6 +194,7 @@ impl fmt::Display for QuorumRemedy {
                  the data directory of each other member aside, and add that member with quorate join",
                 one.label, other.label
             ),
+            Self::UnblockCommits(obstacle) => obstacle.fmt(f),
             Self::RepairDisks => {
                 f.write_str("follow the remedy for each disk or data directory below")
             }

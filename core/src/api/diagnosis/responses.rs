@@ -158,6 +158,9 @@ pub(super) struct VersionBody {
 #[derive(Clone, Debug, Default, Deserialize)]
 #[serde(default, rename_all = "camelCase")]
 pub(super) struct ProgressBody {
+    pub(super) committed: u64,
+    /// For how long the leader has committed none of its entries, if that is unusually long.
+    pub(super) stalled_seconds: Option<u64>,
     pub(super) members: Vec<FollowerStatus>,
 }
 
@@ -170,7 +173,7 @@ pub(super) struct FollowerStatus {
     /// The release of Quorate with which the member last connected.
     pub(super) version: String,
     #[serde(rename = "match")]
-    matched: Option<u64>,
+    pub(super) matched: Option<u64>,
     behind: Option<u64>,
     /// How the leader replicates to the member: `log`, `probe` or `snapshot`.
     fed: String,

@@ -77,7 +77,7 @@ pub fn record_peer_report(survey: &mut Survey, report: &RelayedReport) -> bool {
     true
 }
 
-/// The remedy of the finding that the cluster has no quorum, if the status has that finding.
+/// The remedy of the finding that the cluster commits no writes, if the status has that finding.
 pub const fn quorum_remedy(status: &ClusterStatus) -> Option<&QuorumRemedy> {
     status.quorum_remedy.as_ref()
 }
@@ -256,7 +256,8 @@ impl Survey {
                 now,
             );
         findings.extend(checks::links::dead_urls(&report.members, &self.peer_failures));
-        let has_lost_quorum = quorum_remedy.is_some() && report.formed;
+        let has_lost_quorum =
+            report.formed && !matches!(quorum_remedy, None | Some(QuorumRemedy::UnblockCommits(_)));
         let logs = log_ends(if has_lost_quorum { &members } else { &[] }, has_two_clusters);
         let placement = placements(&members);
         let migration = MigrationProgress::of(&report, &members);

@@ -69,7 +69,8 @@ pub fn decide(facts: &Facts) -> Decision {
 
 /// A member with data restarts, unless it may be a clone. A clone would act under the ID of its
 /// original, and the two would take each other out of the quorum.
-const fn restart(own_url: OwnUrl, has_moved_unannounced: bool) -> Decision {
+fn restart(own_url: OwnUrl, has_moved_unannounced: bool) -> Decision {
+    plant!(StartBesideOriginal if own_url == OwnUrl::SameMember, let own_url = OwnUrl::Silent);
     match own_url {
         // Both the name and the URLs have changed. After a real move, the cluster lists the new URLs.
         _ if has_moved_unannounced => Wait(WaitCause::MoveUnannounced),

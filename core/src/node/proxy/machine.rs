@@ -511,6 +511,7 @@ impl Proxy {
 
     /// Handles a failure to forward a request to `url`.
     pub(crate) fn handle_failure(&mut self, now: Instant, url: &Url, fx: &mut Effects<'_>) {
+        plant!(NeverMarkDown, return);
         if self.endpoints.mark_down(url, now, self.config.proxying.failure_wait) {
             self.publish(fx);
             // The next endpoint may have passed to another cluster since the proxy has last used it.

@@ -89,7 +89,7 @@ impl FileSystem {
     }
 
     /// The files that a fault has deleted, unless the member has written or given them up since.
-    fn missing_files(&self) -> impl Iterator<Item = &Arc<str>> {
+    pub(super) fn missing_files(&self) -> impl Iterator<Item = &Arc<str>> {
         self.deleted.iter().filter(|path| !self.names.contains_key(*path))
     }
 

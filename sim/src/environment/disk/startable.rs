@@ -36,6 +36,21 @@ impl FileSystem {
         !snapshots.is_empty() && snapshots.iter().all(is_corrupt)
     }
 
+    /// The last index of the newest snapshot that is intact with all its segments; 0 if there is none.
+    pub(crate) fn intact_checkpoint_index(&self) -> u64 {
+        let is_intact = |path: &&Arc<str>| {
+            let mut files = [*path].into_iter().chain(self.segments_of(path));
+            files.all(|path| !self.files[&self.names[path]].is_corrupt())
+                && self.listed_in(path, self.missing_files()).is_empty()
+        };
+        let snapshots = self.names.keys().filter(|path| FileKind::Snapshot.matches(path));
+        let indexes = snapshots.filter(is_intact).filter_map(|path| {
+            let (_, index) = file_name(path).strip_suffix(".snap")?.split_once('-')?;
+            u64::from_str_radix(index, 16).ok()
+        });
+        indexes.max().unwrap_or(0)
+    }
+
     /// The paths of the snapshots that a member can start from, newest first.
     pub(super) fn marked_snapshots(&self) -> Vec<Arc<str>> {
         let log = FileKind::Log.inodes(&self.names).pop().and_then(|last| self.files.get(&last));

@@ -19,10 +19,14 @@ pub const fn world_of(bug: Bug) -> WorldKind {
         | FollowHeirOfAddress
         | ServeBesideListedCluster
         | YieldToEmptyCluster
-        | StayWithUnhealthyMember => WorldKind::Bootstrap,
+        | StayWithUnhealthyMember
+        | ForceWithoutPromotion
+        | StartBesideOriginal
+        | ForgetSeenCluster
+        | NeverMarkDown => WorldKind::Bootstrap,
         LogSessionsAmongEtcd | CheckpointAmongEtcd | ApplyOwnRules | KeepShortTtl
         | FinishUnasked | ReportLatestVersion | SendEmptyDatabase | OmitLeaseHeader
-        | ConvertWithoutLock => WorldKind::Migration,
+        | ConvertWithoutLock | ReuseReadContext => WorldKind::Migration,
         // Only the driver calls this code, or it shows only in planned operations.
         SkipEventAfterChunk | TrustPeerBytes | ReadyBeforePromotion | DropRemovedAtOnce => {
             WorldKind::Shell
@@ -100,8 +104,12 @@ pub(super) fn suits(bug: Bug, it: &Options) -> bool {
         FollowRetiredAddress => it.reused_address == 1,
         FollowHeirOfAddress => it.reused_address == 2,
         ServeBesideListedCluster | YieldToEmptyCluster => it.lone_members > 0,
-        StayWithUnhealthyMember => it.proxy > 0 && it.service_fault > 0,
+        StayWithUnhealthyMember | NeverMarkDown => it.proxy > 0 && it.service_fault > 0,
         DropDelayedWrite => it.may_wait_for_checkpoints() && it.service_fault > 0,
+        DeleteBeforePut => it.has_pipelines(),
+        ForceWithoutPromotion => it.untidy_recoveries > 0 && it.first_routine == 6,
+        ForgetSeenCluster => it.untidy_recoveries > 0 && it.discovery + it.srv == 0,
+        CampaignBeforeChanges => it.change_mean_ms > 0,
         ForceUnasked | ForceWithoutRaise => it.forced_starts > 0,
         SkipLazyWrite => it.operations > 0,
         HashLaterState => it.corrupt_check_ms > 0,

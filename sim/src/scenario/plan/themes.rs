@@ -1,12 +1,17 @@
 //! Faults whose effect needs an exact moment, or an otherwise quiet cluster.
 
-use super::{Crash, Fault, Moment, Plan, TimedFault, WrongList};
+use super::{
+    Crash, Effect, EventKinds, Fault, Moment, Plan, TimedFault, TriggeredFault, WrongList,
+};
 use crate::environment::disk::damage::{Damage, ValueDamage, ValuePart};
 use crate::environment::dns::DnsFault;
 use crate::options::Options;
 
 /// The time within which all founders start.
 const START_WINDOW_US: u64 = 1_100_000;
+
+/// The most changes of the members in a run that the death of the leader follows.
+const LEADER_DEATHS: usize = 3;
 
 impl Plan {
     /// Lets a founder start before DNS has its name. It needs that to find its address in the list.
@@ -35,6 +40,33 @@ impl Plan {
             self.faults.extend(faults.map(|fault| TimedFault { at_us, fault }));
             self.faults.sort_by_key(|timed| timed.at_us);
         }
+    }
+
+    /// Lets the leader die just after changes of the members, which a follower with a slow disk knows to be
+    /// committed, but has not applied. Only a rule then keeps it from campaigning among outdated voters. A
+    /// longer stall would do so too.
+    pub(crate) fn add_unapplied_changes(&mut self, options: &Options, seed: u64) {
+        if options.members < 3 || !seed.is_multiple_of(3) {
+            return;
+        }
+        let changes = self.faults.iter().filter(|it| matches!(it.fault, Fault::Change { .. }));
+        let times = Vec::from_iter(changes.map(|it| it.at_us).rev().take(LEADER_DEATHS));
+        let length_us = options.election_ms * 1000 / 4;
+        for (at_us, number) in times.into_iter().zip(seed % options.members..) {
+            let host = (number % options.members) as usize;
+            let death = TriggeredFault {
+                on: EventKinds::Named("note Committed".to_owned()),
+                skip: 0,
+                later: 0,
+                delay_us: length_us / 4,
+                hits_leader: true,
+                effect: Effect::Kill,
+                length_us,
+            };
+            let faults = [Fault::Stall { host, length_us }, Fault::Triggered(death)];
+            self.faults.extend(faults.map(|fault| TimedFault { at_us, fault }));
+        }
+        self.faults.sort_by_key(|timed| timed.at_us);
     }
 
     /// Gives a few runs an older copy that no peer can detect: the only witness of its lost writes is down, and

@@ -27,7 +27,6 @@ use crate::environment::disk::{FileKind, FileSystem, Rot};
 use crate::environment::mapped;
 use crate::environment::members::has_host_name;
 use crate::oracles::configurations::ConfigHistory;
-use crate::report::excuses::Excuse;
 use crate::scenario::plan::Fault;
 
 const ROSTER: &str = "quorate/roster";
@@ -428,7 +427,7 @@ pub(super) fn end_faults(world: &mut impl Hosts) {
         let state = &mut host_states[host];
         if may_be_misled && state.repair.awaits_peers && state.unrepaired.is_none() {
             state.unrepaired = Some(Unrepaired::default());
-            stats.excuse(Excuse::MisledStart);
+            stats.misled_starts += 1;
         }
         let (state, configs) = (&host_states[host], oracles.committed_log().configurations());
         if state.permanent_loss.is_some() || state.was_removed(configs) {
@@ -439,7 +438,7 @@ pub(super) fn end_faults(world: &mut impl Hosts) {
             && !host_states.leads_to_peers(host, &roster, configs)
         {
             host_states[host].permanent_loss = Some(DataLoss::Corrupted);
-            stats.excuse(Excuse::OutdatedRoster);
+            stats.outdated_rosters += 1;
         } else {
             host_states.awaits_repair |= has_damage || state.unrepaired.is_some();
         }

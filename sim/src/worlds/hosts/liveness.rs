@@ -216,6 +216,8 @@ fn overdue(world: &mut impl Liveness, healthy: &[usize]) -> Option<String> {
 /// the client histories are checked.
 pub(crate) fn finish(world: &mut impl Liveness, healthy: &[usize]) {
     super::membership::check_learners(world);
+    let WorldParts { oracles, stats, .. } = world.parts();
+    stats.final_states |= u64::from(!healthy.is_empty() && !oracles.has_forked());
     for host in healthy {
         let verdict = world.check_converged(*host);
         world.check(verdict);

@@ -1,19 +1,22 @@
 //! The operator who follows the status, and the `remedies` oracle.
 //!
-//! When the faults end and no quorum is left, the operator reads the status every few seconds, and
-//! applies its first remedy. The cluster must then serve. A forced start must keep every committed
-//! entry that a running member still has. The liveness phase follows, for the members that remain.
+//! One rule holds for every cluster after the faults: it serves, or the status prints a remedy that the
+//! operator follows, and then it serves. An intact quorum must serve without the operator. A run ends
+//! early only if the disks have lost committed data, and the status names no member to continue with.
+//!
+//! The operator reads the status every few seconds, and applies its first remedy. A forced start must keep
+//! every committed entry that a running member still has. The liveness phase follows, for the members that
+//! remain.
 //!
 //! The operator acts only on the status. The simulator's knowledge decides how long it waits.
 
 use std::collections::BTreeSet;
 
 use quorate_core::api::diagnosis::ClusterStatus;
-use quorate_core::api::diagnosis::remedy::{NamedMember, QuorumRemedy};
+use quorate_core::api::diagnosis::remedy::{CommitObstacle, NamedMember, QuorumRemedy};
 use quorate_core::api::diagnosis::survey::quorum_remedy;
 use quorate_core::base::id::MemberId;
 use quorate_core::base::url::Url;
-use quorate_core::state::v3::keyspace::remap::first_damaged_value;
 
 use super::interface::{FaultEvent, WorldParts};
 use super::liveness::{self, Liveness};
@@ -23,6 +26,7 @@ use crate::environment::machine::Machine as _;
 use crate::environment::members::has_host_name;
 use crate::options::Outage;
 use crate::oracles::forced_start::REMEDIES;
+use crate::oracles::status::suggests_forced_start;
 use crate::report::Violation;
 use crate::report::excuses::Excuse;
 use crate::report::record::Traced;
@@ -51,7 +55,7 @@ pub(super) struct Recovery {
     next_reading: Option<u64>,
     /// The IDs of the members that the operator has started, or has waited for.
     awaited: BTreeSet<String>,
-    /// Whether a quorum has run for the whole liveness period, and has not served.
+    /// Whether a quorum has run for the whole liveness period, has not served, and has got no help since.
     has_waited_in_vain: bool,
     forced_start: Option<ForcedStart>,
 }
@@ -79,17 +83,8 @@ pub(crate) fn end_faults(world: &mut impl Liveness) {
     damage::end_faults(world);
     let unopposed = splits::end_forced_starts(world);
     let lacks_quorum = damage::reset_lacks_quorum(world);
-    let WorldParts { options, host_states, oracles, plan, network, stats, .. } = world.parts();
-    let mut healthy = host_states.choose_quorum(&plan.liveness, oracles);
-    if healthy.take_if(|_| lacks_quorum).is_some() {
-        stats.excuse(Excuse::ResetWithoutQuorum);
-    }
-    let configs = oracles.committed_log().configurations();
-    if (0..host_states.count())
-        .any(|host| host_states.is_pod(host) && host_states.has_outlived_its_peers(host, configs))
-    {
-        stats.excuse(Excuse::OutlivedPeers);
-    }
+    let WorldParts { options, host_states, oracles, plan, network, .. } = world.parts();
+    let healthy = host_states.choose_quorum(&plan.liveness, oracles).filter(|_| !lacks_quorum);
     // An outage could take away the last copy of a record.
     let outage = if host_states.shares_damage { None } else { Outage::of(options) };
     network.end_faults();
@@ -115,58 +110,47 @@ pub(crate) fn end_faults(world: &mut impl Liveness) {
     }
 }
 
-/// Handles healthy members that have not converged in time. That is a violation, unless a pending
-/// removal has locked one of them out, or has cost their quorum, or none of them has applied a new peer URL.
-/// Returns whether the run continues.
+/// Handles healthy members that have not converged in time. That is a violation if they are an intact
+/// quorum. Otherwise the operator takes over. Returns whether the run continues.
 pub(crate) fn time_out(world: &mut impl Liveness, healthy: &[usize], why: &str) -> bool {
-    // Repairs of all logs can leave none that may lead. The status must then say what to do.
-    let host_states = &world.parts().host_states;
-    let may_be_stuck = host_states.shares_damage && !host_states.was_forced();
-    if may_be_stuck && !healthy.iter().any(|host| world.is_leader(*host)) {
-        begin_recovery(world);
-        update(world, |recovery| recovery.has_waited_in_vain = true);
-        return true;
-    }
-    if let Some(host) = known_only_at_retired_url(world, healthy) {
-        let WorldParts { host_states, stats, .. } = world.parts();
-        stats.excuse(Excuse::UnappliedMove);
-        host_states[host].only_by_name = None;
-        liveness::begin(world, healthy);
-        return true;
-    }
+    let has_leader = healthy.iter().any(|host| world.is_leader(*host));
+    let is_linked = !has_retired_url(world, healthy);
     let WorldParts { host_states, oracles, stats, network, .. } = world.parts();
+    // Repairs of all logs can leave none that may lead.
+    let is_intact = is_linked && (has_leader || !host_states.shares_damage);
     let configs = oracles.committed_log().configurations();
     let mut remaining = healthy.to_vec();
     remaining.retain(|host| !host_states.is_locked_out(*host, configs));
-    if remaining.len() < healthy.len() {
-        stats.excuse(Excuse::LateRemoval);
+    if is_intact && remaining.len() < healthy.len() {
+        stats.late_removals += 1;
         liveness::begin(world, &remaining);
         return true;
     }
-    if host_states.was_forced()
-        || stats.recoveries >= MAX_RECOVERIES
-        || host_states.is_current_quorum(healthy, oracles)
-    {
+    let is_quorum = host_states.is_current_quorum(healthy, oracles);
+    if is_intact && is_quorum || host_states.was_forced() || stats.recoveries >= MAX_RECOVERIES {
         let detail = format!("healthy members {healthy:?}: {why}");
         world.check(Err(Violation::liveness("liveness", detail)));
         return false;
     }
-    stats.excuse(Excuse::LateRemoval);
-    // The other members are needed now, so their partitions and hung disks end too.
+    stats.late_removals += u64::from(!is_quorum);
+    // The other members may be needed now, so their partitions and hung disks end. But they start only
+    // if the status says so.
     network.heal_all();
-    for host in (0..host_states.count()).filter(|host| !healthy.contains(host)) {
-        world.kill_process(host, Crash::Kill);
-    }
+    let others = Vec::from_iter((0..host_states.count()).filter(|host| !healthy.contains(host)));
     begin_recovery(world);
+    others.into_iter().for_each(|host| stop(world, host));
+    update(world, |recovery| recovery.has_waited_in_vain = !is_intact);
     true
 }
 
-/// A healthy host that all healthy members list at its retired URL. The leader cannot send it a snapshot,
-/// and so may be unable to commit the change.
-fn known_only_at_retired_url(world: &mut impl Liveness, healthy: &[usize]) -> Option<usize> {
-    let views: Vec<_> = healthy.iter().map(|host| world.view(*host)).collect::<Option<_>>()?;
+/// Whether all healthy members list one of them at a URL that an operator has retired.
+fn has_retired_url(world: &mut impl Liveness, healthy: &[usize]) -> bool {
+    let Some(views) = healthy.iter().map(|host| world.view(*host)).collect::<Option<Vec<_>>>()
+    else {
+        return false;
+    };
     let WorldParts { host_states, .. } = world.parts();
-    healthy.iter().copied().find(|&host| {
+    healthy.iter().any(|&host| {
         let state = &host_states[host];
         let is_retired = |url: &Url| !state.is_addressable(has_host_name(url));
         views.iter().all(|view| {
@@ -241,14 +225,15 @@ pub(crate) fn poll(world: &mut impl StatusSource) -> NextStep {
     // A pending stop or membership change, or a missing log, may yet take a member out of the quorum.
     let may_leave =
         |host: &usize| world.has_pending_change(*host) || world.files(*host).lacks_last_log();
-    let quorum = truth.working_quorum().filter(|it| !it.hosts.iter().any(may_leave));
+    let quorum =
+        truth.working_quorum().filter(|it| !it.is_stalled && !it.hosts.iter().any(may_leave));
     if let Some(forced) = forced_start {
         if truth.processes[forced.host].as_ref().is_some_and(|it| it.serves_alone()) {
             finish_forced_start(world, forced);
             return NextStep::Wait;
         }
     } else if quorum.is_some() && has_waited_in_vain {
-        let detail = "the quorum has needed no forced start, but has missed its deadline";
+        let detail = "the quorum has needed no help, but has missed its deadline";
         world.check(Err(Violation::liveness("liveness", detail.to_owned())));
         return NextStep::EndRun;
     } else if let Some(quorum) = quorum {
@@ -323,7 +308,16 @@ fn apply(world: &mut impl Liveness, remedy: &QuorumRemedy) {
         QuorumRemedy::StartAll | QuorumRemedy::StartAwaited | QuorumRemedy::StartFounders(_) => {
             start_all(world);
         }
-        QuorumRemedy::Reconnect(missing) => start_named(world, missing),
+        QuorumRemedy::Reconnect(missing) => {
+            start_named(world, missing);
+            restore_urls(world);
+        }
+        QuorumRemedy::UnblockCommits(obstacle) => {
+            start_all(world);
+            if matches!(obstacle, CommitObstacle::Followers(_)) {
+                restore_urls(world);
+            }
+        }
         QuorumRemedy::RestoreVoters { missing, unable, survivor } => {
             let (mut is_news, mut is_stuck) = (false, false);
             update(world, |recovery| {
@@ -338,11 +332,8 @@ fn apply(world: &mut impl Liveness, remedy: &QuorumRemedy) {
                 || !is_stuck && host_states.choose_quorum(&plan.liveness, oracles).is_some();
             // The faults of the disks have ended, so unsynced writes become durable by themselves.
             let survivor = survivor.as_ref().filter(|it| it.unsynced.is_empty());
-            let configs = oracles.committed_log().configurations();
             match survivor.and_then(|it| host_states.host_of_named(&it.member)) {
                 Some(host) if !may_return => force(world, host),
-                // Its list names no current voter. `Excuse::OutlivedPeers` counts that limit.
-                Some(host) if host_states.has_outlived_its_peers(host, configs) => start_all(world),
                 _ if survivor.is_some_and(|it| it.may_omit_voters) => start_all(world),
                 _ => start_named(world, missing),
             }
@@ -389,6 +380,16 @@ fn start(world: &mut impl Liveness, host: usize) {
     if !world.is_running(host) {
         world.parts().stats.members_started += 1;
         world.schedule_start(host, 0);
+        update(world, |recovery| recovery.has_waited_in_vain = false);
+    }
+}
+
+/// Makes the retired peer URLs work again.
+fn restore_urls(world: &mut impl Liveness) {
+    for host in 0..world.parts().host_states.count() {
+        if world.parts().host_states[host].only_by_name.take().is_some() {
+            update(world, |recovery| recovery.has_waited_in_vain = false);
+        }
     }
 }
 
@@ -455,9 +456,7 @@ fn finish_forced_start(world: &mut impl Liveness, ForcedStart { host, last_copy 
     host_states.forced_host = Some(host);
     host_states[host].has_force_flag = false;
     stats.forced_recoveries += 1;
-    if oracles.has_forked() {
-        stats.excuse(Excuse::Fork);
-    }
+    stats.forks += u64::from(oracles.has_forked());
     if let Some(kept) = oracles.kept_index().filter(|kept| *kept < last_copy) {
         let detail = format!(
             "the forced start keeps the committed log up to {kept}, but a member had it up to \
@@ -470,33 +469,27 @@ fn finish_forced_start(world: &mut impl Liveness, ForcedStart { host, last_copy 
 
 /// Ends a run whose cluster does not serve despite the remedies.
 fn give_up(world: &mut impl Liveness, status: &ClusterStatus) {
-    let first = status.report.findings.first();
-    let needs_salvage =
-        first.is_some_and(|it| it.remedy.contains("salvage its data")) && has_lost_last_copy(world);
-    let WorldParts { host_states, oracles, stats, .. } = world.parts();
-    let excuse = if host_states.healthy_voters(None, oracles).is_empty() {
-        Some(Excuse::AllDataLost)
-    } else {
-        needs_salvage.then_some(Excuse::LastCopyWiped)
-    };
-    if let Some(excuse) = excuse {
-        stats.excuse(excuse);
+    if !suggests_forced_start(status) && has_lost_last_copy(world) {
+        world.parts().stats.excuse(Excuse::LastCopyLost);
         world.abort_requests();
         return liveness::check_histories(world);
     }
+    let first = status.report.findings.first();
     let detail = format!("the operator has followed the status in vain. It still says {first:?}");
     world.check(Err(Violation::liveness(REMEDIES, detail)));
 }
 
-/// Whether a member was wiped, the leader has a damaged value, and all other members lag behind it.
+/// Whether a committed entry is in no intact checkpoint, and in no log. This reads only the disks.
 fn has_lost_last_copy(world: &mut impl Liveness) -> bool {
-    let hosts = world.parts().host_states.member_hosts();
-    let Some(&leader) = hosts.iter().find(|host| world.is_leader(**host)) else { return false };
-    let damaged = world.view(leader).filter(|view| first_damaged_value(&view.keys).is_some());
-    let Some(revision) = damaged.map(|view| view.keys.revision()) else { return false };
-    let states = &world.parts().host_states;
-    let (wiped, others): (Vec<_>, Vec<_>) =
-        hosts.into_iter().partition(|host| states[*host].permanent_loss == Some(DataLoss::Wiped));
-    let lags = |host| world.view(host).is_some_and(|it| it.keys.revision() < revision);
-    !wiped.is_empty() && others.into_iter().filter(|host| *host != leader).all(lags)
+    let (mut saved, mut entries) = (0, BTreeSet::new());
+    for host in world.parts().host_states.member_hosts() {
+        let files = world.files(host);
+        if !files.is_unlinked() {
+            saved = saved.max(files.intact_checkpoint_index());
+            entries.extend(files.intact_entries());
+        }
+    }
+    let log = world.parts().oracles.committed_log();
+    let is_lost = |index| log.get(index).is_some_and(|it| !entries.contains(&(it.term, index)));
+    (saved + 1..=log.last_index()).any(is_lost)
 }

@@ -308,7 +308,7 @@ impl HostStates {
 
     /// Whether a removed member with its files can learn that from nobody: neither from its log, nor
     /// from a peer that it knows. The manual names this as a limit.
-    pub(super) fn has_outlived_its_peers(&self, host: usize, configs: &ConfigHistory) -> bool {
+    fn has_outlived_its_peers(&self, host: usize, configs: &ConfigHistory) -> bool {
         let state = &self[host];
         let Some(known) = configs.at(state.applied.last) else { return false };
         let members = || known.voters.iter().chain(&known.learners);

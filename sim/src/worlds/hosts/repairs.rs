@@ -319,7 +319,7 @@ pub(super) fn unrepaired(world: &mut impl Hosts, host: usize) -> Option<String> 
     if let Some(file) = files.needed_damaged_file(scrubs).or_else(|| files.missing_log().cloned()) {
         // Without corruption checks, the scrubber reads the files only once an hour. A start does too.
         if !scrubs && world.parts().host_states[host].repair.has_hidden_damage {
-            world.parts().stats.excuse(Excuse::HiddenDamage);
+            world.parts().stats.restarts_for_damage += 1;
             data::restart(world, host, 0);
         }
         return Some(format!("n{host} has not repaired {file}"));

@@ -13,7 +13,6 @@ use super::volumes::{VolumeSnapshot, take_snapshot};
 use crate::environment::machine::Machine as _;
 use crate::oracles::forced_start::REMEDIES;
 use crate::report::Violation;
-use crate::report::excuses::Excuse;
 use crate::scenario::plan::Crash;
 
 /// The wait for a cluster that was rolled back.
@@ -83,7 +82,6 @@ pub(super) fn begin(world: &mut impl Liveness) -> bool {
     world.schedule_start(first, 0);
     let WorldParts { host_states, oracles, options, stats, .. } = world.parts();
     stats.cluster_rollbacks += 1;
-    stats.excuse(Excuse::Rollback);
     oracles.on_cluster_rollback(newest.index);
     let deadline = oracles.time() + options.liveness_ms * 1_000_000;
     host_states.rollback = Some(Rollback { newest, first: Some(first), oldest, deadline });
@@ -116,12 +114,11 @@ pub(super) fn poll(world: &mut impl Liveness, rollback: Rollback) -> Progress {
         world.inspect(*host, |node, _| is_unproven(node.last(), node.base())) == Some(true)
     };
     let lacks_proof = waiting.iter().any(lacks_proof);
-    let WorldParts { host_states, oracles, stats, .. } = world.parts();
+    let WorldParts { host_states, oracles, .. } = world.parts();
     if waiting.is_empty() {
         host_states.rollback = None;
         liveness::begin(world, &hosts);
     } else if oracles.time() > deadline && lacks_proof {
-        stats.excuse(Excuse::UnprovenRollback);
         host_states.rollback = None;
         return Progress::NeedsOperator;
     } else if oracles.time() > deadline {

@@ -15,7 +15,6 @@ use super::interface::{FaultEvent, Hosts, WorldParts};
 use super::{DataLoss, HostState, HostStates, data};
 use crate::environment::disk::FileSystem;
 use crate::report::Violation;
-use crate::report::excuses::Excuse;
 use crate::scenario::plan::Fault;
 
 /// The file in which a founder that does not form records that it has seen a cluster.
@@ -129,7 +128,7 @@ pub(super) fn end_forced_starts(world: &mut impl Hosts) -> Option<usize> {
 
 /// Interrupts a wiped founder that has begun to form a second cluster.
 pub(super) fn interrupt_forming(world: &mut impl Hosts, host: usize) {
-    world.parts().stats.excuse(Excuse::FoundingInterrupted);
+    world.parts().stats.founders_interrupted += 1;
     data::replace(world, host, FileSystem::default(), FOUNDER_DOWN_US);
 }
 

@@ -122,7 +122,7 @@ impl World {
                 if phase.stage == Stage::Damaged
                     && phase.oracle.is_settled_by_snapshots(&views, unconfirmed) =>
             {
-                self.stats.excuse(Excuse::DivergenceCopied);
+                self.stats.divergences_copied = 1;
                 self.done = true;
                 return;
             }

@@ -215,10 +215,10 @@ impl World {
             });
         }
         verdict = verdict.and_then(|()| self.oracles.on_handled(host, node));
-        // A fork may excuse the first verdict, so the rules need their own.
-        let decisions = self.oracles.on_outputs(host, node, outputs);
+        // A fork may excuse the first verdict, so the responses need their own.
+        let responses = self.oracles.on_outputs(host, node, outputs);
         self.check(verdict);
-        self.check(decisions);
+        self.check(responses);
     }
 
     fn execute(&mut self, process: Process, output: Output) {
@@ -321,6 +321,7 @@ impl World {
     fn handle_reply(&mut self, process: Process, id: ClientId, response: Response, last: bool) {
         let verdict = self.oracles.v3().renewals.on_reply(process.host, id, &response, self.time);
         self.check(verdict);
+        self.check_pipeline(process, id, &response);
         if let Some((_, awaited)) = self.operator_request.as_mut().filter(|it| it.0 == id) {
             *awaited = Some(response);
             return;

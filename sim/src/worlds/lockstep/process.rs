@@ -39,8 +39,7 @@ impl World {
                 let config = self.host_states[process.host].begin_node(config);
                 host.join_policy = JoinPolicy::of(&config);
                 self.stats.count_start(&config, self.hosts[process.host].disk.files());
-                self.oracles.v3().admission.on_config(process.host, &config);
-                self.oracles.on_config(process.host, &self.options, &config);
+                self.oracles.on_config(process.host, &config);
                 let call_server = CallServer::new(&config);
                 let now = self.hosts[process.host].clock.now(self.time);
                 (Server::Quorate(Box::new(Node::new(config, seed, now))), call_server)

@@ -242,9 +242,9 @@ impl Script {
             (Some((_, violation)), _) if Some(violation.oracle) == oracle => Ok(()),
             (Some((time, violation)), _) => Err(format!("at {}, {violation}", Seconds(time))),
             (None, _)
-                if [Excuse::AllDataLost, Excuse::Fork, Excuse::UndetectedLoss]
-                    .into_iter()
-                    .any(|excuse| stats.has_excuse(excuse)) =>
+                if stats.forks > 0
+                    || stats.has_excuse(Excuse::LastCopyLost)
+                    || stats.has_excuse(Excuse::UndetectedLoss) =>
             {
                 Err("the run ends without a verdict".to_owned())
             }

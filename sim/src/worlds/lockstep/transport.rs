@@ -262,8 +262,11 @@ impl World {
         let is_up = running.peers[at].up;
         let to = self.stream_host(message.to).unwrap_or(to);
         let intro = self.intro_of(process, message.to);
+        // A snapshot is posted to the listed URL, so the stream that the receiver has dialled is of no use.
         // An existing connection has already passed its handshake.
         let reached = self.is_reachable(process.host, to)
+            && !(matches!(message.body, Body::Snapshot(_))
+                && self.has_retired_url(process.host, to))
             && (is_up || self.handshake(process.host, to).is_ok());
         let rng = &mut self.rngs.network.next(process.host, to, Traffic::Message);
         let lost = rng.hit_ppm(self.network.link.loss_ppm);

@@ -97,6 +97,7 @@ impl Script {
             ("twin", &[spare], ["of", ..], &[of], []) => Action::Twin { spare, of },
             ("rename", &[role], ["to", ..], &[to], []) => Action::Rename { role, to },
             ("remove", &[role], ["via", ..], &[via], []) => Action::Remove { role, via },
+            ("move", &[role], ["via", ..], &[via], []) => Action::Move { role, via },
             ("add", &[role], ["via", ..], &[via], [] | ["auto"] | ["elsewhere"]) => {
                 let at = if flags == ["elsewhere"] { AddUrl::Elsewhere } else { AddUrl::Home };
                 Action::Add { role, via, at, auto: flags == ["auto"] }

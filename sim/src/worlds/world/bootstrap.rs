@@ -13,6 +13,7 @@ mod routines;
 mod service;
 mod supervisor;
 mod traffic;
+mod wrong_directories;
 
 use std::sync::Arc;
 
@@ -97,6 +98,12 @@ impl Operator {
         self.await_outcomes().await?;
         self.world.lock().supervisor().start_script = 0;
         self.check_cluster().await?;
+        if self.is_untidy(16) {
+            self.start_clone().await?;
+        }
+        if self.is_untidy(12) {
+            self.miss_volumes().await?;
+        }
         match options.reused_address {
             0 => {}
             1 => self.reuse_retired_address().await?,
@@ -227,6 +234,14 @@ impl Operator {
                 other => format!("{other:?}"),
             };
             Some((host, format!("does not reach its outcome {outcome}")))
+        })
+        .await
+    }
+
+    /// Waits until the process of one host has exited for good. Proxies may still list its member.
+    async fn await_refusal(&self, host: usize) -> Verdict {
+        self.wait(|state| {
+            state.supervised().contains(&host).then(|| (host, "is not refused".to_owned()))
         })
         .await
     }

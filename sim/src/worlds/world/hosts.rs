@@ -44,8 +44,7 @@ impl World {
         let config = members::config(flags, options, process.host, &mut host.files, entropy);
         let config = state.host_states[process.host].begin_node(config);
         state.stats.count_start(&config, &host.files);
-        state.oracles.v3().admission.on_config(process.host, &config);
-        state.oracles.on_config(process.host, &state.scenario.options, &config);
+        state.oracles.on_config(process.host, &config);
         let queues = match state.scenario.options.queue as usize {
             0 => QueueSizes::default(),
             queue => QueueSizes { inputs: queue, stream: queue, pipeline: queue },

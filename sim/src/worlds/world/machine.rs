@@ -176,10 +176,10 @@ impl WorldState {
             });
         }
         verdict = verdict.and_then(|()| self.oracles.on_handled(host, node));
-        // A fork may excuse the first verdict, so the rules need their own.
-        let decisions = self.oracles.on_outputs(host, node, outputs);
+        // A fork may excuse the first verdict, so the responses need their own.
+        let responses = self.oracles.on_outputs(host, node, outputs);
         self.check(verdict);
-        self.check(decisions);
+        self.check(responses);
         for output in outputs {
             self.on_output(process, output);
             let verdict = self.track_renewal_output(host, node, output);

@@ -5,7 +5,9 @@ use alloc::string::{String, ToString as _};
 use alloc::vec::Vec;
 
 use super::{FindingList, Severity, has_joiner};
-use crate::api::diagnosis::remedy::{NamedMember, QuorumRemedy, Survivor, endpoint_remedy, labels};
+use crate::api::diagnosis::remedy::{
+    CommitObstacle, NamedMember, QuorumRemedy, Survivor, endpoint_remedy, labels,
+};
 use crate::api::diagnosis::report::{ClusterReport, MemberReport, MemberRole};
 use crate::api::diagnosis::responses::{EndpointResult, FollowerStatus, Responses};
 use crate::api::health::HealthProblem;
@@ -54,7 +56,7 @@ pub(super) fn check(
         let problem = format!("{problem}: {present} of {} voters {state}", voters.len());
         let mut problem = with_causes(problem, report, &unable);
         let may_force = !may_have_leader(report, members) && !found.has_two_clusters;
-        let survivor = if may_force { survivor(members) } else { None };
+        let survivor = if may_force { survivor(report, members) } else { None };
         // Deleted files may never return, and only a quorum can replace their member. So that member
         // counts as a voter that cannot vote, if another one can continue without it.
         let is_lost = |own: &Responses| {
@@ -105,7 +107,9 @@ pub(super) fn check(
             found.add_quorum_loss(problem, remedy);
         }
     }
-    let writes_stop = writes_fail || check_stalled_followers(&voters, members, found);
+    let writes_stop = writes_fail
+        || check_stalled_followers(&voters, members, found)
+        || check_stalled_commits(&voters, members, found);
     for member in report.members.iter().filter(|member| member.role == MemberRole::Silent) {
         let silent = report.silent.iter().find(|silent| silent.url == member.url);
         let cause = match silent {
@@ -182,23 +186,49 @@ fn check_stalled_followers(
     if stalled.is_empty() || present.count() - stalled.len() > voters.len() / 2 {
         return false;
     }
-    let (leader, stalled) = (leader.label(), labels(&stalled));
-    let (cause, remedy) = if is_damaged {
-        // The only intact index of a damaged segment may be in the leader's memory.
-        let remedy = format!(
-            "start each member that is down and has its data, because it may have an intact copy. If \
-             this error stays, do not stop {leader} yet: it may serve keys that its files have lost. \
-             Save those, and then salvage its data, as docs/runbooks/damaged-files.md describes"
-        );
-        (format!("the leader {leader} has damaged files"), remedy)
+    let (cause, obstacle) = if is_damaged {
+        let obstacle = CommitObstacle::DamagedLeader(NamedMember::of(leader));
+        (format!("the leader {} has damaged files", leader.label()), obstacle)
     } else {
-        let remedy = "start each member that is down and has its data, or fix the cause of the \
-                      failed transfer, which is named below";
-        ("the transfer of the leader's snapshot fails".to_string(), remedy.to_string())
+        ("the transfer of the leader's snapshot fails".to_string(), CommitObstacle::FailingTransfer)
     };
-    let problem = format!("writes wait until {stalled} can catch up, but {cause}");
-    found.add(Severity::Error, problem, remedy);
-    found.cannot_commit = true;
+    let problem = format!("writes wait until {} can catch up, but {cause}", labels(&stalled));
+    found.add_quorum_loss(problem, QuorumRemedy::UnblockCommits(obstacle));
+    true
+}
+
+/// Reports a leader that has long committed nothing, and returns whether there is one. A faulty disk
+/// explains that better, and has a finding of its own.
+fn check_stalled_commits(
+    voters: &[&MemberReport],
+    members: &[Respondent<'_>],
+    found: &mut FindingList,
+) -> bool {
+    plant!(HideStalledCommits, return false);
+    let leader = members.iter().find(|(member, _)| member.role == MemberRole::Leader);
+    let Some((leader, own)) = leader else { return false };
+    let Some(progress) = &own.progress else { return false };
+    let Some(seconds) = progress.stalled_seconds else { return false };
+    let faulty =
+        members.iter().filter(|(it, own)| it.votes && own.verdict().disk_fault().is_some());
+    let present = voters.iter().filter(|member| member.is_reachable());
+    if present.clone().count() - faulty.count() <= voters.len() / 2 {
+        return false;
+    }
+    let lags = |it: &FollowerStatus| it.matched.unwrap_or(0) <= progress.committed;
+    let lagging = present.filter(|it| it.id != leader.id && own.follower(&it.id).is_none_or(lags));
+    let mut lagging = Vec::from_iter(lagging.map(|member| NamedMember::of(member)));
+    if lagging.is_empty() {
+        lagging.push(NamedMember::of(leader));
+    }
+    let problem = format!(
+        "writes wait until {} can store the new entries: the leader {} has committed none for \
+         {seconds} s",
+        labels(&lagging),
+        leader.label()
+    );
+    found
+        .add_quorum_loss(problem, QuorumRemedy::UnblockCommits(CommitObstacle::Followers(lagging)));
     true
 }
 
@@ -273,10 +303,11 @@ fn may_have_leader(report: &ClusterReport, members: &[Respondent<'_>]) -> bool {
 /// what is on disk counts, because a forced start needs a restart.
 ///
 /// Any member that may have newer writes, in damaged files or only in memory, is named too.
-fn survivor(members: &[Respondent<'_>]) -> Option<Survivor> {
+fn survivor(report: &ClusterReport, members: &[Respondent<'_>]) -> Option<Survivor> {
     let can_be_forced = |own: &Responses| {
         let verdict = own.verdict();
         own.has_log()
+            && !own.vars.log.as_ref().is_some_and(|log| log.lacks_own_addition)
             && !verdict.has(HealthProblem::DirectoryLost)
             && !verdict.has(HealthProblem::OutOfService)
     };
@@ -303,7 +334,9 @@ fn survivor(members: &[Respondent<'_>]) -> Option<Survivor> {
         }
     }
     let has_force_flag = best.vars.log.as_ref().is_some_and(|log| log.has_force_flag);
-    let may_omit_voters = !members.iter().any(|(it, own)| it.votes && own.has_log());
+    let is_listed = |url| report.members.iter().any(|member| member.client_urls.contains(url));
+    let may_omit_voters = !members.iter().any(|(it, own)| it.votes && own.has_log())
+        || !report.silent.iter().all(|silent| is_listed(&silent.url));
     let member = NamedMember::of(member);
     Some(Survivor { member, has_force_flag, unsynced, may_be_newer, may_omit_voters })
 }

@@ -221,3 +221,54 @@ fn operator_must_choose_a_log_if_the_newest_does_not_reach_back_to_an_intact_one
         assert!(report.findings.iter().all(|it| !it.remedy.contains("-force")), "{report:?}");
     }
 }
+
+#[test]
+fn member_that_lacks_its_own_addition_is_not_offered_for_a_forced_start() {
+    for lacks_own_addition in [false, true] {
+        let report = survey(|member| {
+            let mut all = leaderless(1, (6, 1), &[]);
+            let mut vars: Value = serde_json::from_slice(&all[1].body).unwrap();
+            vars["quorate.log"]["learners"] = json!(["1"]);
+            vars["quorate.log"]["lacksOwnAddition"] = json!(lacks_own_addition);
+            vars["raft.status"]["commit"] = json!(1);
+            all[1] = response(200, &vars.to_string());
+            if member == 1 { Ok(all) } else { Err(connection_refused()) }
+        });
+        let remedy = &report.findings[0].remedy;
+        assert!(remedy.starts_with("start infra2 and infra3"), "{remedy}");
+        assert_eq!(remedy.contains("-force-new-cluster"), !lacks_own_addition, "{remedy}");
+    }
+}
+
+#[test]
+fn endpoint_that_is_down_and_not_listed_is_started_before_a_forced_start() {
+    for (endpoint, is_unlisted) in [(3, false), (4, true)] {
+        let mut survey = Survey::new(&[url(1), url(endpoint)]);
+        survey.record(&url(1), leaderless(1, (6, 100), &[]).into_iter().map(Ok).collect());
+        survey.record(&url(endpoint), vec![Err(connection_refused())]);
+        let remedy = &survey.report(now()).findings[0].remedy;
+        assert_eq!(remedy.contains("each member that is not listed"), is_unlisted, "{remedy}");
+    }
+}
+
+#[test]
+fn cluster_does_not_work_while_its_leader_commits_nothing() {
+    let status = |stalled_seconds: Option<u64>| {
+        let survey = crawl(Survey::new(&[url(1)]), |member| {
+            let mut all = responses(member, 1, &healthy_condition());
+            let follower = json!({"id": "2", "match": 40, "fed": "snapshot", "healthy": true});
+            let progress =
+                json!({"committed": 100, "stalledSeconds": stalled_seconds, "members": [follower]});
+            all[5] = response(if member == 1 { 200 } else { 403 }, &progress.to_string());
+            if member == 3 { Err(connection_refused()) } else { Ok(all) }
+        });
+        survey.status(now())
+    };
+    assert_eq!(status(None).headline, "The cluster works, but needs attention");
+    let stalled = status(Some(12));
+    assert_eq!(stalled.headline, "The cluster does not work");
+    let Finding { what, remedy, .. } = &stalled.report.findings[0];
+    assert!(what.starts_with("writes wait until infra2 can store"), "{what}");
+    assert!(what.ends_with("the leader infra1 has committed none for 12 s"), "{what}");
+    assert!(remedy.starts_with("start each member that is down"), "{remedy}");
+}

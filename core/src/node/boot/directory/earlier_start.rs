@@ -58,6 +58,7 @@ impl EarlierStartReader {
                 if let Some(saved) = SavedFlags::decode(&file).filter(SavedFlags::has_source) {
                     let (only_joins, has_seen_cluster) =
                         (saved.only_joins(), saved.has_seen_cluster);
+                    plant!(ForgetSeenCluster, let has_seen_cluster = false);
                     let has_other_url = !config.flags_to_save().keeps_peer_urls_of(&saved);
                     self.earlier =
                         EarlierStart::Saved { only_joins, has_seen_cluster, has_other_url };

@@ -226,6 +226,7 @@ fn rewrite_log(
     let removed: Vec<MemberId> =
         cluster.members.keys().copied().filter(|id| *id != local).collect();
     let promotion = member.learner.then(|| promotion(member));
+    plant!(ForceWithoutPromotion, let promotion = None);
     let next = LogId { term: hard.term.max(log.last().term).max(1), index: log.last().index + 1 };
     let mut rewrite = ForcedLogRewrite {
         tail,

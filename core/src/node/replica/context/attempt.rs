@@ -27,11 +27,14 @@ impl Context {
         }
     }
 
-    /// Whether a proposal that this member has not applied will never be applied. A snapshot hides
-    /// its entries, and may contain that one.
+    /// Whether a proposal that this member has not applied will never be applied.
     pub(crate) fn is_lost(&self, attempt: Attempt) -> bool {
         plant!(DropAtHandover, return false);
-        let has_seen_all = attempt.installed_snapshots == self.installed_snapshots;
-        attempt.is_bound && attempt.term < self.state.term && has_seen_all
+        self.can_trace(attempt) && attempt.term < self.state.term
+    }
+
+    /// Whether this member has seen each entry that could be the proposal. A snapshot hides its entries.
+    pub(crate) const fn can_trace(&self, attempt: Attempt) -> bool {
+        attempt.is_bound && attempt.installed_snapshots == self.installed_snapshots
     }
 }

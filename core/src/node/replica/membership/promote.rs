@@ -158,6 +158,7 @@ pub(crate) fn progress(cx: &Context) -> Option<Progress> {
     cx.raft.leads().then(|| Progress {
         committed: cx.raft.commit(),
         last,
+        commit_stall: cx.raft.commit_stall(),
         members: cx.state.cluster.iter().map(progress_of).collect(),
     })
 }

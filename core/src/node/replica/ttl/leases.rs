@@ -397,6 +397,7 @@ impl LeaseTimers {
 
     /// Proposes to revoke one round of expired leases.
     fn revoke_expired(&mut self, cx: &mut Context) {
+        debug_assert!(cx.raft.leads(), "only the leader knows of all renewals");
         let now = cx.now;
         let is_due =
             |timers: &Self, cx: &Context| timers.next_expiry(cx).is_some_and(|at| at <= now);

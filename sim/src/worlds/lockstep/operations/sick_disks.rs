@@ -1,7 +1,7 @@
 //! Lasting disk faults in a converged cluster, while one client writes and another renews a lease.
 //!
 //! If a minority of the disks hangs, is slow or is full, the other members must serve. If all disks
-//! are equally slow, leadership must stay in place. In both cases the lease must survive. A
+//! are equally slow, writes must still be applied, and elections must end. In both cases the lease must survive. A
 //! renewal that waits for the slow disks must not lose that time from its TTL.
 
 use quorate_core::interface::v3::{NodeRequest, NodeResponse, WriteRequest};
@@ -38,6 +38,10 @@ const FAULT_TIMEOUTS: u64 = 20;
 
 /// The longest outage, in election timeouts.
 const OUTAGE_TIMEOUTS: u64 = 3;
+
+/// If all disks become slow, the leader cannot know that its first slow operation is slow everywhere, and
+/// may resign. The votes then wait for the disks too, so the election that follows may be split.
+const SLOW_ELECTIONS: u64 = 2;
 
 /// The round trips that should fit into an election timeout, by etcd's tuning guide.
 const MIN_ROUND_TRIPS: u64 = 10;
@@ -177,14 +181,6 @@ impl Operator<'_> {
         }
     }
 
-    /// Whether a voter has a higher priority than the leader.
-    fn has_preferred_follower(&self) -> bool {
-        let priority = |host: &usize| self.world.options.leader_priority(*host);
-        let voters = self.voters();
-        let leader = voters.iter().find(|host| self.world.is_leader(**host));
-        leader.is_some_and(|leader| voters.iter().any(|host| priority(host) > priority(leader)))
-    }
-
     fn run_clients(
         &mut self,
         via: usize,
@@ -195,8 +191,7 @@ impl Operator<'_> {
         let timeout = self.world.options.election_ms * MS;
         let round_trip = 2 * self.world.options.delay_mean_us * 1000;
         let (start, term) = (self.world.time, self.view(via)?.term);
-        let is_handover_due = self.has_preferred_follower();
-        let mut has_had_successor = false;
+        let first_index = self.view(via)?.store.index();
         let options = &self.world.options;
         let may_refuse_renewals = options.waiting_requests > 0 && options.dead_url > 0;
         // A leader may try each full member before it finds a successor.
@@ -223,7 +218,6 @@ impl Operator<'_> {
                 sent_at = now;
                 self.submit(via, write.clone());
             }
-            has_had_successor |= view.term == term + 1 && view.leader.is_some();
             let has_sick_leader = sick.iter().any(|host| self.world.is_leader(*host));
             let has_expired = has_lease && view.keys.lease(LEASE).is_none();
             let problem = match fault {
@@ -234,35 +228,23 @@ impl Operator<'_> {
                     continue;
                 }
                 _ if has_expired => "a renewed lease has expired",
-                // A transfer times out if one sync outlasts the election timeout. The leader then
-                // appends again, so its target loses the election that it has begun.
-                DiskFault::AllSlow if is_handover_due && view.term == term + 2 => {
-                    self.world.stats.excuse(Excuse::SlowHandover);
-                    continue;
-                }
-                // Two members may campaign while their first votes wait for their disks.
-                DiskFault::AllSlow if !has_had_successor && view.term == term + 2 => {
-                    self.world.stats.excuse(Excuse::SlowElection);
-                    continue;
-                }
-                // The leader cannot know that the first slow operation is slow everywhere.
-                DiskFault::AllSlow if view.term > term + 1 => "leadership circles",
+                DiskFault::AllSlow if view.term > term + SLOW_ELECTIONS => "leadership circles",
                 DiskFault::AllSlow => continue,
                 _ if now > written_at + max_outage => "the majority acknowledges no writes",
                 _ if fault == DiskFault::Full || !has_sick_leader || now <= start + max_outage => {
                     continue;
                 }
                 // The leader compares its disk with its commits, and these include a round trip.
-                DiskFault::Slow if round_trip * MIN_ROUND_TRIPS > timeout => {
-                    self.world.stats.excuse(Excuse::SlowLeader);
-                    continue;
-                }
+                DiskFault::Slow if round_trip * MIN_ROUND_TRIPS > timeout => continue,
                 _ => "one of them leads",
             };
             let elapsed = (now - start) / MS;
             return Err(Failure::Wrong(format!(
                 "{problem}, {elapsed} ms after the fault {fault:?} of the disks {sick:?}"
             )));
+        }
+        if self.view(via)?.store.index() == first_index {
+            return Err(Failure::Wrong(format!("no write is applied beside the fault {fault:?}")));
         }
         Ok(())
     }

@@ -76,6 +76,8 @@ impl World {
                 run.down.insert(host);
                 is_requested
             }
+            Action::Move { role, via } => self
+                .change_via(Change::Move { host: run.host(role), by_name: false }, run.host(via)),
             Action::Remove { role, via } => {
                 self.change_via(Change::Remove { host: run.host(role) }, run.host(via))
             }

@@ -1,12 +1,18 @@
 //! The last step: one member fails for good, and the others and the proxies must serve.
 
+use std::time::Duration;
+
 use super::super::MS;
-use super::client::TIMEOUT;
+use super::client::{TIMEOUT, at};
 use super::{Operator, Verdict};
 use crate::oracles::service::Reply;
 use crate::worlds::hosts::service;
 
 const REQUEST_INTERVAL: u64 = 200 * MS;
+
+/// The reads that a proxy gets at once after the fault, and their timeout. That exceeds its dial timeout.
+const FIRST_READS: usize = 4;
+const FIRST_READ_TIMEOUT: Duration = Duration::from_secs(2);
 
 impl Operator {
     /// Does that step, if the options ask for it and the cluster can spare a member.
@@ -25,13 +31,18 @@ impl Operator {
         .await?;
         // Proxies may have another route to a member than its peers have.
         let spared = if self.rng.coin() { hosts[members.len()..].to_vec() } else { Vec::new() };
-        {
+        let proxies = hosts[members.len()..].to_vec();
+        let victim = {
             let state = &mut *self.world.lock();
             let victim = service::choose_victim(state, &members).unwrap_or(members[0]);
             hosts.retain(|host| *host != victim);
             state.sync_time();
             state.tcp.cancel_resets();
             service::demand(state, hosts.clone(), Some(victim), &spared);
+            victim
+        };
+        for proxy in proxies {
+            self.check_failover(proxy, victim).await?;
         }
         loop {
             let called = self.now();
@@ -63,5 +74,23 @@ impl Operator {
             }
             self.sleep(REQUEST_INTERVAL).await;
         }
+    }
+
+    /// Checks that only one request waits for a proxy to fail at the victim, however soon the next follows.
+    async fn check_failover(&self, proxy: usize, victim: usize) -> Verdict {
+        let failovers = || self.guide(|guide| guide.failovers(proxy, victim));
+        let mut delayed = 0;
+        for _ in 0..FIRST_READS {
+            let before = failovers();
+            self.send(proxy, "GET /v2/keys/log", "", FIRST_READ_TIMEOUT).await;
+            delayed += usize::from(failovers() > before);
+        }
+        if delayed > 1 {
+            return Err(at(proxy)(format!("tries the failed n{victim} for {delayed} requests")));
+        }
+        // These reads may have outlasted the time in which requests are checked.
+        let now = self.now();
+        self.world.lock().oracles.service.postpone(now);
+        Ok(())
     }
 }

@@ -1,11 +1,16 @@
 //! How the operator recovers from lost data. In untidy recoveries, each of these is drawn by itself:
 //! which disks are lost, what the start script passes, and which other process stops or starts meanwhile.
 
+use serde_json::json;
+
 use super::super::MS;
 use super::{Operator, Verdict};
 use crate::oracles::guide::Outcome;
 use crate::scenario::plan::Crash;
 use crate::worlds::hosts::{Injector as _, PendingCrash};
+
+/// The time in which a proxy asks for the members several times.
+const PROXY_POLLS: u64 = 2000 * MS;
 
 impl Operator {
     /// Replaces a member that has lost its data. A cluster of five may have lost two.
@@ -33,11 +38,7 @@ impl Operator {
             if self.has_founders {
                 let outcome = self.guide(|guide| guide.wiped_outcome(id));
                 self.start(host, self.deployment.founder_flags(host), outcome);
-                // Proxies still list the old member, so only this host has its final outcome.
-                self.wait(|state| {
-                    state.supervised().contains(&host).then(|| (host, "is not refused".to_owned()))
-                })
-                .await?;
+                self.await_refusal(host).await?;
             }
             self.guide(|guide| guide.outcomes[host] = Outcome::Waiting);
         }
@@ -48,11 +49,15 @@ impl Operator {
     }
 
     /// Stops all members, and starts one with `-force-new-cluster`. It keeps its IDs and its keys.
-    pub(super) async fn force(&mut self, survivor: usize) -> Verdict {
-        self.record(|| format!("continue with n{survivor} alone"));
+    pub(super) async fn force(&mut self, mut survivor: usize) -> Verdict {
         self.has_founders = false;
         // A forced member keeps only the writes that it has.
         self.write(survivor).await?;
+        let options = &self.deployment.options;
+        if options.auto_join + options.auth == 0 && self.is_untidy(4) {
+            survivor = self.add_learner(survivor).await?;
+        }
+        self.record(|| format!("continue with n{survivor} alone"));
         let mut flags = self.stop(survivor).await?;
         // The flag of an earlier recovery counts again only after a start without it.
         if flags.has("force-new-cluster") {
@@ -93,6 +98,27 @@ impl Operator {
         self.add_in_turn(&wiped).await
     }
 
+    /// Adds a member that stays a learner, and waits until it has all that `via` has applied. Returns its host.
+    async fn add_learner(&self, via: usize) -> Verdict<usize> {
+        let (host, deployment) = (self.newcomer(), &self.deployment);
+        self.record(|| format!("add n{host} as a learner"));
+        let members = [self.members(), vec![host]].concat();
+        self.wipe(host);
+        deployment.list_members(&mut self.world.lock().dns, members.clone());
+        let body = json!({ "peerURLs": deployment.machines[host].peer_urls, "isLearner": true });
+        self.request(via, "POST /v3/cluster/member/add", &body.to_string(), &[200, 412]).await?;
+        // A learner gets its name in the log when it starts, and is ready once it has applied that.
+        self.start(host, deployment.joiner_flags(host, &members), Outcome::Added);
+        self.wait(|state| {
+            (!state.has_reached_outcome(host)).then(|| (host, "does not catch up".to_owned()))
+        })
+        .await?;
+        // The proxies must hear of it before their other members are gone.
+        self.sleep(PROXY_POLLS).await;
+        self.world.lock().stats.guide_forced_learners += 1;
+        Ok(host)
+    }
+
     async fn add_in_turn(&mut self, hosts: &[usize]) -> Verdict {
         for &host in hosts {
             self.add(host).await?;
@@ -120,7 +146,7 @@ impl Operator {
     }
 
     /// Returns true once in `times`, if the run has untidy recoveries.
-    fn is_untidy(&mut self, times: u64) -> bool {
+    pub(super) fn is_untidy(&mut self, times: u64) -> bool {
         self.deployment.options.untidy_recoveries > 0 && self.rng.below(times) == 0
     }
 }

@@ -229,7 +229,10 @@ impl WorldState {
         self.stats.events += u64::from(matches!(input, Input::Http { .. }));
         self.host_states[host].boot.on_input(input, &mut self.stats.branches);
         fire_triggers(self, host, || HostEvent::of_input(input));
-        self.stats.guide_failovers += u64::from(matches!(input, Input::EndpointFailed { .. }));
+        if let Input::EndpointFailed { endpoint } = input {
+            self.stats.guide_failovers += 1;
+            self.supervisor().guide.on_failover(host, endpoint.to_string());
+        }
         if let (Input::Disk(done), Some(running)) = (input, self.running(process)) {
             running.exit_reasons.on_disk_result(done);
         }

@@ -75,8 +75,7 @@ impl StopState {
 
     /// Whether the member exits now. `has_clients` says whether a request waits for its response.
     pub(crate) fn is_complete(&self, cx: &Context, has_clients: bool) -> bool {
-        let Some(since) = self.since else { return false };
-        if self.removed_at.is_some_and(|at| cx.now < at + REMOVAL_GRACE) {
+        if !self.is_stopping() || self.removed_at.is_some_and(|at| cx.now < at + REMOVAL_GRACE) {
             return false;
         }
         plant!(ExitWithoutDrain if !self.is_handing_over, return true);
@@ -87,7 +86,12 @@ impl StopState {
         } else {
             self.is_port_open && cx.is_survivor()
         };
-        !self.is_handing_over && !is_serving || cx.now >= since + cx.request_timeout()
+        !self.is_handing_over && !is_serving || self.is_overdue(cx)
+    }
+
+    /// Whether the drain has lasted for the request timeout.
+    pub(crate) fn is_overdue(&self, cx: &Context) -> bool {
+        self.since.is_some_and(|since| cx.now >= since + cx.request_timeout())
     }
 
     pub(crate) const fn exit(&self) -> Exit {

@@ -175,6 +175,7 @@ impl PendingRequests {
                     kind.must_wait(is_write_waiting)
                 });
             is_write_waiting |= awaits_checkpoint;
+            plant!(DeleteBeforePut, is_write_waiting = false);
             plant!(DropDelayedWrite if awaits_checkpoint, {
                 self.remove_unproposed(id);
                 continue;
@@ -258,6 +259,10 @@ impl PendingRequests {
         if self.lost_at.take_if(|at| *at <= cx.now).is_some() {
             let lost = self.by_id.iter().filter_map(|(id, request)| {
                 let (attempt, _) = request.proposed.as_ref()?;
+                debug_assert!(
+                    attempt.term >= self.term || !cx.can_trace(*attempt),
+                    "a request that is provably lost is proposed again, and does not time out"
+                );
                 (attempt.term < self.term).then_some((*id, request.client, request.since))
             });
             for (id, client, since) in Vec::from_iter(lost) {
