@@ -74,6 +74,7 @@ mod membership {
     mod leadership;
     pub(crate) mod learners;
     mod members;
+    mod scaling;
     mod verdicts;
 }
 

@@ -16,6 +16,7 @@ pub mod exposure;
 pub mod fair_queue;
 pub mod health;
 pub mod limits;
+pub mod lockouts;
 pub mod log_level;
 pub mod migration;
 pub mod page;

@@ -7,7 +7,7 @@
 //! a field for each of those structs, and running code never asks for a flag by its name.
 
 pub mod arguments;
-mod auto_join;
+pub(crate) mod auto_join;
 mod corruption;
 mod deprecated;
 mod discovery_v3;
@@ -48,6 +48,7 @@ pub mod root_password;
 mod sanitize;
 pub mod security;
 mod settings;
+mod shared;
 mod static_pod;
 pub mod storage;
 mod suggest;

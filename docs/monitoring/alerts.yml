@@ -14,6 +14,28 @@ groups:
           description: "The cluster works while a majority is up. The last line of this member's log says why it exited."
           runbook_url: "file:///usr/share/doc/quorate/docs/runbooks/member-down.md"
 
+      - alert: QuorateMemberMissing
+        # A pod without an address is no target, so it has no `up` that could be 0.
+        expr: max by (job) (count by (job, instance) (etcd_network_known_peers{job=~".*quorate.*"})) - count by (job) (up{job=~".*quorate.*"}) > 0
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: "Prometheus has no target for {{ $value }} of the members of {{ $labels.job }}."
+          description: "A pod is pending, or a machine is gone but still a member. quorate status names it."
+          runbook_url: "file:///usr/share/doc/quorate/docs/runbooks/member-down.md"
+
+      - alert: QuorateLinkBroken
+        # The second half selects the peers that are running.
+        expr: etcd_network_active_peers{job=~".*quorate.*"} == 0 and on (job, Remote) label_replace(etcd_server_id{job=~".*quorate.*"}, "Remote", "$1", "server_id", "(.+)")
+        for: 3m
+        labels:
+          severity: warning
+        annotations:
+          summary: "Member {{ $labels.instance }} of {{ $labels.job }} has no link in both directions with the running member {{ $labels.Remote }}."
+          description: "The cluster may not survive the loss of its leader. quorate status names the peer URL that is not reached."
+          runbook_url: "file:///usr/share/doc/quorate/docs/runbooks/link-broken.md"
+
       - alert: QuorateQuorumLost
         expr: sum by (job) (up{job=~".*quorate.*"}) < (count by (job) (up{job=~".*quorate.*"}) + 1) / 2
         for: 1m
@@ -97,7 +119,7 @@ groups:
         labels:
           severity: warning
         annotations:
-          summary: "Member {{ $labels.instance }} of {{ $labels.job }} has a certificate that expires within a week."
+          summary: "Member {{ $labels.instance }} of {{ $labels.job }} has a certificate that expires soon."
           description: "Replace the file, which quorate status names. The member reloads it automatically."
           runbook_url: "file:///usr/share/doc/quorate/docs/runbooks/certificate-expiring.md"
 
@@ -269,6 +291,16 @@ groups:
           summary: "Member {{ $labels.instance }} of {{ $labels.job }} refuses another member."
           description: "That member belongs to another cluster, has lost its data, or has an old copy of it. The logs of both say which."
           runbook_url: "file:///usr/share/doc/quorate/docs/runbooks/peer-refused.md"
+
+      - alert: QuorateClientLockedOut
+        expr: increase(quorate_handshakes_refused_total{job=~".*quorate.*", port="client"}[5m]) > 0 or increase(quorate_logins_refused_total{job=~".*quorate.*"}[5m]) > 0
+        for: 10m
+        labels:
+          severity: warning
+        annotations:
+          summary: "Member {{ $labels.instance }} of {{ $labels.job }} keeps refusing the handshakes or logins of a client."
+          description: "quorate status names the client and the cause."
+          runbook_url: "file:///usr/share/doc/quorate/docs/runbooks/client-locked-out.md"
 
       - alert: QuorateFewFileDescriptors
         expr: process_open_fds{job=~".*quorate.*"} / process_max_fds{job=~".*quorate.*"} > 0.8

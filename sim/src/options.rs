@@ -274,6 +274,8 @@ options! {
     reused_address,
     /// Whether two machines of a bootstrap run each form a cluster alone, and then get one list.
     lone_members,
+    /// How often the scaling group of a bootstrap run replaces or moves a machine.
+    scaling,
     /// Whether members use TLS between each other.
     tls,
     /// Mean time between two faults of a host's certificate. The first is at time 0.

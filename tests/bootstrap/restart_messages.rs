@@ -132,14 +132,12 @@ fn moved_member_logs_the_command_that_updates_its_peer_url() {
     assert_eq!(cluster.terminate(0).code(), Some(0));
     let new = cluster.peer_url(0);
     start(&mut cluster, &new, &["-force-new-cluster"]);
-    let line = cluster.await_log(0, "/v2/members/");
+    let line = cluster.await_log(0, "quorate member update");
     assert!(line.contains("WARN") && line.contains(&old), "{line}");
-    // Splits the command like a shell.
-    let (url, rest) = line.split_once("curl ").and_then(|(_, rest)| rest.split_once(' ')).unwrap();
-    assert!(rest.starts_with("-XPUT -H 'Content-Type: application/json' -d '"), "{rest}");
-    let body = rest.split('\'').nth(3).expect("a quoted body");
-    let response = cluster.client.put_json(url, body).expect("the server responds");
-    assert_eq!(response.status, 204, "{response:?}");
+    let words = line.split_once("quorate ").and_then(|(_, rest)| rest.split_once(". ")).unwrap().0;
+    let mut update = clean_command(binary());
+    update.args(words.split(' ')).args(["--endpoints", &cluster.url(0, "")]);
+    assert!(update.output().expect("the client runs").status.success(), "{words}");
     assert_eq!(list_members(&cluster, 0)[0]["peerURLs"], json!([new]));
     assert_eq!(cluster.terminate(0).code(), Some(0));
     start(&mut cluster, &new, &[]);

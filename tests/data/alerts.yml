@@ -310,7 +310,7 @@ tests:
         exp_alerts:
           - exp_labels: {severity: warning, job: quorate, instance: a, problem: certificate_expiring}
             exp_annotations:
-              summary: "Member a of quorate has a certificate that expires within a week."
+              summary: "Member a of quorate has a certificate that expires soon."
               description: "Replace the file, which quorate status names. The member reloads it automatically."
               runbook_url: "file:///usr/share/doc/quorate/docs/runbooks/certificate-expiring.md"
   - interval: 1m
@@ -354,3 +354,27 @@ tests:
               summary: "quorate has 2 leaders."
               description: "The cluster has split, and each side accepts its own writes. quorate status names the leaders and the remedy."
               runbook_url: "file:///usr/share/doc/quorate/docs/runbooks/two-leaders.md"
+  # Of three members, `c` loses its target, and `a` its link with `b`. A client of `a` keeps failing.
+  - interval: 1m
+    input_series:
+      - {series: 'up{job="quorate", instance="a"}', values: 1x40}
+      - {series: 'up{job="quorate", instance="b"}', values: 1x40}
+      - {series: 'up{job="quorate", instance="c"}', values: 1x10 stale}
+      - {series: 'etcd_server_id{job="quorate", instance="b", server_id="b"}', values: 1x40}
+      - {series: 'etcd_network_known_peers{job="quorate", instance="a", Remote="a"}', values: 1x40}
+      - {series: 'etcd_network_known_peers{job="quorate", instance="a", Remote="b"}', values: 1x40}
+      - {series: 'etcd_network_known_peers{job="quorate", instance="a", Remote="c"}', values: 1x40}
+      - {series: 'etcd_network_active_peers{job="quorate", instance="a", Remote="b"}', values: 1x20 0x20}
+      - {series: 'etcd_network_active_peers{job="quorate", instance="a", Remote="c"}', values: 1x10 0x30}
+      - {series: 'quorate_logins_refused_total{job="quorate", instance="a"}', values: 0 1x20 2+1x20}
+    promql_expr_test:
+      - {expr: ALERTS, eval_time: 10m, exp_samples: []}
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 20m
+        exp_samples: [{labels: '{alertname="QuorateMemberMissing"}', value: 1}]
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 40m
+        exp_samples:
+          - {labels: '{alertname="QuorateMemberMissing"}', value: 1}
+          - {labels: '{alertname="QuorateLinkBroken"}', value: 1}
+          - {labels: '{alertname="QuorateClientLockedOut"}', value: 1}

@@ -24,6 +24,8 @@ const CONSENT: Offer = Offer {
     has_other_founder: true,
     has_most_founders: true,
     has_other_name: false,
+    is_readmission: false,
+    may_miss_dead_voter: false,
 };
 
 type Situations = Vec<(&'static str, Facts)>;
@@ -209,7 +211,11 @@ fn applicants() -> Situations {
         ),
         ("The leader agrees to add it", ask(search(&[CONSENT]))),
         (
-            "The same, with the default token, and few of the listed members",
+            "The same for only a moment, and its list omits a voter, which may just have died",
+            ask(search(&[Offer { may_miss_dead_voter: true, ..CONSENT }])),
+        ),
+        (
+            "The leader agrees, but the token is the default, and it has few of the listed members",
             ask(Search { has_own_token: false, ..search(&[stranger]) }),
         ),
         (
@@ -246,6 +252,13 @@ fn outcasts() -> Situations {
             removed(Entry::UnstartedLearner, true),
         ),
         ("It was removed, and not added again", removed(Entry::Absent, false)),
+        (
+            "It was replaced, and its list names it and every voter",
+            Facts::Removed {
+                search: search(&[Offer { is_readmission: true, ..CONSENT }]),
+                is_out_of_time: false,
+            },
+        ),
         ("It was told that it is removed, but a quorum lists it", removed(Entry::OldId, false)),
         (
             "It is damaged, and the leader agrees to replace it",

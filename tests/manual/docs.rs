@@ -88,6 +88,10 @@ page_tests! {
     undo_page_commands_work: "docs/operate/undo.md", "needs root";
     continuous_backups_page_commands_work: "docs/operate/continuous-backups.md", "needs root";
     membership_page_commands_work: "docs/operate/membership.md", "needs root";
+    scaling_group_page_commands_work: "docs/operate/scaling-group.md", "needs root";
+    certificate_login_page_commands_work: "docs/operate/certificate-login.md", "needs root";
+    patroni_page_commands_work: "docs/start/patroni.md", "needs root, Patroni";
+    enable_tls_runbook_works: "docs/runbooks/enable-tls.md", "needs root";
     sizing_page_commands_work: "docs/operate/sizing.md", "needs root";
     backups_runbook_works: "docs/runbooks/backups.md", "needs root";
     basics_runbook_works: "docs/runbooks/basics.md", "needs root";

@@ -77,6 +77,10 @@ fn parse_names(expression: &str) -> QueryNames {
             rest = rest.split_once(']').expect("a range ends").1;
             continue;
         }
+        if first == '"' {
+            rest = rest[1..].split_once('"').expect("a string ends").1;
+            continue;
+        }
         if !is_name_char(first) {
             rest = &rest[first.len_utf8()..];
             continue;

@@ -16,6 +16,7 @@ pub mod remedy;
 mod report;
 mod responses;
 mod status;
+mod stop;
 pub mod survey;
 
 pub use leadership::LeadershipPeriod;
@@ -24,6 +25,7 @@ pub use placement::Placement;
 pub use report::{ClusterReport, Finding, MemberReport, MemberRole, Severity};
 pub use responses::{STATUS_PATHS, SURVEY_PATHS};
 pub use status::{ClusterStatus, LogEnd};
+pub use stop::{StopVerdict, UnknownMember};
 pub use survey::Survey;
 
 #[cfg(test)]

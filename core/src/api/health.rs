@@ -343,13 +343,26 @@ mod tests {
     }
 
     #[test]
-    fn certificate_is_a_problem_in_its_last_week() {
-        for (ends, is_problem) in [("1970-01-08T00:00:00Z", true), ("1970-01-09T00:00:00Z", false)]
-        {
-            let certificate = CertificateSummary { ends: ends.into(), ..Default::default() };
-            let report =
-                HealthReport::new(&view(), &[].into(), &[certificate], WallTime::default());
-            assert_eq!(report.problems.has(HealthProblem::CertificateExpiring), is_problem);
+    fn certificate_is_a_problem_in_its_last_week_and_the_last_fifth_of_its_lifetime() {
+        let certificate = |day: &str, lifetime_days: Option<u64>| CertificateSummary {
+            ends: format!("1970-01-{day}T00:00:00Z"),
+            lifetime_seconds: lifetime_days.map(|days| days * 86_400),
+            ..Default::default()
+        };
+        let issuer = Some(certificate("05", Some(3_650)).into());
+        for (certificate, is_problem) in [
+            (certificate("08", None), true),
+            (certificate("08", Some(365)), true),
+            (certificate("09", Some(365)), false),
+            (certificate("02", Some(1)), false),
+            (certificate("02", Some(5)), true),
+            (certificate("01", Some(0)), true),
+            (CertificateSummary { issuer, ..certificate("02", Some(1)) }, true),
+        ] {
+            let certificates = [certificate];
+            let report = HealthReport::new(&view(), &[].into(), &certificates, WallTime::default());
+            let has_problem = report.problems.has(HealthProblem::CertificateExpiring);
+            assert_eq!(has_problem, is_problem, "{certificates:?}");
         }
     }
 

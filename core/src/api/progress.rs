@@ -137,11 +137,15 @@ mod tests {
             commit_stall: None,
             members: vec![
                 MemberProgress {
+                    silence: None,
+                    is_stuck_successor: false,
                     id: OTHER,
                     followed: followed(3, ReplicationMode::Probe),
                     hurdle: blocker,
                 },
                 MemberProgress {
+                    silence: None,
+                    is_stuck_successor: false,
                     id: MEMBER,
                     followed: followed(9, ReplicationMode::Log),
                     hurdle: None,

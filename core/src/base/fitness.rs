@@ -38,6 +38,8 @@ pub(crate) enum Impairment {
     LeaderSilent,
     /// A file is missing or damaged, and not repaired yet.
     DamagedFiles,
+    /// The flags have moved the member to peer URLs that the cluster does not list, and no peer reaches it.
+    OutOfReach,
     /// The member was added as a voter, and is a learner until the leader promotes it.
     AwaitingPromotion,
     /// The start has stopped making progress.
@@ -74,7 +76,7 @@ pub(crate) enum Restriction {
 
 impl Impairment {
     /// If several causes have a restriction, the first one in this list is named.
-    const ALL: [Self; 19] = [
+    const ALL: [Self; 20] = [
         Self::DirectoryLost,
         Self::DataLost,
         Self::DataUnverified,
@@ -88,6 +90,7 @@ impl Impairment {
         Self::DiskFull,
         Self::LeaderSilent,
         Self::DamagedFiles,
+        Self::OutOfReach,
         Self::AwaitingPromotion,
         Self::StartStalled,
         Self::NoPeerServes,
@@ -124,7 +127,11 @@ impl Impairment {
             Self::DiskHung => &[Resign],
             // These fail the health probes or raise an alert, so that clients try another member.
             // The stricter causes above decide when leadership must move too.
-            Self::DiskStalled | Self::DiskFull | Self::LeaderSilent | Self::DamagedFiles => &[],
+            Self::DiskStalled
+            | Self::DiskFull
+            | Self::LeaderSilent
+            | Self::DamagedFiles
+            | Self::OutOfReach => &[],
             // These only decide the phase, and how long calls wait in it.
             Self::AwaitingPromotion
             | Self::StartStalled
@@ -151,6 +158,7 @@ impl Fitness {
         .with(Impairment::DiskFull, true)
         .with(Impairment::LeaderSilent, true)
         .with(Impairment::DamagedFiles, true)
+        .with(Impairment::OutOfReach, true)
         .with(Impairment::AwaitingPromotion, true)
         .with(Impairment::StartStalled, true)
         .with(Impairment::NoPeerServes, true)

@@ -26,6 +26,17 @@ pub(crate) struct LinkState {
     pub(crate) incoming: bool,
 }
 
+/// The link with one peer, for the metrics.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct PeerLink {
+    /// The peer.
+    pub peer: MemberId,
+    /// Whether there are streams in both directions.
+    pub is_linked: bool,
+    /// How often the link was lost since this process started.
+    pub losses: u64,
+}
+
 /// What a member reports about its links.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct LinkStatus {
@@ -33,6 +44,9 @@ pub(crate) struct LinkStatus {
     pub(crate) linked: Option<BTreeSet<MemberId>>,
     /// The links that have not changed for so long that a missing stream is not just being dialled.
     pub(crate) settled: BTreeMap<MemberId, LinkState>,
+    /// How often each peer has ceased to be linked.
+    #[serde(default)]
+    pub(crate) losses: BTreeMap<MemberId, u64>,
     /// Whether the member has started recently, and its quorum relies on a link in one direction.
     pub(crate) is_connecting: bool,
 }

@@ -41,6 +41,11 @@ impl Member {
         !self.client_urls.is_empty()
     }
 
+    /// Whether its peer URLs are `urls`, however they are spelled.
+    pub(crate) fn has_exactly_peer_urls(&self, urls: &[Url]) -> bool {
+        self.peer_urls.len() == urls.len() && urls.chunks(1).all(|url| self.has_any_peer_url(url))
+    }
+
     /// Whether one of its peer URLs is among `urls`, however they are spelled.
     pub(crate) fn has_any_peer_url(&self, urls: &[Url]) -> bool {
         let is_same = |own: &Url, url: &Url| own == url || own.canonical() == url.canonical();

@@ -3,15 +3,17 @@
 //! The core never formats a log line itself.
 
 use alloc::boxed::Box;
-use alloc::string::String;
+use alloc::string::{String, ToString as _};
 use alloc::vec::Vec;
+use core::fmt;
 use core::net::IpAddr;
 
+use super::command_line::quote;
 use super::corruption::CheckEvent;
 use super::damage::DamagedValue;
 use super::decision_event::DecisionEvent;
 use super::id::{ClusterId, LogId, MemberId};
-use super::member::Member;
+use super::member::{Member, display_name};
 use super::time::Duration;
 use super::transfer::{TransferDirection, TransferStatus};
 use super::url::Url;
@@ -328,6 +330,34 @@ pub enum Note {
     },
     /// The leader has restored this member's lost data, so the member rejoins the quorum.
     BroughtBack,
+    /// This leader removes a silent member, because its successor has caught up.
+    MemberSucceeded {
+        /// The learner that takes its place.
+        successor: MemberId,
+        /// The silent member.
+        predecessor: MemberId,
+    },
+    /// This leader removes a successor, because its predecessor has responded.
+    SuccessorDismissed {
+        /// The learner that is removed.
+        successor: MemberId,
+        /// The member that keeps its place.
+        predecessor: MemberId,
+    },
+    /// This leader publishes the new peer URLs of a member.
+    MemberMoved {
+        /// The member.
+        member: MemberId,
+        /// The URLs.
+        urls: Vec<Url>,
+    },
+    /// The leader does not publish the new peer URLs of this member.
+    MoveWaits {
+        /// This member.
+        member: MemberId,
+        /// The cause, with its remedy.
+        cause: String,
+    },
     /// A committed membership change is invalid for the current membership, so it has no effect.
     ChangeRefused {
         /// The member that would have changed.
@@ -489,10 +519,30 @@ pub struct PeerUrlMismatch {
     pub member: Member,
     /// The peer URLs in the flags.
     pub flags: Vec<Url>,
-    /// A client URL of the member, if it has one.
-    pub client: Option<Url>,
-    /// Whether there is a quorum that could commit a change of the URLs.
-    pub quorum: bool,
+    /// Whether the member asks the leader to publish them.
+    pub is_automatic: bool,
+}
+
+/// The mismatch and its remedy, for the log and for `explain`. A member without a leader cannot tell
+/// whether the others have a quorum, so the remedy assumes that they do.
+impl fmt::Display for PeerUrlMismatch {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let Self { member: Member { id, name, peer_urls, .. }, flags, is_automatic } = self;
+        let join = |urls: &[Url]| Vec::from_iter(urls.iter().map(Url::to_string)).join(",");
+        let (label, listed, given) = (display_name(name, *id), join(peer_urls), join(flags));
+        write!(f, "other members connect to {label} at {listed}, but the flags set {given}. ")?;
+        if *is_automatic {
+            return f.write_str(
+                "With -auto-join, the leader publishes that once it reaches this member only there",
+            );
+        }
+        write!(
+            f,
+            "If this member has moved, run at a member with a leader: quorate member update {id} \
+             --peer-urls {}. If most members have moved, follow docs/runbooks/change-address.md",
+            quote(&given)
+        )
+    }
 }
 
 /// Whether a node serves clients, as reported to its service manager.

@@ -13,6 +13,8 @@ pub(crate) enum Owner {
     Founders,
     Versions,
     LearnerLinks,
+    MoveRequest,
+    MoveChecks,
     PeerSecret,
     // What is on the disk?
     Log,

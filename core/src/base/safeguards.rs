@@ -1,7 +1,9 @@
-//! The replicated records that keep a cluster from reusing revisions, and strangers from its peer port.
+//! The replicated records that keep a cluster from reusing revisions, strangers from its peer port, and
+//! a successor from voting beside its predecessor.
 //!
 //! Releases before 0.10 skip the entries that write these records. Such a member would serve other
-//! revisions than its peers, or leave its port open. So a cluster with any record refuses it.
+//! revisions than its peers, leave its port open, or promote a successor. So a cluster with any record
+//! refuses it.
 
 use serde::{Deserialize, Serialize};
 
@@ -20,7 +22,7 @@ const LAST_PLAUSIBLE_TIME: i64 = 2_745_532_800;
 /// The unit of a [`RaiseClock`].
 const NANOS_PER_TICK: i64 = 10_000;
 
-/// The records. A cluster that has needed neither safeguard has the default value.
+/// The records. A cluster that has needed no safeguard has the default value.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default, rename_all = "camelCase")]
 pub struct Safeguards {
@@ -30,6 +32,9 @@ pub struct Safeguards {
     pub raised_at: Option<RaiseClock>,
     /// The peer secret, once a leader has drawn one.
     pub peer_secret: Option<SecretRecord>,
+    /// Whether the records of the members may name [predecessors](crate::state::cluster::Cluster::predecessors).
+    #[serde(skip_serializing_if = "core::ops::Not::not")]
+    pub has_successors: bool,
 }
 
 impl Safeguards {

@@ -1,5 +1,6 @@
 //! The status of a member, which a view carries besides the replicated state.
 
+use alloc::collections::BTreeMap;
 use alloc::string::String;
 use alloc::sync::Arc;
 use alloc::vec::Vec;
@@ -26,6 +27,18 @@ pub(crate) struct LoneStart {
     /// The random ID of the process, by which it recognizes its own response.
     pub(crate) process: String,
     pub(crate) has_keys: bool,
+}
+
+/// A change of the peer URLs in a member's flags, which the cluster has not followed.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default, rename_all = "camelCase")]
+pub(crate) struct PendingMove {
+    pub(crate) urls: Vec<String>,
+    /// Whether the member asks the leader to publish them.
+    pub(crate) is_automatic: bool,
+    /// Why the leader has last declined.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) obstacle: Option<String>,
 }
 
 /// What a member reports about itself.
@@ -61,6 +74,11 @@ pub struct MemberStatus {
     pub(crate) has_force_flag: bool,
     /// If the member has formed alone, and never had a peer: how its flags describe a larger cluster.
     pub(crate) stray_flags: Option<String>,
+    /// See [`Config::shared_settings`](crate::Config::shared_settings).
+    pub(crate) shared_settings: Arc<BTreeMap<String, String>>,
+    pub(crate) pending_move: Option<PendingMove>,
+    /// Whether a peer has last introduced itself with a release that has no safeguards.
+    pub(crate) runs_old_release: bool,
     pub(crate) extended_quota: Option<u64>,
     pub(crate) nearer_limit: Option<u64>,
     /// The checkpoint transfers from and to this member.

@@ -23,6 +23,8 @@ pub enum Timer {
     Origin,
     /// The member dials the founders, because none of them is a member.
     Founders,
+    /// The member asks the leader to publish its new peer URLs.
+    MoveRequest,
     /// The leader asks the other members for their versions.
     Version,
     /// The member saves the peer secret, or the leader asks who has it.

@@ -3,6 +3,7 @@
 use serde::{Deserialize, Serialize};
 
 use super::{Flag, Settings};
+use crate::base::time::Duration;
 
 pub(super) const FLAGS: &[Flag] = &[
     Flag::switch_on(
@@ -25,6 +26,12 @@ pub(super) const FLAGS: &[Flag] = &[
         "1",
         "Maximum number of members that were added as learners and are not promoted yet. A cluster \
          has at most 8 learners.",
+    ),
+    Flag::duration(
+        "auto-replace-after",
+        "10m",
+        "With -auto-join, how long a voter must be silent before a process with a new name takes its \
+         place. A process with its name waits a tenth of that, and at least an election timeout.",
     ),
     Flag::switch(
         "migrate-from-etcd",
@@ -63,6 +70,8 @@ pub struct RoleConfig {
     pub(crate) max_learners: usize,
     /// `-learner-serves`
     pub(crate) learner_serves: bool,
+    /// `-auto-replace-after`
+    pub auto_replace_after: Duration,
     /// `-migrate-from-etcd`
     pub(crate) migrates_from_etcd: bool,
     /// `-strict-reconfig-check`
@@ -78,6 +87,7 @@ impl RoleConfig {
             leader_priority: settings.number("leader-priority"),
             max_learners: settings.count("max-learners"),
             learner_serves: settings.is_on("learner-serves"),
+            auto_replace_after: settings.duration("auto-replace-after"),
             migrates_from_etcd: settings.is_on("migrate-from-etcd"),
             strict_reconfig_check: settings.is_on("strict-reconfig-check"),
             force_new_cluster: settings.is_on("force-new-cluster"),

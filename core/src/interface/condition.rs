@@ -3,6 +3,7 @@
 //! A member serves the report as JSON in the `quorate` variable of `/debug/vars`, where the cluster
 //! diagnosis reads it. Fields that another release does not report are empty.
 
+use alloc::boxed::Box;
 use alloc::string::String;
 use alloc::vec::Vec;
 
@@ -144,9 +145,28 @@ pub struct CertificateSummary {
     pub subject: String,
     /// The expiry time.
     pub ends: String,
+    /// The seconds from the start of its validity to its expiry. Releases before 0.10 report none.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub lifetime_seconds: Option<u64>,
+    /// The CA in its chain that expires next, if that is later. It may need more notice.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub issuer: Option<Box<Self>>,
 }
 
 impl CertificateSummary {
+    /// This certificate, and its issuer if that is reported.
+    pub(crate) fn chain(&self) -> impl Iterator<Item = &Self> {
+        [self].into_iter().chain(self.issuer.as_deref())
+    }
+
+    /// Whether at most `days` whole days are left, and at most a fifth of the lifetime. An automatic
+    /// issuer renews a certificate before that.
+    pub(crate) fn expires_within(&self, days: i64, now: WallTime) -> bool {
+        let Some(expiry) = self.expiry_unix_seconds() else { return false };
+        let left = u64::try_from(expiry - now.unix_nanos() / 1_000_000_000).unwrap_or(0);
+        self.days_left(now) <= Some(days) && self.lifetime_seconds.is_none_or(|it| left <= it / 5)
+    }
+
     /// The expiry time, in seconds since the Unix epoch. `None` if it is after the year 2262.
     pub fn expiry_unix_seconds(&self) -> Option<i64> {
         Some(rfc3339::parse(&self.ends)? / 1_000_000_000)

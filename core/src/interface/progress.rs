@@ -28,6 +28,10 @@ pub struct MemberProgress {
     pub followed: Option<FollowerStatus>,
     /// The reason why a learner cannot be promoted yet, if there is one.
     pub hurdle: Option<PromotionBlocker>,
+    /// For how long this leader has not heard from the member, if it has stopped responding.
+    pub silence: Option<Duration>,
+    /// Whether the member is a successor that has had its chance, so that the next may displace it.
+    pub is_stuck_successor: bool,
 }
 
 /// A reason why a learner cannot be promoted to a voter.
@@ -43,6 +47,8 @@ pub enum PromotionBlocker {
     Lags(LagReason),
     /// Another membership change comes first.
     AnotherChange,
+    /// The learner is ready, but the member that it is to succeed is not removed yet.
+    Predecessor,
 }
 
 impl PromotionBlocker {
@@ -59,6 +65,7 @@ impl PromotionBlocker {
             Self::Lags(LagReason::Unmatched) => "its log must be compared with the leader's",
             Self::Lags(LagReason::Behind) => "it must catch up with the log",
             Self::AnotherChange => "another membership change must finish first",
+            Self::Predecessor => "the leader must remove the silent member that it succeeds",
         }
     }
 }

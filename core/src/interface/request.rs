@@ -31,6 +31,14 @@ pub enum Request {
     /// Asks a quorum to confirm that this member's member list is current. The view that is
     /// published before the response holds the confirmed list.
     Confirm,
+    /// Asks this leader to publish a member's new peer URLs, once it has verified them. The response
+    /// comes at once, so the sender repeats the request.
+    Move {
+        /// The member.
+        id: MemberId,
+        /// Its new peer URLs, sorted by text.
+        peer_urls: Vec<Url>,
+    },
     /// A step of a [snapshot transfer](crate::peer::etcd_transfer) from or to etcd.
     Transfer(Box<TransferRequest>),
 }
@@ -59,6 +67,15 @@ pub enum MembersRequest {
     AddLearner {
         /// The new member's peer URLs, sorted by text.
         peer_urls: Vec<Url>,
+    },
+    /// Adds a learner that is to succeed a silent member. Only `-auto-join` asks for that.
+    AddSuccessor {
+        /// The new member's peer URLs, sorted by text.
+        peer_urls: Vec<Url>,
+        /// The member that the leader removes once the learner has caught up.
+        predecessor: MemberId,
+        /// Whether only a client may then promote it.
+        stays_learner: bool,
     },
     /// Promotes a learner to a voter. Fails with [`NotFound`](super::MembersFailure::NotFound)
     /// unless the member is a learner that has caught up. v3 API only.

@@ -49,6 +49,9 @@ pub enum Response {
     V3(v3::NodeResponse),
     /// The response to [`Request::Confirm`](super::Request::Confirm).
     Confirmed(MembershipConfirmation),
+    /// The response to [`Request::Move`](super::Request::Move): what keeps the leader from publishing the
+    /// URLs, if it has found anything.
+    Move(Option<String>),
     /// The request could not go through the log.
     Failed(RequestFailure),
     /// The response to [`Request::Transfer`](super::Request::Transfer), or why the transfer ends.

@@ -11,7 +11,7 @@ use super::IndexStamp;
 use super::v3::ApplyCounters;
 use crate::base::fitness::Impairment;
 use crate::base::id::{ClusterId, MemberId};
-use crate::base::links::LinkStatus;
+use crate::base::links::{LinkStatus, PeerLink};
 use crate::base::log_summary::LogSummary;
 use crate::base::member::Member;
 use crate::base::migration::MigrationStatus;
@@ -125,6 +125,18 @@ impl View {
     /// The links to the peers, once this member runs.
     pub(crate) fn links(&self) -> Option<&LinkStatus> {
         self.status.links.as_deref()
+    }
+
+    /// The link with each other member. Empty until this member runs.
+    pub fn peer_links(&self) -> impl Iterator<Item = PeerLink> {
+        let peers = || self.cluster.members.keys().filter(|id| Some(**id) != self.member);
+        self.links().into_iter().flat_map(move |links| {
+            peers().map(|peer| PeerLink {
+                peer: *peer,
+                is_linked: links.linked.as_ref().is_some_and(|linked| linked.contains(peer)),
+                losses: links.losses.get(peer).copied().unwrap_or_default(),
+            })
+        })
     }
 
     /// The outline of the log, once that is loaded.

@@ -65,7 +65,7 @@ use crate::storage::origin::{self, ClusterOrigin, MemberFlags};
 use directory::earlier_start::FlagRecord;
 pub(crate) use outcome::{BootOutcome, BootRepairs, BootResult, RestoredSnapshot, RestoredState};
 pub(crate) use secret::BootSecret;
-use sources::srv::SrvRefresh;
+use sources::srv::{FounderLookup, SrvRefresh};
 use stage::BootStage;
 pub(crate) use survey::BootWait;
 pub(crate) use survey::lone::{LoneMember, listed_peer_urls};
@@ -83,6 +83,8 @@ pub(crate) struct BootSequence {
     identity: Option<Identity>,
     /// Set if the member list comes from DNS.
     srv_refresh: Option<Box<SrvRefresh>>,
+    /// Keeps the SRV records current while a leader lets this process wait for a place.
+    srv_lookup: Option<Box<FounderLookup>>,
     /// Set from the first question to a peer until the decision. It keeps its calls across stages.
     survey: Option<Box<BootSurvey>>,
     /// Why the files in the data directory are useless, until they are set aside.
@@ -118,6 +120,7 @@ impl BootSequence {
             flag_record: FlagRecord::Final,
             identity: None,
             srv_refresh: None,
+            srv_lookup: None,
             survey: None,
             rejoin: None,
             blank_segments: Vec::new(),
@@ -152,6 +155,7 @@ impl BootSequence {
     /// Does the work that is due at `now`.
     pub(crate) fn wake(&mut self, now: Instant, fx: &mut Effects<'_>) -> Result<(), Failure> {
         self.run_survey(now, fx)?;
+        self.follow_srv_records(now, fx);
         match &mut self.stage {
             BootStage::Idle => {
                 self.begin(now, fx)?;
@@ -171,6 +175,21 @@ impl BootSequence {
             _ => {}
         }
         Ok(())
+    }
+
+    /// The record of a dead member may be deleted only after its successor has started. The survey's
+    /// ticks are the timer.
+    fn follow_srv_records(&mut self, now: Instant, fx: &mut Effects<'_>) {
+        let survey = self.survey.as_ref().filter(|it| it.lasting_wait().is_some());
+        let Some(applicant) = survey.and_then(|it| it.applicant()).filter(|it| it.has_seen_data())
+        else {
+            return;
+        };
+        match (&mut self.stage, &mut self.srv_lookup) {
+            (BootStage::SearchingSrv(srv, _), _) if self.rejoin.is_none() => srv.extend(now),
+            (BootStage::SearchingSrv(..), _) | (_, None) => {}
+            (_, Some(lookup)) => lookup.advance(now, applicant.urls(), fx),
+        }
     }
 
     /// When to call [`BootSequence::wake`] next.

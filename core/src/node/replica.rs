@@ -38,8 +38,8 @@ mod inputs;
 mod requests;
 
 use alloc::boxed::Box;
-use alloc::collections::BTreeSet;
-use alloc::string::String;
+use alloc::collections::{BTreeMap, BTreeSet};
+use alloc::string::{String, ToString as _};
 use alloc::sync::Arc;
 use alloc::vec::Vec;
 
@@ -54,9 +54,10 @@ use crate::base::owner::{Owner, PendingResults};
 use crate::base::phase::OutageEvidence;
 use crate::base::release::THIS_RELEASE;
 use crate::base::rng::{Rng, RngStream};
-use crate::base::status::{LoneStart, MemberStatus};
+use crate::base::status::{LoneStart, MemberStatus, PendingMove};
 use crate::base::time::{Duration, Instant, Now};
 use crate::base::timer::Timer;
+use crate::base::url::Url;
 use crate::config::Config;
 use crate::interface::progress::Progress;
 use crate::interface::{Effects, Exit, Output, PeerMessage, View};
@@ -75,12 +76,14 @@ use disk::snapshots::Snapshots;
 use disk::start_files::StartFiles;
 use membership::founders::FounderDialer;
 use membership::learner_links::LearnerLinks;
+use membership::move_checks::MoveChecks;
+use membership::move_request::{self, MoveRequest};
 use membership::origin::OriginCheck;
 use membership::peer_secret::SecretKeeper;
 use membership::peers::KnownPeers;
 use membership::priorities::Priorities;
 use membership::versions::Versions;
-use membership::{migration, promote};
+use membership::{migration, promote, successors};
 use participation::corruption::CorruptionDetector;
 use participation::data_loss::DataLossDetector;
 pub(crate) use participation::lifecycle::AuthSetup;
@@ -116,6 +119,8 @@ pub(crate) struct Replica {
     origin: OriginCheck,
     founders: FounderDialer,
     learner_links: LearnerLinks,
+    move_request: MoveRequest,
+    move_checks: MoveChecks,
     data_loss: DataLossDetector,
     log_comparison: LogComparison,
     corruption: CorruptionDetector,
@@ -138,6 +143,9 @@ pub(crate) struct Replica {
     /// See [`BootOutcome::stray_flags`]. Only the status reads it.
     #[serde(skip)]
     stray_flags: Option<String>,
+    /// See [`Config::shared_settings`]. Only the status reads them.
+    #[serde(skip)]
+    shared_settings: Arc<BTreeMap<String, String>>,
     /// See [`BootOutcome::lone_start`]. It stands in for the state until the member is ready.
     #[serde(skip)]
     lone_start: Option<LoneStart>,
@@ -197,6 +205,8 @@ impl Replica {
             origin: OriginCheck::default(),
             founders: FounderDialer::new(config),
             learner_links: LearnerLinks::new(&cx),
+            move_request: MoveRequest::default(),
+            move_checks: MoveChecks::default(),
             log_comparison: LogComparison::new(start),
             data_loss: DataLossDetector::new(
                 booted.identity,
@@ -216,6 +226,7 @@ impl Replica {
             space: Space::new(config, now.mono, fx.ops),
             lifecycle,
             stray_flags: booted.stray_flags,
+            shared_settings: Arc::new(config.shared_settings()),
             lone_start: booted.lone_start,
             cx,
         };
@@ -235,6 +246,9 @@ impl Replica {
         let cx = &mut replica.cx;
         replica.origin.load(cx, booted.origin, start);
         refuse_swapped_directory(cx);
+        if cx.exit.is_none() {
+            move_request::record_flag(cx, &mut replica.origin, fx);
+        }
         // A snapshot may have replaced the entry that removed this member.
         let is_removed = cx.is_removed();
         plant!(IgnoreRemovalInSnapshot, let is_removed = false);
@@ -338,6 +352,7 @@ impl Replica {
             cx.raft.forget_silent_leader(cx.now);
         }
         cx.observe_leader();
+        cx.update_contacts();
         self.lifecycle.check_quorum(cx, fx);
         self.clients.proposals.expire(cx);
     }
@@ -354,6 +369,8 @@ impl Replica {
         cx.update_links();
         self.peers.connections.dismiss_overdue(cx);
         self.learner_links.advance(cx, fx);
+        self.move_request.advance(cx, &mut self.origin, &mut self.move_checks, fx);
+        self.move_checks.advance(cx, fx);
         self.log_comparison.advance(cx, &mut self.peers, self.data_loss.has_lost_data(), fx);
         self.data_loss.finish_integrity_check(cx, self.log_comparison.is_waiting());
         if cx.is_established_leader() {
@@ -361,6 +378,7 @@ impl Replica {
             self.versions.monitor(cx, self.priorities.has_preferred_peer(cx), fx);
             self.versions.propose_nonce(cx, &self.peers, now.wall);
             promote::promote_learner(cx);
+            successors::advance(cx, fx);
         } else {
             self.versions.stop_monitoring();
         }
@@ -576,6 +594,13 @@ impl Replica {
                 .stray_flags
                 .clone()
                 .filter(|_| ready && cx.state.cluster.has_had_one_member()),
+            shared_settings: Arc::clone(&self.shared_settings),
+            pending_move: cx.unlisted_peer_urls().map(|urls| PendingMove {
+                urls: urls.iter().map(Url::to_string).collect(),
+                is_automatic: cx.config.auto_join_token().is_some(),
+                obstacle: self.move_request.obstacle.clone(),
+            }),
+            runs_old_release: cx.other_members().any(|it| self.peers.lacks_safeguards(it.id)),
             lone_start: self.lone_start.clone().filter(|_| !cx.ready),
             nearer_limit: self.space.nearer_limit(cx),
             extended_quota: self.space.extended_quota,
@@ -673,6 +698,7 @@ impl Replica {
             (self.secret.deadline(), Timer::PeerSecret),
             (self.origin.deadline(), Timer::Origin),
             (self.founders.deadline(), Timer::Founders),
+            (self.move_request.deadline(), Timer::MoveRequest),
             (self.log_comparison.deadline(), Timer::LogComparison),
             (self.repair.scrubber.deadline(), Timer::Scrubber),
             (only_if(!is_leader_silent, cx.raft.leader_silent_at()), Timer::LeaderSilence),

@@ -1,8 +1,10 @@
 //! The request with which a process with `-auto-join` asks for a place in a running cluster.
 //!
 //! `GET` asks whether the leader would admit the process, and `POST` has it admitted. Both get the
-//! response of `GET /members?quorum=true`, which is confirmed only if the leader agrees.
+//! response of `GET /members?quorum=true`, which is confirmed only if the leader agrees. With `PUT`, a
+//! member with data asks the leader to publish its new peer URLs.
 
+use alloc::collections::BTreeSet;
 use alloc::format;
 use alloc::string::{String, ToString as _};
 use alloc::vec::Vec;
@@ -23,6 +25,15 @@ pub(crate) const STATUS_OWN_REQUEST: u16 = 508;
 /// The sender repeats that, because the cluster forgets it if a `POST` ends after the removal.
 pub(crate) const STANDBY_HEADER: &str = "x-quorate-standby";
 
+/// Names the silent member that the sender would succeed, now or after a longer silence.
+pub(crate) const SUCCEEDS_HEADER: &str = "x-quorate-succeeds";
+
+/// Set in a consent if the sender has made way for another member, and may join beside that.
+pub(crate) const READMITS_HEADER: &str = "x-quorate-readmits";
+
+/// Says why the leader does not publish the URLs of a `PUT`.
+pub(crate) const MOVE_OBSTACLE_HEADER: &str = "x-quorate-move-obstacle";
+
 /// Set in a refusal if the member has another `-initial-cluster-token`. Only this shows that its
 /// cluster is not the sender's.
 pub(crate) const OTHER_TOKEN_HEADER: &str = "x-quorate-other-token";
@@ -33,8 +44,14 @@ pub(crate) struct JoinRequest {
     pub(crate) urls: Vec<Url>,
     /// See [`process_id`].
     pub(crate) process: String,
-    /// The member that is listed at these URLs. A delayed request cannot remove its successor.
+    /// The member that was last listed at these URLs. A delayed request cannot remove its successor.
     pub(crate) replaces: Option<MemberId>,
+    /// The URLs in the sender's `-initial-cluster` or SRV records.
+    pub(crate) listed: Vec<Url>,
+    /// The removed member that the sender was, or else those whose places it has waited for.
+    pub(crate) former: BTreeSet<MemberId>,
+    /// The sender of a `PUT`.
+    pub(crate) moves: Option<MemberId>,
     /// Whether a response has had [`STANDBY_HEADER`].
     pub(crate) is_standby: bool,
 }
@@ -47,6 +64,9 @@ impl JoinRequest {
             .append_pair("process", &self.process)
             .extend_pairs(self.urls.iter().map(|url| ("url", url.as_str())))
             .extend_pairs(self.replaces.map(|id| ("replaces", id.to_string())))
+            .extend_pairs(self.listed.iter().map(|url| ("listed", url.as_str())))
+            .extend_pairs(self.former.iter().map(|id| ("former", id.to_string())))
+            .extend_pairs(self.moves.map(|id| ("moves", id.to_string())))
             .extend_pairs(self.is_standby.then_some(("standby", "true")))
             .finish();
         format!("{query}&proof={}", keyed_hash(token.as_bytes(), &query))
@@ -66,6 +86,9 @@ impl JoinRequest {
                 "process" => request.process = value.into(),
                 "url" => request.urls.push(Url::parse(&value).and_then(Url::into_peer_url).ok()?),
                 "replaces" => request.replaces = Some(MemberId::parse_hex(&value)?),
+                "listed" => request.listed.push(Url::parse(&value).ok()?),
+                "former" => _ = request.former.insert(MemberId::parse_hex(&value)?),
+                "moves" => request.moves = Some(MemberId::parse_hex(&value)?),
                 "standby" => request.is_standby = true,
                 _ => {}
             }
@@ -85,6 +108,11 @@ impl JoinRequest {
 
     pub(crate) fn has_exactly(&self, urls: &[Url]) -> bool {
         urls.len() == self.urls.len() && urls.iter().all(|url| self.has_url(url))
+    }
+
+    /// Whether the sender's list names a URL of the member.
+    pub(crate) fn lists(&self, member: &Member) -> bool {
+        member.has_any_peer_url(&self.listed)
     }
 
     pub(crate) fn shares_url_with(&self, member: &Member) -> bool {

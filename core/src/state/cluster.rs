@@ -33,6 +33,12 @@ pub struct Cluster {
     pub members: BTreeMap<MemberId, Member>,
     /// IDs that were removed and are never used again.
     pub removed: BTreeSet<MemberId>,
+    /// The learners that are to succeed a silent member, each with that member. Both are members.
+    #[serde(default)]
+    pub predecessors: BTreeMap<MemberId, MemberId>,
+    /// The removed members that had a successor, or were one. They have made way for another.
+    #[serde(default)]
+    pub replaced: BTreeSet<MemberId>,
     /// The cluster version, such as `3.4.0`, once it is decided.
     pub version: Option<String>,
     /// The random cluster ID that the leader logs once all members run Quorate. Without this nonce,
@@ -57,6 +63,11 @@ impl Cluster {
     /// The members in ascending order of their IDs.
     pub fn iter(&self) -> impl Iterator<Item = &Member> {
         self.members.values()
+    }
+
+    /// The learner that is to succeed a member.
+    pub(crate) fn successor_of(&self, member: MemberId) -> Option<MemberId> {
+        self.predecessors.iter().find(|(_, old)| **old == member).map(|(learner, _)| *learner)
     }
 
     /// Whether a member may get these peer URLs. A Unix socket is allowed only if a member already

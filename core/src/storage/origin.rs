@@ -4,11 +4,13 @@
 //! earlier releases, restores and imports write none.
 
 use alloc::string::String;
+use alloc::vec::Vec;
 
 use serde::{Deserialize, Serialize};
 
 use crate::base::disk::{AtomicWrite, DiskOps, SmallFile};
 use crate::base::failure::Failure;
+use crate::base::url::Url;
 
 pub(crate) const PATH: &str = "quorate/origin";
 
@@ -20,6 +22,17 @@ pub(crate) struct ClusterOrigin {
     pub(crate) kind: OriginKind,
     /// The flags of the start that created the log.
     pub(crate) first_flags: Option<MemberFlags>,
+    /// The peer URLs in the flags of the last start that had any. Releases before 0.10 record none.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) peer_url_flag: Option<PeerUrlFlag>,
+}
+
+/// The peer URLs in the flags of a start.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct PeerUrlFlag {
+    pub(crate) urls: Vec<Url>,
+    /// Whether a start has changed them, and the cluster has not followed yet.
+    pub(crate) is_pending: bool,
 }
 
 /// How the directory got its cluster.
@@ -71,7 +84,11 @@ mod tests {
             br#"{"kind":{"Formed":{"founders":1}},"first_flags":{"name":"a","peer_urls":"u"}}"#,
         );
         let first_flags = Some(MemberFlags { name: "a".into(), peer_urls: "u".into() });
-        let expected = ClusterOrigin { kind: OriginKind::Formed { founders: 1 }, first_flags };
+        let expected = ClusterOrigin {
+            kind: OriginKind::Formed { founders: 1 },
+            first_flags,
+            peer_url_flag: None,
+        };
         assert_eq!(ClusterOrigin::decode(&file), Ok(expected));
         assert!(ClusterOrigin::decode(&file[1..]).unwrap_err().is_damage());
     }

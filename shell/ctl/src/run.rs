@@ -1,6 +1,6 @@
 //! Validates and executes a parsed command.
 
-mod status;
+pub(crate) mod status;
 mod transfer;
 mod watch;
 

@@ -5,6 +5,7 @@
 
 mod args;
 mod auth;
+mod can_stop;
 mod client;
 mod commands;
 mod confirm;
@@ -158,6 +159,7 @@ async fn execute<P: Platform>(
         ("lease", command) => lease::run(context, command).await,
         ("lock", _) => lock::lock(context).await,
         ("elect", _) => lock::elect(context).await,
+        ("member", "can-stop") => can_stop::run(context).await,
         ("member", "sync") => member_sync::run(context).await,
         ("member", command) => members::run(context, command).await,
         ("move-leader", _) => members::move_leader(context).await,

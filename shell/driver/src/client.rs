@@ -49,6 +49,7 @@ use quorate_core::base::http::{Method, Reply, RequestHead};
 use quorate_core::base::id::ClusterId;
 use quorate_core::base::thresholds::{Threshold, Thresholds};
 use quorate_core::base::time::{Instant, WallTime};
+use quorate_core::base::tls::HandshakeError;
 use quorate_core::config::{ClientLimits, Resources};
 use quorate_core::interface::{self, Request, Task, TaskResult, View};
 use quorate_core::tools::backup::continuous::ChangesRequest;
@@ -146,6 +147,10 @@ impl<P: Platform> Deref for ClientPort<P> {
 }
 
 impl<P: Platform> Service for ClientPort<P> {
+    fn record_refused_handshake(&self, origin: &str, failure: &HandshakeError) {
+        self.shared.metrics.refusals.record_handshake(self.platform.mono(), origin, failure);
+    }
+
     async fn handle(
         &self,
         mut request: ServerRequest<'_>,

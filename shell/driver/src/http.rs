@@ -76,6 +76,9 @@ pub(crate) trait Service: Clone + Send + Sync + 'static {
         caller: &ConnectInfo,
     ) -> impl Future<Output = Option<ServerResponse>> + Send;
 
+    /// Records a failed TLS handshake with the client at `origin`.
+    fn record_refused_handshake(&self, _origin: &str, _failure: &HandshakeError) {}
+
     /// Resolves when a new HTTP/2 connection may have its handshake.
     fn handshake_due(&self) -> impl Future<Output = Handshake> + Send {
         std::future::ready(Handshake::Now)
@@ -267,8 +270,8 @@ async fn serve_until_evicted<P: Platform, S>(
     eviction.notify_last();
 }
 
-/// Performs the TLS handshake, if any. The idle timeout applies until the client's first byte, and
-/// the head timeout after that.
+/// Performs the TLS handshake, if any. The idle timeout applies until that is due, and the head
+/// timeout after that.
 async fn establish<P: Platform, S: Service>(
     server: &Server<P, S>,
     pending: P::Pending,
@@ -291,8 +294,11 @@ async fn establish<P: Platform, S: Service>(
         () = closed() => return None,
         () = platform.sleep(admission.limits.head_timeout) => return None,
     };
-    let log = |failure: &_| admission.log_handshake_failure(platform.mono(), &origin, failure);
-    established.inspect_err(log).ok()
+    let report = |failure: &_| {
+        admission.log_handshake_failure(platform.mono(), &origin, failure);
+        server.service.record_refused_handshake(&origin, failure);
+    };
+    established.inspect_err(report).ok()
 }
 
 async fn serve<P: Platform, S: Service>(

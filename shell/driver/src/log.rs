@@ -12,7 +12,6 @@ mod names;
 mod repair;
 mod waiting;
 
-use quorate_core::base::command_line::quote;
 use quorate_core::base::id::MemberId;
 use quorate_core::base::member::display_name;
 use quorate_core::base::note::{Note, PeerUrlMismatch};
@@ -496,6 +495,35 @@ pub(crate) fn note_with_names(note: &Note, names: MemberNames<'_>) {
         Note::Restart(_) => repair::log_restart_request(),
         // Other notes describe each decision.
         Note::Decision(_) => {}
+        Note::MemberSucceeded { successor, predecessor } => info!(
+            event = "member_succeeded",
+            member = %predecessor,
+            %successor,
+            "removing {}: it has been silent, and its successor {} has caught up",
+            names.label(*predecessor),
+            names.label(*successor)
+        ),
+        Note::SuccessorDismissed { successor, predecessor } => info!(
+            event = "successor_dismissed",
+            member = %successor,
+            %predecessor,
+            "removing the learner {}: it was to succeed {}, which responds again",
+            names.label(*successor),
+            names.label(*predecessor)
+        ),
+        Note::MemberMoved { member, urls } => info!(
+            event = "member_moved",
+            %member,
+            "publishing the new peer URLs of {}: {}",
+            names.label(*member),
+            join_urls(urls, ",")
+        ),
+        Note::MoveWaits { member, cause } => warn!(
+            event = "move_waits",
+            %member,
+            cause,
+            "the new peer URLs of this member are not published yet: {cause}"
+        ),
         Note::ChangeRefused { member, cause } => {
             let label = names.label(*member);
             warn!(
@@ -552,29 +580,9 @@ fn log_transfer(
 }
 
 fn log_url_mismatch(mismatch: &PeerUrlMismatch) {
-    let PeerUrlMismatch { member, flags, client, quorum } = mismatch;
-    let label = display_name(&member.name, member.id);
-    let registered = join_urls(&member.peer_urls, ",");
-    let given = join_urls(flags, ",");
-    if *quorum {
-        let urls: Vec<String> = flags.iter().map(|url| format!("\"{url}\"")).collect();
-        let client = client.as_ref().map_or_else(|| "http://CLIENT-URL".into(), Url::to_string);
-        warn!(
-            event = "peer_url_mismatch",
-            "other members connect to {label} at {registered}, but the flags set {given}. The \
-             flags apply only at the first start. If this member has moved, tell the \
-             cluster: curl {} -XPUT -H 'Content-Type: application/json' -d {}",
-            quote(&format!("{client}/v2/members/{}", member.id)),
-            quote(&format!("{{\"peerURLs\":[{}]}}", urls.join(",")))
-        );
-    } else {
-        warn!(
-            event = "peer_url_mismatch",
-            "other members connect to {label} at {registered}, but the flags set {given}. Only a \
-             quorum can change addresses. If all members have moved, add the old addresses \
-             to the machines until the change is made, or start this member alone with \
-             -force-new-cluster and add the others to it"
-        );
+    match mismatch.is_automatic {
+        true => info!(event = "peer_url_mismatch", "{mismatch}"),
+        false => warn!(event = "peer_url_mismatch", "{mismatch}"),
     }
 }
 

@@ -11,6 +11,7 @@ mod keys;
 mod latency;
 mod migration;
 mod process;
+mod refusals;
 mod registry;
 mod requests;
 mod server;
@@ -45,6 +46,7 @@ use health::HealthMonitor;
 pub(crate) use health::ProbeResult;
 pub(crate) use keys::GaugeShare;
 use latency::{FileKind, LatencyTracker};
+use refusals::RefusalMonitor;
 pub(crate) use registry::MetricsRegistry;
 use requests::RequestMonitor;
 
@@ -57,6 +59,7 @@ pub(crate) struct NodeMetrics {
     recent: Mutex<RecentStats>,
     pub(crate) capacity: CapacityMonitor,
     pub(crate) health: HealthMonitor,
+    pub(crate) refusals: RefusalMonitor,
     pub(crate) requests: RequestMonitor,
     pub(crate) registry: MetricsRegistry,
 }
@@ -82,6 +85,7 @@ impl NodeMetrics {
             recent: Mutex::default(),
             capacity: CapacityMonitor::new(&registry.factory(), monitoring.store_memory_limit),
             health: HealthMonitor::default(),
+            refusals: RefusalMonitor::new(&registry.factory()),
             requests: RequestMonitor::new(&registry.factory(), monitoring, now.mono),
             registry,
         }

@@ -245,8 +245,8 @@ pub trait PendingConnection: Send + 'static {
     /// Returns the remote address for log lines.
     fn origin(&self) -> &str;
 
-    /// Resolves once the client has sent data or disconnected. Clients open connections in advance,
-    /// and those may stay idle for a long time.
+    /// Resolves once the handshake is due. On a port without TLS, that is when the client has sent data or
+    /// disconnected: clients open connections in advance, and those may stay idle for a long time.
     fn begins(&self) -> impl Future<Output = ()> + Send {
         std::future::ready(())
     }

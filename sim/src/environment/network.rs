@@ -1,5 +1,7 @@
 //! The network between hosts: which directions are cut, and how long messages take.
 
+use std::collections::BTreeSet;
+
 use super::members::DEAD_PORT;
 use crate::options::Options;
 use crate::rng::MessageRng;
@@ -24,6 +26,8 @@ pub(crate) struct Network {
     round_trip: u64,
     /// From when the further peer URLs are silent, in nanoseconds.
     silent_from: Option<u64>,
+    /// The hosts and ports that accept no new connection.
+    pub(crate) closed_ports: BTreeSet<(usize, u16)>,
     pub(crate) link: LinkModel,
 }
 
@@ -62,6 +66,7 @@ impl Network {
                 2 => Some(0),
                 _ => Some(options.safety_ms * 1_000_000 / 3),
             },
+            closed_ports: BTreeSet::new(),
             link,
         }
     }

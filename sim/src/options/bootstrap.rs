@@ -45,6 +45,9 @@ impl Options {
         let rng = &mut SimRng::new(seed, RngStream::LimitOptions);
         options.untidy_recoveries = u64::from(rng.below(4) > 0);
         options.auth = u64::from(rng.below(3) == 0);
+        if rng.below(6) == 0 && options.discovery == 0 && options.members >= 3 {
+            options.scaling = rng.pick(&[1, 1, 2, 3]);
+        }
         options.draw_service(seed, 8);
         options.normalized()
     }
@@ -109,6 +112,14 @@ impl Options {
         // Only the operator of a run with faults retries.
         if self.safety_ms == 0 {
             self.overlap = 0;
+        }
+        // A scaling group takes the place of the operator's routines.
+        if self.scaling > 0 {
+            (self.discovery, self.auto_join) = (0, 1);
+            (self.first_routine, self.second_routine, self.overlap) = (0, 0, 0);
+            if self.members < 3 {
+                self.members = 3;
+            }
         }
         if self.discovery > 0 {
             (self.srv, self.auto_join) = (0, 0);

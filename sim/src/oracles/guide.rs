@@ -7,12 +7,14 @@
 
 mod error_cases;
 mod ids;
+mod places;
 mod writes;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 pub(crate) use error_cases::TokenState;
+pub(crate) use places::Places;
 use quorate_core::base::dns::DnsQuery;
 use quorate_core::base::note::Note;
 use quorate_core::base::phase::Phase;
@@ -39,6 +41,8 @@ pub(crate) enum Outcome {
     Member(u64),
     /// It becomes a member with a new ID, which depends on the time of its addition.
     Added,
+    /// It competes for the place of a silent member. It waits, gets any new ID, or exits as removed.
+    Candidate,
     Proxy,
     /// It exits with this status, a message that contains this text, and a remedy.
     Refused(u8, String),
@@ -71,6 +75,10 @@ pub(crate) struct Guide {
     deployment: Arc<Deployment>,
     /// For each host. The operator's steps change them.
     pub(crate) outcomes: Vec<Outcome>,
+    /// The `-name` on each host. A successor may take that of its predecessor.
+    pub(crate) names: Vec<String>,
+    /// Set while a scaling group changes the members.
+    pub(crate) places: Option<Places>,
     observed: Vec<Observed>,
     /// Known once the founders are.
     cluster_id: Option<u64>,
@@ -83,6 +91,8 @@ impl Guide {
     pub(crate) fn new(deployment: Arc<Deployment>) -> Self {
         let hosts = deployment.machines.len();
         Self {
+            names: deployment.machines.iter().map(|machine| machine.name.clone()).collect(),
+            places: None,
             deployment,
             outcomes: vec![Outcome::Waiting; hosts],
             observed: vec![Observed::default(); hosts],
@@ -214,8 +224,14 @@ impl Guide {
         {
             self.outcomes[host] = Outcome::Member(id);
         }
+        if let (Some(places), Outcome::Member(_) | Outcome::Candidate) =
+            (&mut self.places, &self.outcomes[host])
+        {
+            places.check(view, now)?;
+        }
         match self.outcomes[host] {
             Outcome::Service | Outcome::Alone | Outcome::Removed => Ok(()),
+            Outcome::Candidate => self.check_cluster_id(cluster),
             Outcome::Member(expected) if id == expected => self.check_cluster_id(cluster),
             _ => Err(self.unexpected(host, &format!("is member {id:x} of cluster {cluster:x}"))),
         }
@@ -231,7 +247,9 @@ impl Guide {
     /// Checks an exit that neither a fault nor a signal explains.
     pub(crate) fn on_exit(&self, host: usize, exit: &Exit) -> Result<(), String> {
         let is_expected = match (&self.outcomes[host], exit) {
-            (Outcome::Removed, Exit::Stopped(StopCause::Removed)) => exit.code() == 0,
+            (Outcome::Removed | Outcome::Candidate, Exit::Stopped(StopCause::Removed)) => {
+                exit.code() == 0
+            }
             (Outcome::Excluded, Exit::Refused(refusal, _)) => !refusal.hints.is_empty(),
             (Outcome::Alone, Exit::Refused(refusal, _)) => {
                 exit.code() == 1 && refusal.message.starts_with("conflicting cluster ID")
@@ -286,7 +304,7 @@ impl Guide {
             let machine = &self.deployment.machines[host];
             json!({
                 "id": format!("{id:x}"),
-                "name": machine.name,
+                "name": self.names[host],
                 "peerURLs": BTreeSet::from_iter(&machine.peer_urls),
                 "clientURLs": [machine.client_url],
             })

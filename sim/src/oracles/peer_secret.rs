@@ -52,7 +52,8 @@ impl PeerSecrets {
         let Some(SecretRecord { hash, is_enforced: true }) = record else { return Ok(()) };
         let fail =
             |detail: &str| Err(Violation::safety(NAME, node, detail.to_owned()).at(view.applied));
-        if !std::mem::replace(&mut self.was_enforced, true) {
+        // A sole member that crashes before it has saved the secret locks nobody out, and draws another.
+        if !std::mem::replace(&mut self.was_enforced, true) && view.cluster.members.len() > 1 {
             let mut early = self
                 .early_members
                 .iter()

@@ -88,7 +88,9 @@ impl RaiseFollower {
                 let previous = self.last.replace(clock);
                 return Some(move |revision| clock.raise(revision, previous));
             }
-            SafeguardEntry::Raise(_) | SafeguardEntry::PeerSecret(_) => {}
+            SafeguardEntry::Raise(_)
+            | SafeguardEntry::PeerSecret(_)
+            | SafeguardEntry::Successors => {}
         }
         None
     }

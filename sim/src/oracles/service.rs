@@ -44,6 +44,8 @@ pub(crate) const FIXED_DELAY_US: u64 = 1000;
 pub(crate) enum Reply {
     /// With a result, or with an error that belongs to the request.
     Served,
+    /// With auth enabled. That response waits up to an election timeout for the peer ports to close.
+    AuthEnabled,
     /// With a refusal that a low limit may explain.
     Refused,
     /// With a timeout, or with an error about the cluster.
@@ -71,9 +73,14 @@ impl Reply {
             v3::Outcome::Refused(Some(NodeError::NoLeader)) | v3::Outcome::Unknown => {
                 Some(Self::Failed)
             }
+            _ if enables_auth(op) => Some(Self::AuthEnabled),
             _ => Some(Self::Served),
         }
     }
+}
+
+const fn enables_auth(op: &V3Op) -> bool {
+    matches!(op, V3Op::Call(RpcRequest::AuthEnable(_)) | V3Op::CallAs(_, RpcRequest::AuthEnable(_)))
 }
 
 /// Whether a request may wait for another client, or for a sweep.
@@ -121,10 +128,15 @@ impl Service {
         self.election_timeout = election_ms * MS;
         self.liveness_ms = options.liveness_ms;
         self.is_prompt = options.has_prompt_requests();
-        self.may_wait_for_checkpoints = options.may_wait_for_checkpoints();
+        self.hasten_checkpoints(options);
         self.has_low_limits = options.has_low_limits();
         self.has_tiny_retention = options.catch_up_bytes + options.mixed_limits > 0;
         self.window = Some((now, now + FAILOVER_TIMEOUTS * self.election_timeout));
+    }
+
+    /// Gives the disks a fixed speed, if requests must otherwise time out behind tiny checkpoints.
+    pub(crate) const fn hasten_checkpoints(&mut self, options: &Options) {
+        self.may_wait_for_checkpoints = options.may_wait_for_checkpoints();
     }
 
     /// Demands no service before `time`.
@@ -219,7 +231,12 @@ impl Service {
             return Ok(());
         }
         let limit = if self.is_prompt { PROMPT } else { self.liveness_ms * MS };
-        let is_expected = reply == Reply::Served || reply == Reply::Refused && self.has_low_limits;
+        let limit = limit + if reply == Reply::AuthEnabled { self.election_timeout } else { 0 };
+        let is_expected = match reply {
+            Reply::Served | Reply::AuthEnabled => true,
+            Reply::Refused => self.has_low_limits,
+            Reply::Failed => false,
+        };
         if is_expected && now - called <= limit {
             self.served += u64::from(reply == Reply::Served);
             return Ok(());

@@ -83,7 +83,10 @@ impl WatchOracle {
             return Err(violation(watch, index, &detail));
         }
         let expected = history.event(index);
-        if expected.is_none_or(|expected| !is_same_event(expected, event)) {
+        // A raise drops the events that were applied in the same batch, so no reference has them.
+        if expected
+            .map_or_else(|| !history.is_skipped(index), |expected| !is_same_event(expected, event))
+        {
             let detail = format!("got {event:?}, but the change was {expected:?}");
             return Err(violation(watch, index, &detail));
         }

@@ -235,6 +235,10 @@ counters! {
     guide_forced_learners,
     /// Copies of a running member that started with its name and URLs.
     guide_clones,
+    /// Silent members whose place a machine at another address has taken.
+    guide_successions,
+    /// Members that have moved to another address with their data.
+    guide_moves,
     /// Clusters whose founders all started without their volumes, after each had once been refused.
     guide_missing_volumes,
     /// Removals among overlapping routines that were not acknowledged until that member was back.

@@ -15,6 +15,9 @@ use crate::rng::{RngStream, SimRng};
 
 const TOKEN: &str = "6c007a14875d53d9bf0ef5a6fc0257c817f0fb83";
 
+/// `-auto-replace-after` in a scaling group.
+pub(crate) const REPLACE_AFTER_MS: u64 = 5000;
+
 /// The names and ports at which the front end of a discovery service responds.
 pub(crate) const SERVICE_PORTS: [(&str, u16); 3] =
     [("myetcd.local", 2379), ("discovery.etcd.io", 443), ("proxy.example.com", 3128)];
@@ -191,6 +194,10 @@ impl Deployment {
         (self.machines[host].flags.clone())
             .with_optional("initial-cluster-token", self.cluster_token)
             .with_optional("auto-join", (self.options.auto_join > 0).then_some("true"))
+            .with_optional(
+                "auto-replace-after",
+                (self.options.scaling > 0).then_some(&*format!("{REPLACE_AFTER_MS}ms")),
+            )
     }
 
     fn with_source(&self, flags: Flags) -> Flags {

@@ -1,12 +1,14 @@
 //! Checks a cluster report for problems, and suggests a remedy for each.
 
 mod capacity;
+mod clients;
 mod corruption;
 mod health;
 mod histories;
 pub(super) mod links;
 mod member;
 mod quorum;
+mod settings;
 
 use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::format;
@@ -109,8 +111,12 @@ pub(super) fn findings(
     }
     health::check(report, members, has_quorum, &mut found);
     if let Some((capacity, source)) = store {
-        capacity::check(capacity, source, &mut found);
+        let owner = members.iter().find(|(_, own)| own.member_id() == source.member_id());
+        let owner = owner.filter(|_| settings::quotas_differ(members)).map(|(it, _)| it.label());
+        capacity::check(capacity, source, owner, &mut found);
     }
+    settings::check(members, &mut found);
+    clients::check(members, &mut found);
     for member in &report.members {
         let follower = leader.and_then(|leader| leader.follower(&member.id));
         if let Some(transfer) = follower.and_then(|follower| follower.transfer.as_ref()) {
@@ -131,7 +137,7 @@ pub(super) fn findings(
     }
     corruption::check(report, members, &mut found);
     check_elections(report, now_s, &mut found);
-    check_topology(report, results, &mut found);
+    check_topology(report, members, results, &mut found);
     check_shared_client_urls(report, &mut found);
     let responses = results.iter().flat_map(|result| &result.outcome);
     let is_migrating = responses.into_iter().any(|state| state.vars.migration.is_some());
@@ -204,7 +210,12 @@ fn check_elections(report: &ClusterReport, now_s: i64, found: &mut FindingList) 
 }
 
 /// Checks cluster IDs, the number of voters, and advertised URLs.
-fn check_topology(report: &ClusterReport, results: &[EndpointResult], found: &mut FindingList) {
+fn check_topology(
+    report: &ClusterReport,
+    members: &[(&MemberReport, &Responses)],
+    results: &[EndpointResult],
+    found: &mut FindingList,
+) {
     if let [one, other, ..] = report.clusters.as_slice() {
         found.warn(
             format!("the endpoints belong to different clusters: {one} and {other}"),
@@ -218,7 +229,8 @@ fn check_topology(report: &ClusterReport, results: &[EndpointResult], found: &mu
             "add a member, or remove one",
         );
     }
-    for member in report.members.iter().filter(|member| member.has_responded()) {
+    // A member without a leader has not published the URLs in its flags.
+    for (member, _) in members.iter().filter(|(_, own)| own.vars.health.pending_move.is_none()) {
         let silent = report.silent.iter().find(|silent| member.client_urls.contains(&silent.url));
         let Some(UnavailableUrl { url, cause }) = silent else { continue };
         // With `-listen-client-http-urls`, a member is right to advertise its gRPC port.

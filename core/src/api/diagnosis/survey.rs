@@ -5,6 +5,7 @@ use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::format;
 use alloc::string::String;
 use alloc::vec::Vec;
+use core::cmp::Reverse;
 
 use super::checks::{self, FindingList};
 use super::leadership::{self, Witness};
@@ -15,6 +16,7 @@ use super::remedy::QuorumRemedy;
 use super::report::{ClusterReport, MemberReport, MemberRole, Severity, UnavailableUrl};
 use super::responses::{EndpointResult, FollowerStatus, ListedMember, Responses};
 use super::status::{ClusterStatus, log_ends, merge_usage};
+use super::stop::{self, StopVerdict, UnknownMember};
 use crate::api::capacity::Capacity;
 use crate::api::health::HealthProblem;
 use crate::base::http::CallResponse;
@@ -189,6 +191,35 @@ impl Survey {
         self.status(now).report
     }
 
+    /// Decides whether the member with this name or ID may stop. `None` means the one at the first
+    /// endpoint.
+    ///
+    /// # Errors
+    /// The cluster has responded, and the text does not name exactly one of its members.
+    pub fn can_stop(
+        &self,
+        member: Option<&str>,
+        now: WallTime,
+    ) -> Result<StopVerdict, UnknownMember> {
+        let report = self.report(now);
+        let first = self.results.first().and_then(|it| it.outcome.as_ref().ok()?.member_id());
+        // The verdict would be about one of several clusters.
+        let is_known = !report.members.is_empty() && report.clusters.len() < 2;
+        let Some(text) = member.or(first).filter(|_| is_known) else {
+            let silent = report.silent.iter().map(|it| format!("{}: {}", it.url, it.cause));
+            let mut obstacles = Vec::from_iter(silent);
+            if obstacles.is_empty() {
+                obstacles.extend(report.findings.into_iter().map(|finding| finding.what));
+            }
+            return Ok(StopVerdict { obstacles, ..StopVerdict::default() });
+        };
+        let members = report.members.iter().filter_map(|member| {
+            let own = successes(&self.results).find(|(_, own)| own.member_id() == Some(&member.id));
+            Some((member, own?.1))
+        });
+        Ok(stop::judge(stop::find(&report, text)?, &report, &Vec::from_iter(members)))
+    }
+
     /// Builds the report, and all else that the responses say, as of `now`.
     pub fn status(&self, now: WallTime) -> ClusterStatus {
         let responded = || successes(&self.results).map(|(_, state)| state);
@@ -326,7 +357,9 @@ fn fullest_store<'a>(
     let stores = members.iter().filter_map(|(_, state)| Some((state.capacity()?, *state)));
     stores.max_by_key(|(capacity, _)| {
         let observed = capacity.growth.map(|growth| growth.seconds / 60);
-        (capacity.full, capacity.percent(), observed, capacity.bytes)
+        // Limits of the same magnitude count as equal.
+        let limit = capacity.quota.map_or(u32::MAX, |quota| quota.max(1).ilog2());
+        (capacity.full, capacity.percent(), Reverse(limit), observed, capacity.bytes)
     })
 }
 

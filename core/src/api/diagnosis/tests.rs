@@ -2,6 +2,7 @@ mod health;
 mod migration;
 mod quorum;
 mod status;
+mod stop;
 
 use alloc::string::{String, ToString as _};
 use alloc::vec::Vec;

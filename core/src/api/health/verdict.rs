@@ -7,12 +7,14 @@ use alloc::vec::Vec;
 use serde::{Deserialize, Serialize};
 
 use super::clock::ClockOffset;
+use crate::api::lockouts::Lockout;
 use crate::base::corruption;
 use crate::base::fitness::Impairment;
 use crate::base::id::MemberId;
 use crate::base::links::LinkState;
 use crate::base::peer_secret::SecretObstacle;
 use crate::base::phase::Phase;
+use crate::base::status::PendingMove;
 use crate::base::time::WallTime;
 use crate::interface::View;
 use crate::interface::condition::CertificateSummary;
@@ -20,7 +22,7 @@ use crate::proto::health::ServingStatus;
 use crate::proto::maintenance::AlarmType;
 use crate::state::cluster::learner::needs_manual_promotion;
 
-/// A certificate that expires within this many days is a problem.
+/// A certificate that expires within this many days is a problem, once most of its lifetime is over.
 pub(crate) const EXPIRY_WARNING_DAYS: i64 = 7;
 
 macro_rules! problems {
@@ -81,6 +83,10 @@ problems! {
     AlarmNospace = "alarm_nospace",
         "has a full store, and refuses writes",
         "delete keys and compact the history, or raise -quota-backend-bytes on all members";
+    /// The flags have moved the member to peer URLs that the cluster does not list, and no peer reaches it.
+    PeerUrlUnlisted = "peer_url_unlisted",
+        "has moved to a peer URL that the cluster does not list, and no peer reaches it",
+        "run quorate member update with its new peer URL, before you move another member";
     /// The member knows no leader, or has not heard from it for two election timeouts.
     NoLeader = "no_leader",
         "has no leader, so its writes and linearizable reads fail",
@@ -98,9 +104,9 @@ problems! {
         "has clock skew against a peer",
         "synchronize the clocks with NTP. Clock skew makes JWTs and certificates expire early or \
          late";
-    /// A certificate has expired, or expires within a week.
+    /// A certificate has expired, or expires within a week and a fifth of its lifetime.
     CertificateExpiring = "certificate_expiring",
-        "has a certificate that expires within a week",
+        "has a certificate that expires soon",
         "replace the file; the member reloads it automatically";
     /// A file is missing or damaged, and not repaired yet.
     DamagedFiles = "damaged_files",
@@ -115,7 +121,7 @@ impl HealthProblem {
         matches!(self, Self::DirectoryLost | Self::DiskStalled | Self::DiskFull)
     }
 
-    /// Whether clients of the member get errors or timeouts.
+    /// Whether clients of the member get errors or timeouts, or would after the next step of a rollout.
     pub(crate) const fn blocks_clients(self) -> bool {
         !matches!(
             self,
@@ -145,6 +151,7 @@ impl HealthVerdict {
             .with(HealthProblem::DiskFull, has(Impairment::DiskFull))
             .with(HealthProblem::AlarmCorrupt, view.alarms.has(AlarmType::Corrupt))
             .with(HealthProblem::AlarmNospace, view.alarms.has(AlarmType::Nospace))
+            .with(HealthProblem::PeerUrlUnlisted, has(Impairment::OutOfReach))
             .with(HealthProblem::NoLeader, view.leader.is_none() || has(Impairment::LeaderSilent))
             .with(HealthProblem::Starting, view.phase().is_starting())
             .with(HealthProblem::DataLost, has(Impairment::DataLost))
@@ -223,6 +230,12 @@ pub struct HealthReport {
     /// The last round trip to each reachable peer, by its ID, in microseconds. The driver adds them.
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     pub round_trips_us: BTreeMap<String, u64>,
+    /// The clients that were refused recently. The driver adds them.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub lockouts: Vec<Lockout>,
+    /// The flags that should be the same on all members, with their effective values.
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    pub(crate) shared_settings: BTreeMap<String, String>,
     /// The streams to and from each peer, by its ID, unless they have just changed.
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     pub(crate) links: BTreeMap<String, LinkState>,
@@ -240,6 +253,9 @@ pub struct HealthReport {
     /// This is no [`HealthProblem`], because the member serves, and its probes must keep passing.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) stray_flags: Option<String>,
+    /// The peer URLs to which the member's flags have changed, unless the cluster lists them.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) pending_move: Option<PendingMove>,
     /// Why this leader cannot raise the revisions, and the remedy.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) raise_wait: Option<String>,
@@ -257,10 +273,13 @@ impl HealthReport {
         now: WallTime,
     ) -> Self {
         let clocks = clocks.iter().filter(|(peer, _)| view.cluster.members.contains_key(peer));
-        let mut days = certificates.iter().filter_map(|certificate| certificate.days_left(now));
+        let mut certificates = certificates.iter().flat_map(CertificateSummary::chain);
         let problems = HealthVerdict::of(view)
             .with(HealthProblem::ClockSkew, clocks.clone().any(|(_, offset)| offset.is_skewed()))
-            .with(HealthProblem::CertificateExpiring, days.any(|days| days <= EXPIRY_WARNING_DAYS));
+            .with(
+                HealthProblem::CertificateExpiring,
+                certificates.any(|it| it.expires_within(EXPIRY_WARNING_DAYS, now)),
+            );
         let clock_offsets_ms = clocks.map(|(peer, offset)| (peer.to_string(), *offset)).collect();
         let links = view.links().into_iter().flat_map(|links| &links.settled);
         let links = links.map(|(peer, state)| (peer.to_string(), *state)).collect();
@@ -271,10 +290,13 @@ impl HealthReport {
             repairs: view.status.activity.repairs,
             leader_priority: view.status.leader_priority,
             round_trips_us: BTreeMap::new(),
+            lockouts: Vec::new(),
+            shared_settings: (*view.status.shared_settings).clone(),
             links,
             rejected_by: rejected_by.map(MemberId::to_string).collect(),
             refusals: view.status.refusals.clone(),
             stray_flags: view.status.stray_flags.clone(),
+            pending_move: view.status.pending_move.clone(),
             secret_obstacle: view.status.peer_secret.obstacle.clone(),
             raise_wait: view.status.raise_wait.clone(),
             election_timeout_ms: view.status.election_timeout_ms,

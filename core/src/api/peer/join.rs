@@ -1,4 +1,6 @@
-//! Admits a process with `-auto-join` as a learner, in place of any member that it was before.
+//! Admits a process with `-auto-join` as a learner: in place of any member that it was before, as the
+//! successor of a silent member, or as a further member. The same route takes the request of a member that
+//! has moved.
 //!
 //! The driver calls [`JoinPolicy::begin`], and follows each [`JoinStep`] until it has a reply.
 //!
@@ -6,27 +8,34 @@
 //! that its URL no longer leads to. Every admission creates a new member ID, and only its sender is
 //! told to use it. So two processes with the same flags never share an ID.
 
+mod vacancy;
+
 use alloc::format;
 use alloc::string::{String, ToString as _};
 use alloc::vec::Vec;
 
 use crate::api::peer::access::PeerAccess;
+use crate::api::peer::secret;
 use crate::base::http::{Method, Reply, RequestHead, reply};
-use crate::base::member::Member;
 use crate::base::tls::Certificate;
 use crate::config::Config;
-use crate::interface::progress::Progress;
+use crate::config::auto_join::SuccessionWaits;
+use crate::config::first_start::DEFAULT_CLUSTER_TOKEN;
 use crate::interface::{MembersRequest, Request, Response, View};
 use crate::peer::join::{
-    JoinRequest, OTHER_TOKEN_HEADER, STANDBY_HEADER, STATUS_OWN_REQUEST, process_id,
+    JoinRequest, MOVE_OBSTACLE_HEADER, OTHER_TOKEN_HEADER, READMITS_HEADER, STANDBY_HEADER,
+    STATUS_OWN_REQUEST, SUCCEEDS_HEADER, process_id,
 };
 use crate::peer::members::CONFIRMED_BY_QUORUM;
 use crate::state::cluster::learner::needs_manual_promotion;
 use crate::state::cluster::list::InitialCluster;
+use vacancy::{Application, Obstacle, Vacancy};
 
 const NO_LEADER: &str = "it has data, but no leader. Start the other members that have data. If a \
     majority has permanently lost its data, restart the member with the newest data once with \
     -force-new-cluster, which discards the writes that it lacks";
+
+const CHANGED: &str = "the members have changed";
 
 /// The settings that decide which processes a member admits. By default, it admits none.
 #[derive(Clone, Debug, Default)]
@@ -40,6 +49,7 @@ pub struct JoinPolicy {
     checks_certificate_hosts: bool,
     access: PeerAccess,
     founders: InitialCluster,
+    waits: SuccessionWaits,
 }
 
 /// The next action for a request to [`JOIN_PATH`](crate::peer::join::JOIN_PATH).
@@ -59,6 +69,11 @@ pub struct JoinAdmission {
     is_dry_run: bool,
     /// Whether the replaced member was a learner that only a client may promote.
     stays_learner: bool,
+    waits: SuccessionWaits,
+    /// Why the sender may succeed no member at another URL.
+    bars_succession: Option<&'static str>,
+    /// The headers that tell the sender about its place.
+    headers: Vec<(&'static str, String)>,
 }
 
 impl JoinPolicy {
@@ -69,6 +84,7 @@ impl JoinPolicy {
         Self {
             access: PeerAccess::of(config),
             founders: founders.unwrap_or_default(),
+            waits: config.succession_waits(),
             token: config.auto_join_token(),
             stated_token: config.stated_token(),
             process: process_id(&config.entropy),
@@ -115,8 +131,8 @@ impl JoinPolicy {
             }
             reply
         };
-        if !matches!(head.method, Method::Get | Method::Post) {
-            return Err(reply::method_not_allowed(&[Method::Get, Method::Post]));
+        if !matches!(head.method, Method::Get | Method::Post | Method::Put) {
+            return Err(reply::method_not_allowed(&[Method::Get, Method::Post, Method::Put]));
         }
         let request = self.token.as_ref().map(|token| JoinRequest::decode(&head.query, token));
         let request = match request {
@@ -130,10 +146,16 @@ impl JoinPolicy {
             Some(None) => return Err(refuse_token("it has a different -initial-cluster-token")),
             Some(Some(request)) => request,
         };
+        let moves = request.moves.filter(|_| head.method == Method::Put);
+        // A member with data can show the peer secret instead.
+        let is_member = moves.is_some()
+            && secret::required(view).is_some()
+            && secret::check(access, head, certificate, view).is_ok();
         // Only its host then tells a member from a client, so no flag turns that check off.
-        let may_be_client = access.may_admit_clients(view);
+        let may_be_client = access.may_admit_clients(view) && !is_member;
         plant!(AdmitClientCertificate, let may_be_client = false);
         match certificate {
+            None if is_member => {}
             None if self.requires_certificate || view.auth.enabled || view.users.enabled() => {
                 return Err(error(
                     403,
@@ -166,13 +188,36 @@ impl JoinPolicy {
             _ if !view.ready => "it is catching up",
             _ if view.migration().is_some() => "it is migrating from etcd: use 'quorate join'",
             _ => {
-                let is_dry_run = head.method == Method::Get;
-                let admission =
-                    JoinAdmission { stays_learner: request.is_standby, request, is_dry_run };
-                return Ok(JoinStep { request: Request::Progress, admission });
+                let first = match moves {
+                    Some(id) => Request::Move { id, peer_urls: request.urls.clone() },
+                    None if head.method == Method::Put => {
+                        return Err(error(400, "no member is named"));
+                    }
+                    None => Request::Progress,
+                };
+                let admission = JoinAdmission {
+                    is_dry_run: head.method == Method::Get,
+                    stays_learner: request.is_standby,
+                    waits: self.waits,
+                    bars_succession: self.bars_succession(may_be_client, view),
+                    headers: Vec::new(),
+                    request,
+                };
+                return Ok(JoinStep { request: first, admission });
             }
         };
         Err(members_reply(view, cause))
+    }
+
+    /// Why no process may succeed a member at another URL. Only a name, or nothing at all, ties the two.
+    fn bars_succession(&self, may_be_client: bool, view: &View) -> Option<&'static str> {
+        if self.token.as_deref() == Some(DEFAULT_CLUSTER_TOKEN) {
+            Some("-initial-cluster-token is the default")
+        } else if may_be_client {
+            Some("a client may have such a certificate (see -peer-cert-allowed-cn)")
+        } else {
+            view.status.runs_old_release.then_some("a member runs a release before 0.10")
+        }
     }
 
     /// Whether the sender has exactly the peer URLs of a member or of a founder. An operator has
@@ -194,104 +239,78 @@ impl JoinAdmission {
         let request = match response {
             Response::Progress(None) => return Err(reply("it is not the leader")),
             Response::Progress(Some(progress)) => {
-                let old = self.find_predecessor(progress, view).map_err(|cause| reply(&cause))?;
-                if let Some(old) = old {
-                    self.stays_learner = needs_manual_promotion(&view.store, old.id);
-                }
-                match old {
-                    _ if self.is_dry_run => Request::Confirm,
-                    None => self.addition(view)?,
-                    Some(old) if Some(old.id) == self.request.replaces => {
-                        Request::Members(MembersRequest::Remove { id: old.id })
+                let Self { request, waits, bars_succession, .. } = &self;
+                let application =
+                    Application { request, view, progress, waits: *waits, bar: *bars_succession };
+                match application.find_vacancy() {
+                    Ok(vacancy) => self.fill(vacancy, view)?,
+                    Err(Obstacle { cause, predecessor }) => {
+                        let mut reply = reply(&cause);
+                        reply
+                            .headers
+                            .extend(predecessor.map(|id| (SUCCEEDS_HEADER, id.to_string())));
+                        return Err(reply);
                     }
-                    Some(_) => return Err(reply("the members have changed")),
                 }
             }
-            Response::Members(Ok(None)) => self.addition(view)?,
+            // A member has made way.
+            Response::Members(Ok(None)) => Request::Progress,
             Response::Members(Ok(Some(added))) if view.cluster.members.contains_key(&added.id) => {
                 return Err(reply(CONFIRMED_BY_QUORUM));
             }
-            Response::Members(Ok(Some(_))) => return Err(reply("the members have changed")),
+            Response::Members(Ok(Some(_))) => return Err(reply(CHANGED)),
             Response::Members(Err(failure)) => return Err(reply(&failure.to_string())),
+            Response::Move(obstacle) => {
+                let mut reply = super::members(view);
+                // The cause may quote a response, and a header takes only printable ASCII.
+                let printable = |it: &String| it.replace(|c| !matches!(c, ' '..='~'), "?");
+                reply
+                    .headers
+                    .extend(obstacle.iter().map(|it| (MOVE_OBSTACLE_HEADER, printable(it))));
+                return Err(reply);
+            }
             _ => {
                 let mut reply = super::quorum_check_reply(view, response);
                 reply.headers.extend(self.stays_learner.then(|| (STANDBY_HEADER, "true".into())));
+                reply.headers.append(&mut self.headers);
                 return Err(reply);
             }
         };
         Ok(JoinStep { request, admission: self })
     }
 
-    /// Returns the member that the sender replaces, if any, or why the sender must wait. Causes go
-    /// into a header, so they name members by their IDs.
-    fn find_predecessor<'a>(
-        &self,
-        progress: &Progress,
-        view: &'a View,
-    ) -> Result<Option<&'a Member>, String> {
-        let request = &self.request;
-        if request.urls.iter().any(|url| url.is_unspecified()) {
-            return Err("peers cannot reach a wildcard address: correct \
-                        -initial-advertise-peer-urls"
-                .into());
-        }
-        let is_related = |it: &&Member| it.name == request.name || request.shares_url_with(it);
-        let related: Vec<&Member> = view.cluster.iter().filter(is_related).collect();
-        let is_same = |member: &Member| {
-            // A member has a provisional name, or none, until it publishes its client URLs.
-            (member.name == request.name || member.client_urls.is_empty())
-                && request.has_exactly(&member.peer_urls)
+    /// The next request that gives the sender this place.
+    fn fill(&mut self, vacancy: Vacancy, view: &View) -> Result<Request, Reply> {
+        let (old, predecessor, leaving) = match vacancy {
+            Vacancy::Further { readmits } => {
+                self.headers.extend(readmits.then(|| (READMITS_HEADER, "true".into())));
+                (None, None, None)
+            }
+            Vacancy::AtSameUrl(old) if self.is_dry_run || Some(old) == self.request.replaces => {
+                (Some(old), None, Some(old))
+            }
+            Vacancy::AtSameUrl(_) => return Err(members_reply(view, CHANGED)),
+            Vacancy::AsSuccessor(old) => {
+                self.headers.push((SUCCEEDS_HEADER, old.to_string()));
+                (Some(old), Some(old), view.cluster.successor_of(old))
+            }
         };
-        let responds = |member: &Member| {
-            let mut all = progress.members.iter();
-            all.any(|it| it.id == member.id && it.followed.as_ref().is_some_and(|it| it.heard))
-        };
-        if let Some(other) = related.iter().find(|member| !is_same(member)) {
-            let at_url = related.iter().find(|member| request.shares_url_with(member));
-            let remedy = match at_url {
-                Some(own) if related.len() > 1 => format!("set -name to that of member {}", own.id),
-                _ if responds(other) || view.member == Some(other.id) => {
-                    "it is running, so correct -name or -initial-advertise-peer-urls".into()
-                }
-                _ => "remove that member if its data is lost, or else correct -name or \
-                      -initial-advertise-peer-urls"
-                    .into(),
-            };
-            return Err(format!(
-                "member {} has this name or these peer URLs, but not both: {remedy}",
-                other.id
-            ));
+        if let Some(old) = old {
+            self.stays_learner = needs_manual_promotion(&view.store, old);
         }
-        let Some(&old) = related.first() else {
-            plant!(GrowBeforeFounders, return Ok(None));
-            // A late founder needs a response from every voter. If a new voter lost its data before
-            // that, neither could start, and the others might be no quorum.
-            return match view.cluster.iter().find(|it| !it.learner && it.client_urls.is_empty()) {
-                Some(it) => Err(format!("member {} has never started: start or remove it", it.id)),
-                None => Ok(None),
-            };
-        };
-        let is_running = responds(old);
-        plant!(ReplaceRunningMember, let is_running = false);
-        if is_running {
-            return Err(format!("member {} has this name, and still responds", old.id));
-        }
-        plant!(ReplaceBeforeListening, return Ok(Some(old)));
-        if view.status.is_new_leader {
-            return Err(format!("it has just been elected, and member {} may yet respond", old.id));
-        }
-        Ok(Some(old))
-    }
-
-    fn addition(&self, view: &View) -> Result<Request, Reply> {
-        // A mixed cluster would add a voter.
-        if !view.mode().is_pure() {
-            return Err(members_reply(view, "not all members are known to run Quorate"));
-        }
-        let peer_urls = self.request.urls.clone();
-        Ok(Request::Members(match self.stays_learner {
-            true => MembersRequest::AddLearner { peer_urls },
-            false => MembersRequest::Add { peer_urls },
+        let (peer_urls, stays_learner) = (self.request.urls.clone(), self.stays_learner);
+        Ok(Request::Members(match (leaving, predecessor) {
+            _ if self.is_dry_run => return Ok(Request::Confirm),
+            (Some(id), _) => MembersRequest::Remove { id },
+            // A mixed cluster would add a voter.
+            _ if !view.mode().is_pure() => {
+                return Err(members_reply(view, "not all members are known to run Quorate"));
+            }
+            (None, Some(predecessor)) => {
+                MembersRequest::AddSuccessor { peer_urls, predecessor, stays_learner }
+            }
+            (None, None) if stays_learner => MembersRequest::AddLearner { peer_urls },
+            (None, None) => MembersRequest::Add { peer_urls },
         }))
     }
 }
@@ -327,6 +346,18 @@ mod tests {
         let mut view = view();
         Arc::make_mut(&mut view.auth).enabled = true;
         policy.begin(&head(Method::Post, &format!("/?{query}")), Some(&certificate), &view).is_ok()
+    }
+
+    #[test]
+    fn succession_needs_a_token_a_certificate_of_no_client_and_new_releases() {
+        let policy =
+            |token: &str| JoinPolicy { token: Some(token.into()), ..JoinPolicy::default() };
+        let mut view = view();
+        assert_eq!(policy("t").bars_succession(false, &view), None);
+        assert!(policy(DEFAULT_CLUSTER_TOKEN).bars_succession(false, &view).is_some());
+        assert!(policy("t").bars_succession(true, &view).is_some());
+        view.status.runs_old_release = true;
+        assert!(policy("t").bars_succession(false, &view).is_some());
     }
 
     #[test]

@@ -54,7 +54,7 @@ pub fn header_for(view: &View, to: MemberId, echo: Option<PeerSecret>) -> Option
 /// checkpoint.
 ///
 /// A member that is behind may not list the URL in the leader's offer. To trust it gives nothing away:
-/// whoever this member follows can also change its list.
+/// this member's leader can also change its list.
 pub fn add_to_call(view: &View, call: &mut Call) {
     let (TlsRole::Peer, Some(secret), Some(cluster)) = (call.role, held(view), view.cluster_id)
     else {

@@ -113,6 +113,7 @@ pub fn render(response: &Response, context: RenderContext) -> Rendered {
         Response::Members(_)
         | Response::Progress(_)
         | Response::Confirmed(_)
+        | Response::Move(_)
         | Response::Transfer(_)
         | Response::V3(_) => Rendered::End,
     }

@@ -8,7 +8,7 @@ use crate::api::corruption::out_of_service;
 use crate::api::{lacks_leader, refuses_as_learner};
 use crate::interface::View;
 
-/// These methods describe the member itself, so learners and mixed clusters serve them too.
+/// These methods describe the member itself, so mixed clusters serve them too.
 const fn is_always_served(method: RpcMethod) -> bool {
     matches!(method, RpcMethod::Status | RpcMethod::HealthCheck | RpcMethod::MemberList)
 }
@@ -51,6 +51,10 @@ pub fn admit(
     view: &View,
     needs_leader: bool,
 ) -> Result<(), RpcError> {
+    // As in etcd. Scripts tell a voter from a learner by this.
+    if method == RpcMethod::MemberList && refuses_as_learner(view) {
+        return Err(RpcError::NotForLearners);
+    }
     if is_always_served(method) {
         return Ok(());
     }
@@ -105,6 +109,11 @@ mod tests {
         assert_eq!(range(false, &view, false), Err(RpcError::NotForLearners));
         assert_eq!(range(true, &view, false), Ok(()));
         assert_eq!(admit(RpcMethod::Snapshot, false, &view, false), Ok(()));
+        assert_eq!(
+            admit(RpcMethod::MemberList, false, &view, false),
+            Err(RpcError::NotForLearners)
+        );
+        assert_eq!(admit(RpcMethod::MemberList, false, &mixed, false), Ok(()));
         for view in [&mixed, &view] {
             assert_eq!(admit(RpcMethod::Status, false, view, true), Ok(()));
         }

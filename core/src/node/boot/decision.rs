@@ -276,7 +276,9 @@ fn ask_for_place(search: &Search) -> Decision {
         (_, OwnUrl::OtherProcess | OwnUrl::SameMember) => Wait(WaitCause::OwnUrlInUse),
         // A late start needs no membership change, so it gets its chance first.
         (Entry::UnstartedVoter, _) if search.may_start_late => Wait(WaitCause::Admission),
-        // No member with data makes way.
+        // A successor may start as soon as its predecessor has died, and must not join beside that.
+        (Entry::Absent, _) if offer.may_miss_dead_voter => Wait(WaitCause::FirstResponses),
+        // No member with data makes way, or only after this process has caught up.
         (Entry::Absent | Entry::UnstartedLearner, _) => Decision::Apply(leader),
         // The listed member is silent, but may only be restarting. It is gone once its URL leads here.
         (_, OwnUrl::ThisProcess) => Decision::Apply(leader),
@@ -330,13 +332,13 @@ pub(super) fn doubt(search: &Search, offer: &Offer) -> Option<Doubt> {
     (!is_meant).then_some(Doubt::OtherMembers)
 }
 
-/// A removed member starts anew only if a quorum has added its URL again. Otherwise it exits, or no
-/// removal would last. It keeps its files, because the report of its removal may have been false.
+/// A removed member starts anew only if a quorum has added its URL again, or had only replaced it and
+/// readmits it. Otherwise it exits, or no removal would last. It keeps its files, because the report of its removal may have been false.
 fn rejoin(search: &Search, is_out_of_time: bool) -> Decision {
     let offers = || trusted(search).map(|(_, offer)| offer);
     match offers().find(|offer| offer.is_consent) {
         Some(Offer { entry: Entry::OldId, .. }) => Refuse(RefusalCause::StillMember),
-        Some(Offer { is_added_again: false, .. }) => Decision::StayOut,
+        Some(Offer { is_added_again: false, is_readmission: false, .. }) => Decision::StayOut,
         Some(_) => match search.own_url {
             OwnUrl::Silent | OwnUrl::ThisProcess => Decision::SetAside,
             OwnUrl::Unheard => Wait(WaitCause::FirstResponses),

@@ -368,6 +368,12 @@ impl BootSequence {
         if let Some(survey) = &mut self.survey {
             survey.handle_dns(now, call, &answer);
         }
+        if let Some(lookup) = &mut self.srv_lookup
+            && let Some((listed, _)) = lookup.handle_dns(now, call, answer.clone(), fx)
+            && let Some(Role::Applicant(applicant, _)) = self.role_mut()
+        {
+            applicant.set_listed(listed);
+        }
         match &mut self.stage {
             BootStage::CheckingList(check) => {
                 check.lookups.handle_dns(call, answer);

@@ -15,7 +15,7 @@ use super::sources::discovering::DiscoveryBoot;
 use super::sources::enroll::Enrollment;
 use super::sources::list_check::ListCheck;
 use super::sources::new_cluster::{ClusterParams, NewCluster};
-use super::sources::srv::{SrvList, SrvRefresh, SrvSearch};
+use super::sources::srv::{FounderLookup, SrvList, SrvRefresh, SrvSearch};
 use super::stage::{BootPath, BootStage};
 use super::steps::set_aside::{SET_ASIDE, SetAside};
 use super::survey::Role;
@@ -66,7 +66,7 @@ impl BootSequence {
         let roster = optional_file(&self.config, done.result)?.and_then(|it| Roster::decode(&it));
         self.begin_bootstrap(now, self.config.bootstrap()?, fx)?;
         if let Some(Role::Applicant(applicant, _)) = self.role_mut() {
-            applicant.old_id = roster.map(|roster| roster.owner.member);
+            applicant.set_old_id(roster.map(|roster| roster.owner.member));
         }
         Ok(())
     }
@@ -196,6 +196,7 @@ impl BootSequence {
                 }
                 let urls = bootstrap.advertise_peer_urls;
                 self.srv_refresh = Some(Box::new(SrvRefresh::new(&options, name, &urls)));
+                self.srv_lookup = FounderLookup::new(config).filter(|_| is_automatic).map(Box::new);
                 let srv = SrvSearch::begin(name, options, urls, now, fx);
                 let params = ClusterParams { token: bootstrap.token, form: bootstrap.form };
                 BootStage::SearchingSrv(Box::new(srv), params)

@@ -2,6 +2,7 @@
 
 pub(super) mod attempt;
 pub(super) mod background_apply;
+mod contacts;
 mod damage;
 #[cfg(test)]
 pub(crate) mod fixture;
@@ -29,6 +30,7 @@ use crate::base::member::Member;
 use crate::base::peer_secret::SecretRecord;
 use crate::base::thresholds::Thresholds;
 use crate::base::time::{Duration, Instant, Now};
+use crate::base::url::Url;
 use crate::config::Config;
 use crate::interface::{Exit, IndexStamp, Output, RequestFailure, Response};
 use crate::peer::members::report::ClusterKey;
@@ -65,6 +67,7 @@ pub(crate) struct Context {
     #[serde(skip)]
     pub(super) background_apply: Option<background_apply::BackgroundApply>,
     pub(super) leadership: Leadership,
+    pub(super) contacts: contacts::Contacts,
     pub(super) links: links::Links,
     /// The membership that this member received when it joined.
     join_members: Arc<Cluster>,
@@ -73,6 +76,8 @@ pub(crate) struct Context {
     /// Whether this member has applied everything that clients may have read before its restart.
     pub(crate) ready: bool,
     last_request_id: u64,
+    /// The term in which this member has logged that the cluster may have successors.
+    pub(super) prepared_successors_in: u64,
     /// How many snapshots from a leader this process has installed.
     pub(super) installed_snapshots: u64,
     /// The latest verdict on this member. Only `Replica` sets it.
@@ -158,9 +163,11 @@ impl Context {
             state,
             background_apply: None,
             leadership: Leadership::new(now.mono),
+            contacts: Default::default(),
             links: links::Links::new(now.mono),
             join_members: Arc::new(join_members),
             ready: false,
+            prepared_successors_in: 0,
             installed_snapshots: 0,
             last_request_id: owner.member.0 << 48 | (start_millis & 0xff_ffff_ffff) << 8,
             fitness: Fitness::default(),
@@ -253,6 +260,13 @@ impl Context {
 
     pub(super) fn secret_record(&self) -> Option<SecretRecord> {
         self.state.store.as_image().safeguards().peer_secret
+    }
+
+    /// The peer URLs to which this member's flags have changed, unless the cluster lists them.
+    pub(super) fn unlisted_peer_urls(&self) -> Option<&[Url]> {
+        let flag = self.origin.peer_url_flag.as_ref().filter(|flag| flag.is_pending)?;
+        let listed = self.members().members.get(&self.owner.member)?;
+        (!listed.has_exactly_peer_urls(&flag.urls)).then_some(&flag.urls)
     }
 
     pub(super) fn is_removed(&self) -> bool {

@@ -139,6 +139,7 @@ impl Replica {
                          writes; run 'quorate status'";
             return self.peers.refuse(&self.cx, from, cause.into(), fx);
         }
+        self.cx.contacts.record_message(from);
         self.peers.record_peer_ack(&mut self.cx, &message);
         let backpressure = self.snapshots.backpressure(&self.cx);
         if backpressure.drops(&message.body, &self.cx.raft) {
@@ -373,6 +374,8 @@ impl Replica {
                 }
             }
             Some(Owner::PeerSecret) => self.secret.rollout.handle_response(cx, call, &result),
+            Some(Owner::MoveRequest) => self.move_request.handle_response(cx, call, &result, fx),
+            Some(Owner::MoveChecks) => self.move_checks.handle_response(cx, call, &result),
             Some(Owner::LearnerLinks) => self.learner_links.handle_response(cx, call, &result),
             Some(Owner::Snapshots) => fx.with_owner(Owner::Snapshots, |fx| {
                 self.snapshots.handle_response(cx, &mut self.log, call, &result, fx);

@@ -36,6 +36,10 @@ impl Replica {
                 cx.view_dirty = true;
                 cx.reply(client, Response::Progress(promote::progress(cx).map(Box::new)));
             }
+            Request::Move { id, peer_urls } => {
+                let obstacle = self.move_checks.request(cx, id, peer_urls);
+                cx.reply(client, Response::Move(obstacle));
+            }
             // A joining member asks whether the member list is current. With etcd members in the
             // cluster, the list is not confirmed.
             Request::Confirm if !cx.mode().is_pure() && self.peers.is_mixed(cx) => {

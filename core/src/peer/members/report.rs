@@ -21,7 +21,10 @@ use crate::base::log_summary::LogSummary;
 use crate::base::member::Member;
 use crate::base::peer_secret::SecretReport;
 use crate::base::url::Url;
-use crate::peer::join::{OTHER_TOKEN_HEADER, STANDBY_HEADER, STATUS_OWN_REQUEST};
+use crate::peer::join::{
+    MOVE_OBSTACLE_HEADER, OTHER_TOKEN_HEADER, READMITS_HEADER, STANDBY_HEADER, STATUS_OWN_REQUEST,
+    SUCCEEDS_HEADER,
+};
 use crate::peer::records::STATE_REPAIRING;
 use crate::state::cluster::identity::{Incarnation, Introduction, Nonce};
 use crate::state::cluster::json;
@@ -99,6 +102,12 @@ pub(crate) struct ClusterInfo {
     pub(crate) peer_secret: Option<SecretReport>,
     /// See [`STANDBY_HEADER`].
     pub(crate) offers_standby: bool,
+    /// See [`SUCCEEDS_HEADER`].
+    pub(crate) predecessor: Option<MemberId>,
+    /// See [`READMITS_HEADER`].
+    pub(crate) readmits: bool,
+    /// See [`MOVE_OBSTACLE_HEADER`].
+    pub(crate) move_obstacle: Option<String>,
     known_incarnations: String,
 }
 
@@ -215,6 +224,9 @@ impl MembersReport {
                     peer_secret: header(SECRET_REPORT_HEADER)
                         .and_then(|it| serde_json::from_str(it).ok()),
                     offers_standby: header(STANDBY_HEADER).is_some(),
+                    predecessor: header(SUCCEEDS_HEADER).and_then(MemberId::parse_hex),
+                    readmits: header(READMITS_HEADER).is_some(),
+                    move_obstacle: header(MOVE_OBSTACLE_HEADER).map(String::from),
                     known_incarnations: header(KNOWN_HEADER).unwrap_or_default().into(),
                 }))
             }

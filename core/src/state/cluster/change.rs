@@ -8,8 +8,8 @@ use alloc::vec::Vec;
 
 use super::Cluster;
 use super::json::{ConfChangeContext, RaftAttributes};
-use super::learner::{add_manual_mark, has_manual_mark, needs_manual_promotion};
-use super::record::{MEMBERS_DIR, REMOVED_DIR, raft_attributes_path};
+use super::learner::{add_marks, has_manual_mark, needs_manual_promotion, read_predecessor};
+use super::record::{MEMBERS_DIR, REMOVED_DIR, REPLACED, raft_attributes_path};
 use crate::base::id::MemberId;
 use crate::base::member::Member;
 use crate::base::url::Url;
@@ -86,7 +86,8 @@ impl Cluster {
                 self.check_urls(id, &peer_urls)?;
                 let member = self.members.get_mut(&id).ok_or(ConfChangeError::NotFound)?;
                 member.peer_urls = peer_urls;
-                (None, update_record(id, &encode_record(member, manual), store))
+                let predecessor = self.predecessors.get(&id).copied();
+                (None, update_record(id, &encode_record(member, predecessor, manual), store))
             }
             ConfChangeKind::AddNode | ConfChangeKind::AddLearner => {
                 let ConfChangeContext { mut member, promote } = decode_context(change)?;
@@ -101,8 +102,10 @@ impl Cluster {
                     member.learner = change.kind == ConfChangeKind::AddLearner
                 );
                 plant!(AddAsVoter, member.learner = false);
-                self.check_addition(&member)?;
-                let record = encode_record(&member, manual);
+                let predecessor = read_predecessor(&change.context).filter(|_| member.learner);
+                self.check_addition(&member, predecessor)?;
+                self.predecessors.extend(predecessor.map(|old| (id, old)));
+                let record = encode_record(&member, predecessor, manual);
                 let created =
                     store.create(&raft_attributes_path(id), Some(record.as_bytes()), None);
                 let add =
@@ -118,13 +121,23 @@ impl Cluster {
     /// have added a learner, and none expects it to become a voter at the finish.
     pub(crate) fn mark_learners(&self, store: &mut Store) {
         for learner in self.iter().filter(|member| member.learner) {
-            update_record(learner.id, &encode_record(learner, true), store);
+            update_record(learner.id, &encode_record(learner, None, true), store);
         }
     }
 
-    fn check_addition(&self, member: &Member) -> Result<(), ConfChangeError> {
+    fn check_addition(
+        &self,
+        member: &Member,
+        predecessor: Option<MemberId>,
+    ) -> Result<(), ConfChangeError> {
         if self.members.contains_key(&member.id) {
             return Err(ConfChangeError::IdExists);
+        }
+        // Of two processes that ask at once, only one gets the place.
+        if predecessor
+            .is_some_and(|old| !self.members.contains_key(&old) || self.is_handing_over(old))
+        {
+            return Err(ConfChangeError::NotFound);
         }
         self.check_urls(member.id, &member.peer_urls)?;
         let learners = self.iter().filter(|member| member.learner).count();
@@ -133,6 +146,11 @@ impl Cluster {
             return Err(ConfChangeError::TooManyLearners);
         }
         Ok(())
+    }
+
+    /// Whether a member has a successor, or is one.
+    fn is_handing_over(&self, id: MemberId) -> bool {
+        self.predecessors.contains_key(&id) || self.successor_of(id).is_some()
     }
 
     fn promote(
@@ -145,8 +163,8 @@ impl Cluster {
             return Err(ConfChangeError::NotLearner);
         }
         member.learner = false;
-        let manual = false;
-        let writes = update_record(id, &encode_record(member, manual), store);
+        self.predecessors.remove(&id);
+        let writes = update_record(id, &encode_record(member, None, false), store);
         Ok(AppliedChange { raft: Some(MemberChange::AddVoter(id)), writes })
     }
 
@@ -157,10 +175,14 @@ impl Cluster {
     ) -> Result<Vec<StoreChange>, ConfChangeError> {
         self.members.remove(&id).ok_or(ConfChangeError::NotFound)?;
         self.removed.insert(id);
+        let is_replaced = self.is_handing_over(id);
+        self.replaced.extend(is_replaced.then_some(id));
+        self.predecessors.retain(|learner, old| id != *learner && id != *old);
         let dir = true;
         let recursive = true;
         let deleted = store.delete(&format!("{MEMBERS_DIR}/{id}"), dir, recursive);
-        let tombstone = store.create(&format!("{REMOVED_DIR}/{id}"), Some(b""), None);
+        let value = if is_replaced { REPLACED } else { b"" };
+        let tombstone = store.create(&format!("{REMOVED_DIR}/{id}"), Some(value), None);
         Ok(deleted.into_iter().chain(tombstone).collect())
     }
 
@@ -181,14 +203,10 @@ fn decode_context(change: &ConfChange) -> Result<ConfChangeContext, ConfChangeEr
 }
 
 /// Encodes a member's `raftAttributes`. `manual` marks a learner that only a client may promote.
-fn encode_record(member: &Member, manual: bool) -> String {
+fn encode_record(member: &Member, predecessor: Option<MemberId>, manual: bool) -> String {
     let attributes =
         RaftAttributes { peer_urls: member.peer_urls.clone(), learner: member.learner };
-    if manual && member.learner {
-        add_manual_mark(attributes.encode())
-    } else {
-        attributes.encode()
-    }
+    add_marks(attributes.encode(), predecessor, manual && member.learner)
 }
 
 fn update_record(id: MemberId, record: &str, store: &mut Store) -> Vec<StoreChange> {
@@ -201,6 +219,7 @@ mod tests {
 
     use super::*;
     use crate::state::cluster::identity::Nonce;
+    use crate::state::cluster::learner::add_manual_mark;
 
     fn addition(node: u64, promote: bool) -> ConfChange {
         let peer_urls = vec![Url::parse(&alloc::format!("http://n{node}:2380")).unwrap()];
@@ -227,6 +246,40 @@ mod tests {
         }
         cluster.apply_change(&addition(2, false), &mut store).unwrap();
         assert!(!needs_manual_promotion(store.as_image(), MemberId(2)));
+    }
+
+    #[test]
+    fn member_has_one_successor_and_the_records_say_who_has_made_way() {
+        let (mut cluster, mut store) = (Cluster::default(), Store::new());
+        let successor = |node, old| {
+            let plain = addition(node, false);
+            let json = String::from_utf8(plain.context.to_vec()).unwrap();
+            let context = add_marks(json, Some(MemberId(old)), false).into();
+            ConfChange { kind: ConfChangeKind::AddLearner, context, ..plain }
+        };
+        let with_kind = |kind, node| ConfChange { kind, ..addition(node, false) };
+        let removal = |node| with_kind(ConfChangeKind::RemoveNode, node);
+        let refused = Err(ConfChangeError::NotFound);
+        for (change, result, pairs, replaced) in [
+            (addition(1, false), Ok(()), &[][..], &[][..]),
+            (addition(2, false), Ok(()), &[], &[]),
+            (successor(3, 9), refused.clone(), &[], &[]),
+            (successor(3, 1), Ok(()), &[(3, 1)], &[]),
+            (successor(4, 1), refused.clone(), &[(3, 1)], &[]),
+            (successor(4, 3), refused, &[(3, 1)], &[]),
+            (with_kind(ConfChangeKind::UpdateNode, 3), Ok(()), &[(3, 1)], &[]),
+            (removal(3), Ok(()), &[], &[3]),
+            (successor(4, 1), Ok(()), &[(4, 1)], &[3]),
+            (removal(1), Ok(()), &[], &[1, 3]),
+            (addition(4, true), Ok(()), &[], &[1, 3]),
+            (removal(4), Ok(()), &[], &[1, 3]),
+        ] {
+            assert_eq!(cluster.apply_change(&change, &mut store).map(drop), result, "{change:?}");
+            let found = cluster.predecessors.iter().map(|(learner, old)| (learner.0, old.0));
+            assert_eq!(Vec::from_iter(found), pairs, "{change:?}");
+            assert_eq!(Vec::from_iter(cluster.replaced.iter().map(|id| id.0)), replaced);
+            assert_eq!(Cluster::from_image(store.as_image()), cluster, "{change:?}");
+        }
     }
 
     /// The member that proposes a voter may not have applied the entry that ends mixed mode yet.

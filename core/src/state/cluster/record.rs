@@ -3,6 +3,7 @@
 //! As in etcd, the members and the cluster version are ordinary keys that are written through the
 //! log. So they are part of snapshots, and advance the store index.
 
+use alloc::collections::BTreeSet;
 use alloc::format;
 use alloc::string::{String, ToString as _};
 use alloc::vec::Vec;
@@ -10,6 +11,7 @@ use alloc::vec::Vec;
 use super::Cluster;
 use super::identity::Nonce;
 use super::json::{Attributes, RaftAttributes};
+use super::learner::read_predecessor;
 use crate::base::id::MemberId;
 use crate::base::member::Member;
 use crate::state::v2::store::{Command, NodeView, Store, StoreImage};
@@ -18,6 +20,8 @@ use crate::state::v2::store::{Command, NodeView, Store, StoreImage};
 pub const MEMBERS_DIR: &str = "/0/members";
 /// The directory of the IDs that are never used again.
 pub const REMOVED_DIR: &str = "/0/removed_members";
+/// The value in that directory for a [replaced](Cluster::replaced) member. Other values are empty.
+pub(super) const REPLACED: &[u8] = b"replaced";
 /// The key of the cluster's version.
 pub const VERSION_KEY: &str = "/0/version";
 /// The path of the command that sets the cluster's nonce, the random ID that it gets once all its
@@ -84,9 +88,19 @@ impl Cluster {
         let removed = children(image, REMOVED_DIR);
         let recursive = false;
         let version = image.get(VERSION_KEY, recursive).ok().and_then(|event| event.node.value);
+        let id_of = |node| MemberId::parse_hex(base_name(node));
+        let predecessor = |id| read_predecessor(image.file(&raft_attributes_path(id))?.0);
+        let ids = members.iter().filter_map(id_of);
+        let replaced = removed.iter().filter(|it| it.value.as_deref() == Some(REPLACED));
+        let replaced: BTreeSet<MemberId> = replaced.filter_map(id_of).collect();
         Self {
             members: members.iter().filter_map(read_member).map(|it| (it.id, it)).collect(),
-            removed: removed.iter().filter_map(|it| MemberId::parse_hex(base_name(it))).collect(),
+            removed: removed.iter().filter_map(id_of).collect(),
+            // A learner's record still names its predecessor after that has gone.
+            predecessors: ids
+                .filter_map(|id| Some((id, predecessor(id).filter(|old| !replaced.contains(old))?)))
+                .collect(),
+            replaced,
             version: version.map(|value| String::from_utf8_lossy(&value).to_string()),
             nonce: str::from_utf8(image.identity()).ok().and_then(Nonce::parse),
         }

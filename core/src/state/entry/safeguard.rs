@@ -19,6 +19,8 @@ pub enum SafeguardEntry {
     Raise(RaiseClock),
     /// Replaces the record of the peer secret.
     PeerSecret(SecretRecord),
+    /// Precedes the addition of the cluster's first successor.
+    Successors,
 }
 
 impl SafeguardEntry {

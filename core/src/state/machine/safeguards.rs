@@ -24,6 +24,7 @@ impl State {
             // The leader of an earlier term has logged the raise too.
             SafeguardEntry::Raise(_) => {}
             SafeguardEntry::PeerSecret(record) => records.peer_secret = Some(record),
+            SafeguardEntry::Successors => records.has_successors = true,
         }
         self.store.set_safeguards(records);
         applied

@@ -33,7 +33,11 @@ impl EtcdLog {
 pub(super) fn mark_raise(state: &mut StateSnapshot, is_bumped: bool) {
     let raised_at = state.store.safeguards().raised_at;
     let mut store = Store::from_image(state.store.clone());
-    store.set_safeguards(Safeguards { is_raise_pending: !is_bumped, raised_at, peer_secret: None });
+    store.set_safeguards(Safeguards {
+        is_raise_pending: !is_bumped,
+        raised_at,
+        ..Safeguards::default()
+    });
     state.store = store.image();
 }
 

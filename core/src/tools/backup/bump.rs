@@ -66,7 +66,7 @@ impl RevisionBump {
                 store.set_safeguards(Safeguards {
                     is_raise_pending: true,
                     raised_at,
-                    peer_secret: None,
+                    ..Safeguards::default()
                 });
                 v3
             }

@@ -75,6 +75,9 @@ pub struct Findings {
     pub stricter: Vec<StricterRule>,
     #[serde(skip)]
     pub(super) observed: ObservedStart,
+    /// What follows from a change of the peer URLs in the flags.
+    #[serde(skip)]
+    move_hint: Option<String>,
     /// The member's client URL, if the member runs, or may run because a port is unavailable.
     #[serde(skip)]
     pub(super) status_url: Option<String>,
@@ -174,6 +177,7 @@ impl Findings {
             peers: Vec::new(),
             stricter: Vec::new(),
             observed: ObservedStart::default(),
+            move_hint: None,
             status_url: None,
         }
     }
@@ -262,6 +266,7 @@ impl Findings {
                 self.hints =
                     missing.iter().map(|(peer, cause)| format!("{peer}: {cause}")).collect();
             }
+            Note::PeerUrlsDiffer(mismatch) => self.move_hint = Some(mismatch.to_string()),
             Note::ProxyAgain { .. } => {
                 self.observed.proxy = Some("its data directory was that of a proxy before");
             }
@@ -322,6 +327,7 @@ impl Findings {
         if self.observed.decision == Some(Decision::Form) && !self.observed.asks_no_peer {
             self.hints.push("a real start first listens for members of an earlier cluster".into());
         }
+        self.hints.extend(self.move_hint.take());
         self.decision = Some(verdict);
         self.reason = reason;
     }

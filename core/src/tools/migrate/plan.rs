@@ -219,10 +219,20 @@ impl Plan<'_> {
                 format!("quorate migrate check{flags}{manifest}"),
             );
         };
+        let etcd = || self.members.iter().filter(|member| member.software == Software::Etcd);
+        let followers =
+            Vec::from_iter(etcd().filter(|it| !it.is_leader).map(|it| it.name.as_str()));
+        let order = match etcd().any(|it| it.name == name && it.is_leader) && !followers.is_empty()
+        {
+            true => {
+                format!("{name} leads, so move it last, after {}. Then ", followers.join(" and "))
+            }
+            false => String::new(),
+        };
         match &settings.pod {
             Some((path, container)) => NextStep::new(
                 format!(
-                    "on the machine of {name}, import the image {}. Then let the pod run it, and \
+                    "{order}on the machine of {name}, import the image {}. Then let the pod run it, and \
                      keep the old manifest for the way back{outage}",
                     self.options.image
                 ),
@@ -230,7 +240,7 @@ impl Plan<'_> {
             ),
             None => NextStep::new(
                 format!(
-                    "stop etcd on {name}, and start Quorate there as the same user, in the same \
+                    "{order}stop etcd on {name}, and start Quorate there as the same user, in the same \
                      directory and environment{outage}"
                 ),
                 format!("quorate {IN_PLACE_FLAG}{}", words(&settings.flags)),

@@ -22,6 +22,7 @@ member promote 8e9e05c52164694d
 member update 8e9e05c52164694d --peer-urls http://10.0.1.23:2380
 member remove infra2
 member sync http://10.0.1.10:2380 http://10.0.1.11:2380 http://10.0.1.12:2380
+member can-stop infra2 --wait 5m
 endpoint health --cluster
 endpoint status --cluster --write-out table
 endpoint hashkv --cluster

@@ -11,7 +11,7 @@ use quorate_core::api::diagnosis::relay::{RELAY_PATH, RelayedReport};
 use quorate_core::api::diagnosis::survey::{
     record_peer_report, record_survey_results, take_relay_urls,
 };
-use quorate_core::api::diagnosis::{ClusterStatus, STATUS_PATHS, Survey};
+use quorate_core::api::diagnosis::{STATUS_PATHS, Survey};
 use quorate_core::base::http::CallResponse;
 use quorate_core::base::http::call_error::CallError;
 use quorate_core::base::time::rfc3339::Rfc3339;
@@ -39,7 +39,8 @@ pub(crate) async fn run<P: Platform>(
     let json = run.args.is_set("json");
     let watch = run.args.is_set("watch");
     loop {
-        let status = survey(cluster, run.settings, user).await;
+        let status =
+            survey(cluster, run.settings, user).await.status(cluster.platform().now().wall);
         let text = if json {
             let text = if watch {
                 serde_json::to_string(&status)
@@ -67,18 +68,18 @@ pub(crate) async fn run<P: Platform>(
 }
 
 /// Queries all members concurrently.
-async fn survey<P: Platform>(
+pub(crate) async fn survey<P: Platform>(
     cluster: &ClusterClient<P>,
     settings: &Settings,
     user: User<'_>,
-) -> ClusterStatus {
+) -> Survey {
     let mut survey = Survey::new(&cluster.urls());
     loop {
         let urls = survey.next_urls();
         if urls.is_empty() {
             let Some(url) = survey.next_v3_url() else {
                 add_peer_reports(cluster, &mut survey).await;
-                return survey.status(cluster.platform().now().wall);
+                return survey;
             };
             let user = user.filter(|_| !cluster.is_downgrade(&url));
             let list = member_list::fetch(cluster.platform(), settings, &url, user).await;

@@ -196,7 +196,7 @@ const LEASE: [Command; 5] = [
     command("keep-alive", "renew a lease until CTRL+C", "<leaseID>", &[Lease], &flags::KEEP_ALIVE),
 ];
 
-const MEMBER: [Command; 6] = [
+const MEMBER: [Command; 7] = [
     command("list", "list all members", " ", &[], &[flags::CONSISTENCY]),
     command("add", "add a member", "<name>", &[Text], &[flags::PEER_URLS, flags::LEARNER]),
     command("promote", "promote a learner to a voter", "<memberID>", &[Member], &[]),
@@ -209,6 +209,24 @@ const MEMBER: [Command; 6] = [
         &[Text],
         &flags::SYNC,
     ),
+    Command {
+        description: "The other voters must be a quorum, with current logs and with links in both \
+                      directions.\n   Without a name, the member is the one at the only endpoint.",
+        statuses: &[
+            (0, "The member may stop."),
+            (1, "A flag is unknown or malformed."),
+            (4, "The output format is not supported."),
+            (5, "The member must keep running, or the cluster cannot be reached."),
+            (128, "No member has this name or ID, or a connection flag is invalid."),
+        ],
+        ..command(
+            "can-stop",
+            "check that the cluster keeps its quorum without a member",
+            "[memberID or name]",
+            &[Member],
+            &[flags::WAIT],
+        )
+    },
 ];
 
 const ENDPOINT: [Command; 3] = [

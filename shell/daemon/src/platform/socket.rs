@@ -23,6 +23,12 @@ impl Socket {
         stream.peer_addr().ok().map(|address| address.ip().to_canonical())
     }
 
+    /// The local IP address.
+    pub(super) fn local_ip(&self) -> Option<IpAddr> {
+        let Self::Tcp(stream) = self else { return None };
+        stream.local_addr().ok().map(|address| address.ip().to_canonical())
+    }
+
     /// Returns the next byte without consuming it, or `None` if the connection was closed before it.
     pub(super) async fn peek(&self) -> io::Result<Option<u8>> {
         let mut byte = [0];

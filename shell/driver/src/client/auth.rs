@@ -145,6 +145,10 @@ impl<P: Platform> ClientPort<P> {
                         return Ok(granted);
                     }
                     if state.verified.is_known_wrong(&password, &hash) {
+                        self.shared
+                            .metrics
+                            .refusals
+                            .record_login(self.platform.mono(), caller.address);
                         return Ok(false);
                     }
                     (user, password, hash)

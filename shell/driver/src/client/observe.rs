@@ -78,7 +78,9 @@ impl<P: Platform> ClientPort<P> {
             ..stats.condition(self.platform.surroundings().await)
         };
         let capacity = metrics.capacity.report(now, &view, self.shared.options.v3.quota);
-        let health = metrics.health.report(&view, &condition.certificates, self.platform.wall());
+        let mut health =
+            metrics.health.report(&view, &condition.certificates, self.platform.wall());
+        health.lockouts = metrics.refusals.report(now);
         let leader_losses = stats.leader_losses();
         let openings = Vec::from_iter(self.shared.peer_access(&self.platform).opening(&view));
         let mut variables = MemberVariables::default();

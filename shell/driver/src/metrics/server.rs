@@ -114,6 +114,8 @@ pub(super) struct ServerGauges {
     auth_revision: IntGauge,
     alarms: IntGaugeVec,
     known_peers: IntGaugeVec,
+    active_peers: IntGaugeVec,
+    disconnected_peers: IntCounterVec,
 }
 
 impl ServerGauges {
@@ -157,6 +159,16 @@ impl ServerGauges {
                 "1 for each member of the cluster, as this member knows it.",
                 &["Local", "Remote"],
             ),
+            active_peers: factory.gauges(
+                "etcd_network_active_peers",
+                "1 for each peer with streams in both directions, and 0 for the others.",
+                &["Local", "Remote"],
+            ),
+            disconnected_peers: factory.counters(
+                "etcd_network_disconnected_peers_total",
+                "How often the link with a peer was lost.",
+                &["Local", "Remote"],
+            ),
         }
     }
 
@@ -176,9 +188,16 @@ impl ServerGauges {
             self.alarms.with_label_values(&[member.as_str(), alarm.alarm().name()]).set(1);
         }
         self.known_peers.reset();
+        self.active_peers.reset();
+        self.disconnected_peers.reset();
         if let Some(local) = view.member {
             for remote in view.cluster.members.keys() {
                 self.known_peers.with_label_values(&[local.to_string(), remote.to_string()]).set(1);
+            }
+            for link in view.peer_links() {
+                let labels = [local.to_string(), link.peer.to_string()];
+                self.active_peers.with_label_values(&labels).set(link.is_linked.into());
+                self.disconnected_peers.with_label_values(&labels).inc_by(link.losses);
             }
         }
     }

@@ -11,6 +11,7 @@ use quorate_core::api::peer::{HashQuery, secret};
 use quorate_core::api::{self, limits};
 use quorate_core::base::http::{Reply, RequestHead};
 use quorate_core::base::id::MemberId;
+use quorate_core::base::tls::HandshakeError;
 use quorate_core::interface::{self, Input, View};
 use quorate_core::peer::headers::{
     LocalMember, PIPELINE_PATH, SNAPSHOT_PATH, STREAM_PREFIX, sender_intro, sender_peer_urls,
@@ -50,6 +51,10 @@ pub(crate) struct PeerPort<P: Platform> {
 }
 
 impl<P: Platform> Service for PeerPort<P> {
+    fn record_refused_handshake(&self, _origin: &str, _failure: &HandshakeError) {
+        self.context.shared.metrics.refusals.record_peer_handshake();
+    }
+
     async fn handle(
         &self,
         mut request: ServerRequest<'_>,

@@ -1,6 +1,7 @@
 //! The service of the peer port. It adds checksums, and the member's report, which only the client
 //! side can build.
 
+use quorate_core::base::tls::HandshakeError;
 use quorate_core::peer::report::PEER_REPORT_PATH;
 
 use crate::client::ClientPort;
@@ -16,6 +17,10 @@ pub(super) struct PeerService<P: Platform> {
 }
 
 impl<P: Platform> Service for PeerService<P> {
+    fn record_refused_handshake(&self, origin: &str, failure: &HandshakeError) {
+        self.peers.record_refused_handshake(origin, failure);
+    }
+
     async fn handle(
         &self,
         mut request: ServerRequest<'_>,

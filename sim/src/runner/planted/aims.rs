@@ -24,6 +24,7 @@ pub const fn world_of(bug: Bug) -> WorldKind {
         | StartBesideOriginal
         | ForgetSeenCluster
         | NeverMarkDown => WorldKind::Bootstrap,
+        _ if needs_scaling(bug) => WorldKind::Bootstrap,
         LogSessionsAmongEtcd | CheckpointAmongEtcd | ApplyOwnRules | KeepShortTtl
         | FinishUnasked | ReportLatestVersion | SendEmptyDatabase | OmitLeaseHeader
         | ConvertWithoutLock | ReuseReadContext => WorldKind::Migration,
@@ -41,6 +42,7 @@ pub(super) fn suits(bug: Bug, it: &Options) -> bool {
     let has_sick_disks =
         it.lasting_faults > 0 && it.operations + it.divergence + it.v3_tenants == 0;
     match bug {
+        _ if needs_scaling(bug) => it.scaling > 0,
         SkipUnresolvable => it.srv > 0,
         RegisterTwice => it.discovery > 0 && it.http_fail_ppm > 0,
         KeepExpiredToken | NeverFailOver => it.discovery_v3 > 0,
@@ -134,4 +136,23 @@ pub(super) fn suits(bug: Bug, it: &Options) -> bool {
         ConvertWithoutLock => it.takeovers > 0 && it.careless_takeovers > 0,
         _ => true,
     }
+}
+
+const fn needs_scaling(bug: Bug) -> bool {
+    matches!(
+        bug,
+        GrowBesideSilentVoter
+            | SucceedAtOnce
+            | SucceedListedVoter
+            | RemoveBeforeCatchUp
+            | PromoteBesidePredecessor
+            | ReplaceReturnedMember
+            | AwaitStuckSuccessor
+            | GrowAfterDisplacement
+            | CountPauseAsSilence
+            | PublishUnchangedFlag
+            | PublishUnreachedUrl
+            | MoveReachedMember
+            | HealthyOutOfReach
+    )
 }

@@ -250,9 +250,12 @@ fn check_committed(
 ) -> Result<(), Violation> {
     let committed = match (request, added) {
         _ if configs.latest().is_none() => true,
-        (MembersRequest::Add { .. } | MembersRequest::AddLearner { .. }, added) => {
-            added.is_some_and(|id| configs.contains(id) || configs.was_removed(id))
-        }
+        (
+            MembersRequest::Add { .. }
+            | MembersRequest::AddLearner { .. }
+            | MembersRequest::AddSuccessor { .. },
+            added,
+        ) => added.is_some_and(|id| configs.contains(id) || configs.was_removed(id)),
         (MembersRequest::Promote { id } | MembersRequest::PromoteWithToken { id, .. }, _) => {
             configs.is_voter(*id) || configs.was_removed(*id)
         }

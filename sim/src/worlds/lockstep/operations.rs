@@ -85,6 +85,7 @@ impl World {
             return;
         }
         self.clients_paused = true;
+        self.oracles.service.hasten_checkpoints(&self.options);
         let mut operator = Operator::new(self, healthy.to_vec());
         match operator.run() {
             Err(Failure::Wrong(detail))

@@ -10,6 +10,7 @@ mod overlap;
 mod recoveries;
 mod reused_address;
 mod routines;
+mod scaling;
 mod service;
 mod supervisor;
 mod traffic;
@@ -124,6 +125,9 @@ impl Operator {
             self.try_error_cases().await?;
         }
         traffic.await?;
+        for _ in 0..options.scaling {
+            self.change_machine().await?;
+        }
         self.serve_beside_a_fault().await
     }
 
@@ -234,6 +238,17 @@ impl Operator {
                 other => format!("{other:?}"),
             };
             Some((host, format!("does not reach its outcome {outcome}")))
+        })
+        .await
+    }
+
+    async fn await_no_learner(&self) -> Verdict {
+        let members = self.members();
+        self.wait(|state| {
+            let has_learner = |host: &&usize| {
+                state.hosts[**host].view().is_none_or(|it| it.cluster.iter().any(|it| it.learner))
+            };
+            members.iter().find(has_learner).map(|host| (*host, "lists a learner".to_owned()))
         })
         .await
     }

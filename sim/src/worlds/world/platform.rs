@@ -128,6 +128,9 @@ impl Platform for SimPlatform {
         let not_found =
             || io::Error::new(ErrorKind::NotFound, format!("{}: no such host", to.host));
         let host = self.host_of(&to.host, to.port).ok_or_else(not_found)?;
+        if self.world.lock().network.closed_ports.contains(&(host, to.port)) {
+            return Err(io::Error::new(ErrorKind::ConnectionRefused, "a firewall rejects it"));
+        }
         let tls = to.scheme == Scheme::Https;
         if self.world.lock().hosts[self.process.host].files.is_out_of_fds() {
             return Err(io::Error::other("too many open files"));

@@ -32,6 +32,8 @@ fn offers() -> impl Iterator<Item = Offer> {
                 has_other_founder,
                 has_most_founders,
                 has_other_name,
+                is_readmission,
+                may_miss_dead_voter,
             ]| Offer {
                 source,
                 is_consent,
@@ -41,6 +43,8 @@ fn offers() -> impl Iterator<Item = Offer> {
                 has_other_founder,
                 has_most_founders,
                 has_other_name,
+                is_readmission,
+                may_miss_dead_voter,
             },
         )
     })
@@ -87,6 +91,8 @@ fn auto_join_needs_evidence_for_each_step() {
                     !evicts || search.own_url == OwnUrl::ThisProcess,
                     "a twin evicts: {search:?}"
                 );
+                let may_be_fourth = offer.entry == Entry::Absent && offer.may_miss_dead_voter;
+                assert!(!may_be_fourth, "beside a dead voter: {search:?}");
                 let is_stranger =
                     matches!(offer.source, OfferSource::Caller { had_founders: false, .. })
                         && !offer.has_other_founder
@@ -121,10 +127,8 @@ fn files_are_set_aside_only_with_the_consent_of_a_quorum() {
             == Decision::SetAside
         {
             set_aside += 1;
-            assert!(
-                offer.is_consent && offer.is_added_again && offer.entry != Entry::OldId,
-                "{search:?}"
-            );
+            let has_place = offer.is_added_again || offer.is_readmission;
+            assert!(offer.is_consent && has_place && offer.entry != Entry::OldId, "{search:?}");
         }
         match coverage.decide(&Facts::Damaged { search, is_out_of_time }) {
             Decision::SetAside => assert!(offer.is_consent, "{offer:?}"),

@@ -191,6 +191,8 @@ impl Pods {
             has_other_founder: !self.are_twins,
             has_most_founders: true,
             has_other_name: false,
+            is_readmission: false,
+            may_miss_dead_voter: false,
         };
         let search = Search {
             offers: Vec::from_iter((rest_sign == DataSign::Data).then_some(offer)),

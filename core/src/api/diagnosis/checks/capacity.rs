@@ -15,8 +15,15 @@ const ROOM_PERCENT: u64 = 90;
 /// A store that will be full within this many seconds is mentioned.
 const SOON_S: u64 = 3600;
 
-/// `source` has the responses of the member that `capacity` is about.
-pub(super) fn check(capacity: &Capacity, source: &Responses, found: &mut FindingList) {
+/// `source` has the responses of the member that `capacity` is about. `owner` is its name, if the
+/// other members have other limits.
+pub(super) fn check(
+    capacity: &Capacity,
+    source: &Responses,
+    owner: Option<&str>,
+    found: &mut FindingList,
+) {
+    let store = owner.map_or_else(|| "the store".into(), |name| format!("the store of {name}"));
     let percent = capacity.percent().unwrap_or_default();
     let holds = format!("holds {}", utilization(capacity));
     let soon = capacity.seconds_until_full.filter(|seconds| *seconds < SOON_S);
@@ -28,7 +35,7 @@ pub(super) fn check(capacity: &Capacity, source: &Responses, found: &mut Finding
     if capacity.full && percent < ROOM_PERCENT && source.has_nospace_alarm() {
         found.add(
             Severity::Error,
-            format!("the NOSPACE alarm blocks writes, although the store only {holds}"),
+            format!("the NOSPACE alarm blocks writes, although {store} only {holds}"),
             "if the alarm persists, clear it: quorate alarm disarm",
         );
     } else if capacity.full {
@@ -37,12 +44,12 @@ pub(super) fn check(capacity: &Capacity, source: &Responses, found: &mut Finding
         } else {
             "Reads and deletions still work, and writes resume once the store is below 90 %"
         };
-        let problem = format!("the store is full, and refuses writes: it {holds}");
+        let problem = format!("{store} is full, and refuses writes: it {holds}");
         found.add(Severity::Error, problem, format!("{remedy}. {then}"));
     } else if percent >= WARNING_PERCENT {
-        found.warn(format!("the store {holds}{}", outlook.unwrap_or_default()), remedy);
+        found.warn(format!("{store} {holds}{}", outlook.unwrap_or_default()), remedy);
     } else if let Some(outlook) = outlook {
-        found.advise(format!("the store {holds}{outlook}"), remedy);
+        found.advise(format!("{store} {holds}{outlook}"), remedy);
     }
 }
 

@@ -5,9 +5,11 @@ use alloc::format;
 use alloc::vec::Vec;
 
 use super::{FindingList, Severity};
-use crate::api::diagnosis::report::{ClusterReport, MemberReport};
+use crate::api::diagnosis::report::{ClusterReport, Finding, MemberReport};
 use crate::api::diagnosis::responses::{EndpointResult, Responses};
 use crate::api::health::HealthProblem;
+use crate::base::command_line::quote;
+use crate::base::status::PendingMove;
 
 type Respondent<'a> = (&'a MemberReport, &'a Responses);
 
@@ -50,7 +52,16 @@ fn check_member(
             | HealthProblem::AlarmNospace
             | HealthProblem::ClockSkew
             | HealthProblem::CertificateExpiring => continue,
+            HealthProblem::PeerUrlUnlisted => {
+                check_move(member, responses, found);
+                continue;
+            }
             // These only follow from another finding.
+            HealthProblem::NoLeader | HealthProblem::Starting
+                if verdict.has(HealthProblem::PeerUrlUnlisted) =>
+            {
+                continue;
+            }
             HealthProblem::NoLeader | HealthProblem::Starting if !has_quorum => continue,
             HealthProblem::NoLeader | HealthProblem::Starting
                 if responses.boot_wait().is_some() =>
@@ -96,6 +107,27 @@ fn check_member(
             "wait if it is catching up. Otherwise check its log, its disk, and its link to the leader",
         );
     }
+}
+
+/// Reports a member that no peer reaches since it has moved. It comes first, because it is the cause of
+/// any refusal or missing quorum.
+fn check_move(member: &MemberReport, responses: &Responses, found: &mut FindingList) {
+    let Some(PendingMove { urls, is_automatic, obstacle }) = &responses.vars.health.pending_move
+    else {
+        return;
+    };
+    let (name, listed, urls) = (member.label(), member.peer_urls.join(","), urls.join(","));
+    let command = format!("quorate member update {} --peer-urls {}", member.id, quote(&urls));
+    let remedy = match (is_automatic, obstacle) {
+        (false, _) => format!("before you move another member, run {command}"),
+        (true, None) => format!("wait until the leader has published that, or run {command}"),
+        (true, Some(obstacle)) => {
+            format!("run {command}. That does not happen by itself: {obstacle}")
+        }
+    };
+    let what =
+        format!("{name} has moved to {urls}, but its peers dial {listed}, and cannot reach it");
+    found.findings.insert(0, Finding { severity: Severity::Warning, what, remedy });
 }
 
 /// Reports the own cause of each process that waits beside a working cluster.

@@ -8,6 +8,7 @@ use alloc::vec::Vec;
 use super::FindingList;
 use crate::api::diagnosis::report::{Finding, MemberReport};
 use crate::api::diagnosis::responses::Responses;
+use crate::api::health::HealthProblem;
 use crate::base::secret::redact;
 use crate::base::time::WallTime;
 
@@ -36,6 +37,9 @@ pub(super) fn check(
     found: &mut FindingList,
 ) {
     for (target, its) in members {
+        if its.verdict().has(HealthProblem::PeerUrlUnlisted) {
+            continue;
+        }
         // Both sides must report the link. A target that has just started does not do so yet.
         let callers = members.iter().filter(|(caller, own)| {
             its.vars.health.links.contains_key(&caller.id)

@@ -10,7 +10,7 @@ use crate::api::health::HealthReport;
 use crate::api::health::{EXPIRY_WARNING_DAYS, HealthProblem};
 use crate::base::time::{WallTime, rfc3339};
 use crate::base::transfer::TransferStatus;
-use crate::interface::condition::{MemberCondition, RefusedPeer};
+use crate::interface::condition::{CertificateSummary, MemberCondition, RefusedPeer};
 
 /// A certificate that expires within this many days is mentioned as advice.
 const EXPIRY_ADVICE_DAYS: i64 = 30;
@@ -106,9 +106,9 @@ pub(super) fn check_condition(
             );
         }
     }
-    for certificate in &condition.certificates {
+    for certificate in condition.certificates.iter().flat_map(CertificateSummary::chain) {
         let Some(days) = certificate.days_left(now) else { continue };
-        if days > EXPIRY_ADVICE_DAYS {
+        if !certificate.expires_within(EXPIRY_ADVICE_DAYS, now) {
             continue;
         }
         let severity =

@@ -11,6 +11,7 @@ use crate::api::diagnosis::remedy::{
 use crate::api::diagnosis::report::{ClusterReport, MemberReport, MemberRole};
 use crate::api::diagnosis::responses::{EndpointResult, FollowerStatus, Responses};
 use crate::api::health::HealthProblem;
+use crate::base::command_line::quote;
 use crate::base::http::call_error::CallErrorKind;
 use crate::base::time::WallTime;
 
@@ -149,20 +150,40 @@ pub(super) fn check(
             Some(spare) => format!(". If {} more voters fail, writes stop", spare + 1),
         };
         let remedy = if found.has_two_clusters {
-            "first follow the remedy for the two clusters"
+            "first follow the remedy for the two clusters".into()
         } else if let Some(remedy) = access_remedy {
-            remedy
+            remedy.into()
         } else if writes_stop {
             // Only a quorum can replace a member.
-            "start it, or check its log. If its data is lost, follow the first remedy"
+            "start it, or check its log. If its data is lost, follow the first remedy".into()
         } else {
-            // Without its flags, the command would add another member, with the default name and URLs.
-            "start it, or check its log. If its data is lost, start it with 'join -replace \
-             -endpoints URL' before all its usual flags"
+            replacement_remedy(member, report, members)
         };
         found.warn(problem + &impact, remedy);
     }
     !writes_fail && present >= majority
+}
+
+/// What to do about a silent member of a cluster that has a quorum.
+fn replacement_remedy(
+    silent: &MemberReport,
+    report: &ClusterReport,
+    members: &[Respondent<'_>],
+) -> String {
+    let is_unique = report.members.iter().filter(|it| it.name == silent.name).count() == 1;
+    let target = quote(if is_unique { silent.label() } else { &silent.id });
+    let auto_joins = |(_, own): &Respondent<'_>| {
+        own.vars.health.shared_settings.get("auto-join").is_some_and(|it| it == "true")
+    };
+    let start = match members.iter().all(auto_joins) {
+        true => "as usual, on an empty directory",
+        // Without its flags, the command would add another member, with the default name and URLs.
+        false => "with 'join -replace -endpoints URL' before all its usual flags",
+    };
+    format!(
+        "start it, or check its log. If its machine is gone for good, run quorate member remove \
+         {target}. If its data is lost, start it {start}"
+    )
 }
 
 /// Reports a quorum that depends on followers which cannot get a snapshot, and returns whether it does.
@@ -211,10 +232,12 @@ fn check_stalled_commits(
     let Some(seconds) = progress.stalled_seconds else { return false };
     let faulty =
         members.iter().filter(|(it, own)| it.votes && own.verdict().disk_fault().is_some());
-    let present = voters.iter().filter(|member| member.is_reachable());
-    if present.clone().count() - faulty.count() <= voters.len() / 2 {
+    let (present, half) = (voters.iter().filter(|it| it.is_reachable()).count(), voters.len() / 2);
+    if present > half && present - faulty.count() <= half {
         return false;
     }
+    // A read may have confirmed a quorum of which this client reaches too few.
+    let present = voters.iter().filter(|member| member.is_reachable() || present <= half);
     let lags = |it: &FollowerStatus| it.matched.unwrap_or(0) <= progress.committed;
     let lagging = present.filter(|it| it.id != leader.id && own.follower(&it.id).is_none_or(lags));
     let mut lagging = Vec::from_iter(lagging.map(|member| NamedMember::of(member)));

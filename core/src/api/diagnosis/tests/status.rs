@@ -23,7 +23,8 @@ fn status(edit: impl Fn(usize, &mut Vec<CallResponse>)) -> ClusterStatus {
 fn with_capacity(capacity: &Value, has_alarm: bool) -> ClusterStatus {
     status(|member, responses| {
         let mut vars: Value = serde_json::from_slice(&responses[VARS].body).unwrap();
-        vars["quorate.capacity"] = if member == 2 { capacity.clone() } else { json!({"quota": 9}) };
+        vars["quorate.capacity"] =
+            if member == 2 { capacity.clone() } else { json!({"quota": 1000}) };
         responses[VARS] = response(200, &vars.to_string());
         responses[METRICS] = response(200, "etcd_debugging_mvcc_current_revision 77\n");
         if has_alarm {
@@ -82,6 +83,13 @@ fn capacity_is_one_finding_with_a_remedy_that_fits() {
         assert!(finding.what.contains(problem) && finding.remedy.contains(remedy), "{finding:?}");
     }
     assert_eq!(with_capacity(&store(799, 799), false).report.findings, []);
+}
+
+#[test]
+fn member_with_a_smaller_quota_is_named() {
+    let findings = with_capacity(&json!({"bytes": 90, "quota": 100}), false).report.findings;
+    assert!(findings[0].what.starts_with("the store of infra2 holds 90 B"), "{findings:?}");
+    assert!(findings[1].what.starts_with("infra2 has a quota of 100 B"), "{findings:?}");
 }
 
 #[test]

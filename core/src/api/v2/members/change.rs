@@ -200,7 +200,9 @@ pub fn render(request: &MembersRequest, response: &Response, cluster: Option<Clu
 
 fn failure_reply(request: &MembersRequest, failure: &MembersFailure) -> Reply {
     let id = match request {
-        MembersRequest::Add { .. } | MembersRequest::AddLearner { .. } => String::new(),
+        MembersRequest::Add { .. }
+        | MembersRequest::AddLearner { .. }
+        | MembersRequest::AddSuccessor { .. } => String::new(),
         MembersRequest::Update { id, .. }
         | MembersRequest::Remove { id }
         | MembersRequest::Promote { id }

@@ -264,6 +264,10 @@ pub struct Offer {
     pub entry: Entry,
     /// Whether that member cannot be the removed one.
     pub is_added_again: bool,
+    /// Whether this process has made way for another member, and the leader would add it beside that.
+    pub is_readmission: bool,
+    /// Whether the list omits a voter, which may have died too recently for the leader to have noticed.
+    pub may_miss_dead_voter: bool,
     /// Whether its cluster ID is the one that the list gives.
     pub has_listed_cluster_id: bool,
     /// Whether it lists a founder besides this process.

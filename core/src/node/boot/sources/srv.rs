@@ -140,6 +140,12 @@ impl SrvSearch {
         self.partial.take()?.partial_list(&self.urls)
     }
 
+    /// Restarts the timeout. A process that has found its cluster needs no complete list, and may have
+    /// to wait long for a place.
+    pub(crate) fn extend(&mut self, now: Instant) {
+        self.give_up_at = now + self.config.patience;
+    }
+
     /// Starts the next round, if it is due.
     pub(crate) fn wake(&mut self, now: Instant, fx: &mut Effects<'_>) {
         if self.retry.take_due(now) {

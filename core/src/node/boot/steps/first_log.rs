@@ -16,7 +16,7 @@ use crate::raft::{Entry, HardState, Log};
 use crate::state::cluster::identity::Identity;
 use crate::state::cluster::version::Version;
 use crate::storage::checkpoint::SegmentFiles;
-use crate::storage::origin::{ClusterOrigin, OriginKind};
+use crate::storage::origin::{ClusterOrigin, OriginKind, PeerUrlFlag};
 use crate::storage::snap::SnapshotDir;
 use crate::storage::wal::{self, Wal};
 
@@ -74,7 +74,9 @@ impl InitialWal {
         kind: OriginKind,
         ops: &mut DiskOps,
     ) -> Self {
-        let origin = ClusterOrigin { kind, first_flags: Some(member_flags(config)) };
+        let peer_url_flag =
+            config.flagged_peer_urls().map(|urls| PeerUrlFlag { urls, is_pending: false });
+        let origin = ClusterOrigin { kind, first_flags: Some(member_flags(config)), peer_url_flag };
         Self {
             origin_file: origin.write(ops),
             origin,

@@ -8,6 +8,7 @@
 //! The removed members may have had later writes, and they know the peer secret. So the same write
 //! marks a raise of the revisions as pending, and revokes the secret.
 
+use alloc::boxed::Box;
 use alloc::vec::Vec;
 
 use bytes::Bytes;
@@ -84,7 +85,9 @@ impl ForcedLogRewrite {
         self.push_safeguard(SafeguardEntry::RaisePending);
         let logged = entries().rev().find_map(|entry| match SafeguardEntry::from_entry(entry)? {
             SafeguardEntry::PeerSecret(record) => Some(record),
-            SafeguardEntry::RaisePending | SafeguardEntry::Raise(_) => None,
+            SafeguardEntry::RaisePending
+            | SafeguardEntry::Raise(_)
+            | SafeguardEntry::Successors => None,
         });
         if let Some(record) = logged.or_else(|| state.store.as_image().safeguards().peer_secret) {
             let revoked = SecretRecord { hash: SecretHash::REVOKED, ..record };
@@ -141,7 +144,7 @@ impl ForceNewCluster {
         // The commit index on disk lags, so an addition after it may have been committed.
         let hard = HardState { commit: loaded.log.last().index, ..loaded.hard };
         let latest = rewrite_log(local, image, hard, &loaded.log)
-            .map_or_else(|cluster| cluster, |it| it.cluster);
+            .map_or_else(|cluster| *cluster, |it| it.cluster);
         let nonce = rewrite.committed_nonce.or_else(|| roster.map(|it| it.nonce));
         let peers = rewrite.cluster.iter().chain(latest.iter()).chain(&listed).cloned().collect();
         Ok(Self { loaded, rewrite, nonce, peers })
@@ -203,7 +206,7 @@ fn rewrite_log(
     image: &StoreImage,
     hard: HardState,
     log: &Log,
-) -> Result<ForcedLogRewrite, Cluster> {
+) -> Result<ForcedLogRewrite, Box<Cluster>> {
     let mut store = Store::from_image(image.clone());
     let mut cluster = Cluster::from_image(store.as_image());
     let mut tail: Vec<Entry> = Vec::new();
@@ -222,7 +225,7 @@ fn rewrite_log(
             tail.push(entry.clone());
         }
     }
-    let Some(member) = cluster.members.get(&local) else { return Err(cluster) };
+    let Some(member) = cluster.members.get(&local) else { return Err(Box::new(cluster)) };
     let removed: Vec<MemberId> =
         cluster.members.keys().copied().filter(|id| *id != local).collect();
     let promotion = member.learner.then(|| promotion(member));

@@ -25,6 +25,12 @@ use crate::peer::members::report::{
     ClusterInfo, ClusterKey, ClusterMatch, ConfirmedBy, MembersReport,
 };
 
+/// How long a leader may need to notice the death of a voter. That is more than an election timeout.
+const NOTICE_TIME: Duration = Duration::from_millis(1500);
+
+/// The longest time between two consents of a leader that is not paused.
+const MAX_CONSENT_GAP: Duration = Duration::from_millis(400);
+
 /// How long a founder that has never started tries to do so under its first ID.
 const LATE_START_TIMEOUT: Duration = Duration::from_secs(3);
 
@@ -50,6 +56,8 @@ pub(crate) struct Applicant {
     started: Instant,
     last_report: Instant,
     first_consent: Option<Instant>,
+    /// For how long a leader has been consenting, and when it last did. Pauses do not count.
+    consent: Option<(Duration, Instant)>,
 }
 
 #[derive(Debug)]
@@ -104,6 +112,7 @@ impl Applicant {
             started: now,
             last_report: now,
             first_consent: None,
+            consent: None,
         }
     }
 
@@ -121,10 +130,26 @@ impl Applicant {
         self.founders = founders
             .map(|(name, urls)| ListedFounder { name: name.into(), urls: urls.into() })
             .collect();
-        let listed = self.founders.iter().flat_map(|founder| &founder.urls);
-        for url in Vec::from_iter(self.request.urls.iter().chain(listed).cloned()) {
+        self.set_listed(self.founders.iter().flat_map(|it| it.urls.iter().cloned()).collect());
+    }
+
+    /// Sets the URLs that the list has now. SRV records change while a successor waits.
+    pub(crate) fn set_listed(&mut self, listed: Vec<Url>) {
+        for url in Vec::from_iter(self.request.urls.iter().chain(&listed).cloned()) {
             self.add_contact(url, Reason::Founder);
         }
+        self.request.listed = listed;
+    }
+
+    /// Records the ID that a removed member's files name.
+    pub(crate) fn set_old_id(&mut self, id: Option<MemberId>) {
+        self.old_id = id;
+        self.request.former.extend(id);
+    }
+
+    /// The peer URLs of this process.
+    pub(crate) fn urls(&self) -> &[Url] {
+        &self.request.urls
     }
 
     fn add_contact(&mut self, url: Url, reason: Reason) {
@@ -157,7 +182,10 @@ impl Applicant {
         }
         if info.confirmed_by == ConfirmedBy::Quorum {
             self.first_consent.get_or_insert(now);
+            let (lasted, at) = self.consent.unwrap_or((Duration::ZERO, now));
+            self.consent = Some((lasted + now.since(at).min(MAX_CONSENT_GAP + self.slack), now));
         }
+        self.request.former.extend(info.predecessor.filter(|_| self.old_id.is_none()));
     }
 
     pub(super) fn targets(&self) -> Vec<Target> {
@@ -270,6 +298,15 @@ impl Applicant {
         }
     }
 
+    /// Whether the list omits a voter of a cluster that could consent without it.
+    fn may_miss_dead_voter(&self, info: &ClusterInfo) -> bool {
+        let voters = || info.members.iter().filter(|member| !member.learner);
+        info.predecessor.is_none()
+            && voters().count() > 2
+            && voters().any(|voter| !self.request.lists(voter))
+            && self.consent.is_none_or(|(lasted, _)| lasted < NOTICE_TIME + self.slack)
+    }
+
     pub(super) fn is_own(&self, url: &Url) -> bool {
         self.contacts.get(url).is_some_and(|contact| matches!(contact.reason, Reason::Own))
     }
@@ -330,6 +367,8 @@ impl Applicant {
             is_consent: info.confirmed_by == ConfirmedBy::Quorum,
             entry,
             is_added_again: is_new && entry != Entry::OldId,
+            is_readmission: info.readmits,
+            may_miss_dead_voter: self.may_miss_dead_voter(info),
             has_listed_cluster_id: info.cluster == self.listed_cluster_id(),
             has_other_founder: self.has_other_founder(info),
             has_most_founders: shared * 2 > expected,

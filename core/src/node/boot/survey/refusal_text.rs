@@ -143,8 +143,15 @@ fn other_cluster(founder: &Founder, info: &ClusterInfo) -> Refusal {
         ));
     }
     let was_added = founder.entry_at_own_urls(info).is_some_and(|entry| entry.name.is_empty());
+    let listed = founder.listed_urls();
+    let has_grown = founder.entry_at_own_urls(info).is_none()
+        && info.members.iter().all(|member| member.has_any_peer_url(&listed));
     refusal.hint(if was_added {
         START_AS_ADDED
+    } else if has_grown {
+        "the list names all members of that cluster, and more. A longer list adds no member: set \
+         -auto-join on all members, or start this one with 'quorate join -endpoints URL' before its \
+         other flags"
     } else {
         "compare -initial-cluster and -initial-cluster-token with those of the running members; with \
          correct flags, this member can still start on its data directory"

@@ -100,12 +100,13 @@ impl BootSurvey {
         let (leader, info) =
             applicant.offers(&self.seen).nth(offer).expect("a decision names an offer");
         let (leader, cluster): (Url, _) = (leader.clone(), info.key());
-        let replaces = info.member_at(&applicant.request.urls).map(|member| member.id);
+        let listed = info.member_at(&applicant.request.urls).map(|member| member.id);
+        let replaces = listed.or(applicant.request.replaces);
         if matches!(applicant.admission, ApplicationStage::None)
             || applicant.request.replaces != replaces
         {
-            let place =
-                replaces.map(|old| format!(", in place of member {old}")).unwrap_or_default();
+            let old = info.predecessor.or(replaces);
+            let place = old.map(|old| format!(", in place of member {old}")).unwrap_or_default();
             let cause = format!("it is the leader, and agrees to add a learner{place}");
             fx.log(Note::WaitingToJoin { missing: Vec::from([(leader.to_string(), cause)]) });
         }

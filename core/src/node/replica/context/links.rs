@@ -31,6 +31,9 @@ pub(crate) struct Links {
     peers: BTreeMap<MemberId, Streams>,
     /// False while the driver has reported no stream. A minimal driver never does.
     is_reported: bool,
+    /// Whether any peer has ever opened a stream to this process.
+    #[serde(default)]
+    pub(crate) was_reached: bool,
     /// `None` once this process has been ready with enough links.
     connecting_until: Option<Instant>,
     update_at: Instant,
@@ -50,13 +53,15 @@ struct Streams {
     outgoing: u32,
     incoming: u32,
     changed_at: Instant,
+    #[serde(default)]
+    losses: u64,
     /// Set from a reconnect until the peer has dialled again: when to stop waiting for that.
     awaited_until: Option<Instant>,
 }
 
 impl Streams {
     const fn none(now: Instant) -> Self {
-        Self { outgoing: 0, incoming: 0, changed_at: now, awaited_until: None }
+        Self { outgoing: 0, incoming: 0, changed_at: now, losses: 0, awaited_until: None }
     }
 
     const fn state(self) -> LinkState {
@@ -69,6 +74,7 @@ impl Links {
         Self {
             peers: BTreeMap::new(),
             is_reported: false,
+            was_reached: false,
             connecting_until: Some(now + MAX_CONNECT_TIME),
             update_at: now,
             status: Arc::default(),
@@ -114,6 +120,11 @@ impl Links {
         self.peers.get(&peer).is_some_and(|streams| streams.outgoing > 0 && streams.incoming > 0)
     }
 
+    /// Whether the peer has reached this member at a listed peer URL.
+    pub(crate) fn is_reached_by(&self, peer: MemberId) -> bool {
+        self.peers.get(&peer).is_some_and(|streams| streams.incoming > 0)
+    }
+
     /// Whether there is a stream in either direction.
     pub(crate) fn has_stream(&self, peer: MemberId) -> bool {
         self.peers.get(&peer).is_some_and(|streams| streams.outgoing + streams.incoming > 0)
@@ -132,13 +143,17 @@ impl Links {
         is_open: bool,
     ) {
         let streams = self.peers.entry(peer).or_insert_with(|| Streams::none(now));
+        let was_linked = streams.outgoing > 0 && streams.incoming > 0;
         let count = match direction {
             StreamDirection::Outgoing => &mut streams.outgoing,
             StreamDirection::Incoming => &mut streams.incoming,
         };
         *count = if is_open { *count + 1 } else { count.saturating_sub(1) };
+        let is_lost = was_linked && *count == 0;
+        streams.losses += u64::from(is_lost);
         streams.changed_at = now;
         streams.awaited_until.take_if(|_| is_open && direction == StreamDirection::Incoming);
+        self.was_reached |= direction == StreamDirection::Incoming;
         self.is_reported = true;
         self.update_at = now;
     }
@@ -196,6 +211,7 @@ impl Context {
             if now.since(streams.changed_at) >= SETTLE_TIME + self.config.election_timeout {
                 status.settled.insert(peer.id, state);
             }
+            status.losses.insert(peer.id, streams.losses);
             has_one_way_link |= !peer.learner && state.outgoing != state.incoming;
         }
         let voters = &self.raft.conf().voters;

@@ -74,7 +74,7 @@ impl Context {
             match entry {
                 SafeguardEntry::RaisePending => is_pending = true,
                 SafeguardEntry::Raise(_) => is_pending = false,
-                SafeguardEntry::PeerSecret(_) => {}
+                SafeguardEntry::PeerSecret(_) | SafeguardEntry::Successors => {}
             }
         }
         let may_have_lost_writes = self.raise.votes_despite_loss || self.raise.lossy_term == term;

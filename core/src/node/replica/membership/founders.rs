@@ -116,7 +116,8 @@ impl FounderDialer {
         answer: DnsResult,
         fx: &mut Effects<'_>,
     ) {
-        if let Some(urls) = self.lookup.as_mut().and_then(|it| it.handle_dns(now, call, answer, fx))
+        if let Some((urls, is_listed)) =
+            self.lookup.as_mut().and_then(|it| it.handle_dns(now, call, answer, fx))
         {
             let founder = |url: Url| Member {
                 id: NO_RECEIVER,
@@ -125,7 +126,8 @@ impl FounderDialer {
                 client_urls: Vec::new(),
                 learner: false,
             };
-            self.listed = urls.into_iter().map(founder).collect();
+            // The founders ask a member that has a record.
+            self.listed = urls.into_iter().filter(|_| !is_listed).map(founder).collect();
         }
     }
 

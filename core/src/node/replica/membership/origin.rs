@@ -176,7 +176,7 @@ impl OriginCheck {
         self.file.deadline()
     }
 
-    /// Writes the file again, because it is damaged.
+    /// Writes the file again, because it is damaged or outdated.
     pub(crate) fn rewrite(&mut self) {
         self.file.mark_dirty();
     }

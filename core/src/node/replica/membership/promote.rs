@@ -15,6 +15,7 @@
 
 use bytes::Bytes;
 
+use super::successors;
 use crate::base::id::MemberId;
 use crate::base::member::Member;
 use crate::interface::progress::{MemberProgress, Progress, PromotionBlocker};
@@ -109,7 +110,7 @@ pub(crate) fn mark_learner(cx: &mut Context) -> bool {
 }
 
 /// Why the leader does not promote a learner yet.
-fn promotion_blocker(cx: &Context, learner: &Member) -> Option<PromotionBlocker> {
+pub(super) fn promotion_blocker(cx: &Context, learner: &Member) -> Option<PromotionBlocker> {
     if !cx.mode().excludes_old_etcd() {
         return Some(PromotionBlocker::Mixed);
     }
@@ -123,6 +124,8 @@ fn promotion_blocker(cx: &Context, learner: &Member) -> Option<PromotionBlocker>
     }
     let lacks_links = cx.mode().is_pure() && !cx.links.linked_learners.contains(&learner.id);
     plant!(PromoteUnreachable, let lacks_links = false);
+    let has_predecessor = cx.state.cluster.predecessors.contains_key(&learner.id);
+    plant!(PromoteBesidePredecessor, let has_predecessor = false);
     // Under load, a distant learner always lacks the entries of a round trip, however many those are.
     let max_lag = cx.config.raft_limits.learner_lag.max(cx.raft.recent_entries());
     match cx.raft.follower_status(learner.id).map(|status| status.lag_beyond(max_lag)) {
@@ -131,6 +134,7 @@ fn promotion_blocker(cx: &Context, learner: &Member) -> Option<PromotionBlocker>
         }
         Some(None) if lacks_links => Some(PromotionBlocker::Unlinked),
         Some(None) if cx.raft.change_is_pending() => Some(PromotionBlocker::AnotherChange),
+        Some(None) if has_predecessor => Some(PromotionBlocker::Predecessor),
         Some(lag) => lag.map(PromotionBlocker::Lags),
         None => Some(PromotionBlocker::Lags(LagReason::Silent)),
     }
@@ -154,6 +158,8 @@ pub(crate) fn progress(cx: &Context) -> Option<Progress> {
             cx.raft.follower_status(member.id)
         },
         hurdle: if member.learner { promotion_blocker(cx, member) } else { None },
+        silence: cx.silence_of(member.id),
+        is_stuck_successor: successors::is_stuck(cx, member.id),
     };
     cx.raft.leads().then(|| Progress {
         committed: cx.raft.commit(),

@@ -5,6 +5,7 @@
 
 use crate::base::fitness::{Fitness, Impairment, Restriction};
 use crate::node::replica::Replica;
+use crate::node::replica::membership::move_request::is_out_of_reach;
 use crate::node::replica::membership::promote::awaits_promotion;
 use crate::raft::Integrity;
 
@@ -33,6 +34,7 @@ impl Replica {
             .with(Impairment::DiskFull, log.lacks_space(cx))
             .with(Impairment::LeaderSilent, is_leader_silent)
             .with(Impairment::DamagedFiles, !cx.damage.files.is_empty())
+            .with(Impairment::OutOfReach, is_out_of_reach(cx))
             .with(Impairment::AwaitingPromotion, awaits_promotion(cx))
             .with(Impairment::StartStalled, self.lifecycle.start.is_stalled())
             .with(Impairment::NoPeerServes, self.lifecycle.start.outage.holds())

@@ -57,6 +57,8 @@ pub(super) const CLUSTER: Flag =
 pub(super) const PEER_URLS: Flag =
     flag(&["peer-urls"], Text(""), "the member's peer URLs, separated by commas");
 pub(super) const LEARNER: Flag = flag(&["learner"], Switch, "add it as a learner, without a vote");
+pub(super) const WAIT: Flag = flag(&["wait"], Duration("0s"), "how long to wait for a yes");
+
 pub(super) const SYNC: [Flag; 2] = [
     flag(
         &["rollout"],

@@ -2,6 +2,7 @@
 //! backup.
 
 use std::ops::ControlFlow;
+use std::ops::Range;
 use std::time::Duration;
 
 use quorate_core::api::v3::RpcRequest;
@@ -80,7 +81,7 @@ pub(in crate::v3) fn of_backup(
 }
 
 pub(in crate::v3) async fn run<P: Platform>(context: &Context<'_, P>) -> Result<(), CliError> {
-    let Context { client, printer, line, .. } = context;
+    let Context { printer, line, .. } = context;
     let listing = &mut Listing::new(line, *printer)?;
     let end = current_header(context, &listing.keys).await?.revision;
     let first = line.flags.number("rev").max(1);
@@ -102,6 +103,30 @@ pub(in crate::v3) async fn run<P: Platform>(context: &Context<'_, P>) -> Result<
         "the history before revision {compacted} is compacted: of those changes, only the last PUT \
          of each remaining key is known"
     ));
+    print_last_puts(context, listing, first..compacted, compacted).await?;
+    // etcd drops the deletions of the compacted revision, so that one may have no event.
+    let proof =
+        if proof == EndProof::LastEvent && compacted >= end { EndProof::Silence } else { proof };
+    let mut refused = print_events(context, listing, [compacted, end], proof).await?;
+    // Data that was converted from etcd's has no events of that revision at all.
+    if refused == Some(compacted) {
+        print_last_puts(context, listing, compacted..end.min(compacted) + 1, compacted).await?;
+        if compacted >= end {
+            return Ok(());
+        }
+        refused = print_events(context, listing, [compacted + 1, end], proof).await?;
+    }
+    refused.map_or(Ok(()), |_| Err(incomplete("it was compacted meanwhile")))
+}
+
+/// Prints the keys, as of the `compacted` revision, that were last changed in these `revisions`.
+async fn print_last_puts<P: Platform>(
+    context: &Context<'_, P>,
+    listing: &Listing<'_>,
+    revisions: Range<i64>,
+    compacted: i64,
+) -> Result<(), CliError> {
+    let Context { client, printer, .. } = context;
     let mut pages = KeyPages::new(KeySource::Cluster(client), &listing.keys, compacted);
     let mut is_done = listing.min_deletions.is_some();
     while !is_done {
@@ -109,9 +134,9 @@ pub(in crate::v3) async fn run<P: Platform>(context: &Context<'_, P>) -> Result<
         while !is_done && bytes < SORTED_BYTES {
             let next = pages.next().await?;
             is_done = next.is_none();
-            if let Some(kv) = next.filter(|kv| {
-                (first..compacted).contains(&kv.mod_revision) && listing.selects(&kv.key)
-            }) {
+            if let Some(kv) =
+                next.filter(|kv| revisions.contains(&kv.mod_revision) && listing.selects(&kv.key))
+            {
                 let line = listing.describe(&kv, None);
                 bytes += line.len();
                 lines.push((kv.mod_revision, line));
@@ -120,11 +145,7 @@ pub(in crate::v3) async fn run<P: Platform>(context: &Context<'_, P>) -> Result<
         lines.sort_by_key(|(revision, _)| *revision);
         lines.into_iter().try_for_each(|(_, line)| printer.line(line))?;
     }
-    // etcd drops the deletions of the compacted revision, so that one may have no event.
-    let proof =
-        if proof == EndProof::LastEvent && compacted >= end { EndProof::Silence } else { proof };
-    let compacted = print_events(context, listing, [compacted, end], proof).await?;
-    compacted.map_or(Ok(()), |_| Err(incomplete("it was compacted meanwhile")))
+    Ok(())
 }
 
 fn all_keys() -> RangeRequest {

@@ -6,9 +6,10 @@ use std::time::Duration;
 use quorate_core::base::tls::{HandshakeError, TlsRole};
 use quorate_shell::{ConnectInfo, PendingConnection};
 use rustls::ServerConfig;
+use rustls::server::Acceptor;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::time::timeout;
-use tokio_rustls::TlsAcceptor;
+use tokio_rustls::LazyConfigAcceptor;
 
 use super::super::socket::Socket;
 use super::context::TlsContext;
@@ -51,8 +52,11 @@ impl PendingConnection for IncomingConnection {
     }
 
     async fn begins(&self) {
-        // `establish` will hit the same error and report it.
-        let _ = self.stream.peek().await;
+        // A TLS client begins at once. A silent one has shown no certificate, and must not keep its place.
+        if self.tls.is_none() {
+            // `establish` will hit the same error and report it.
+            let _ = self.stream.peek().await;
+        }
     }
 
     fn into_plain(self) -> Result<MaybeTlsStream, Self> {
@@ -85,7 +89,10 @@ impl PendingConnection for IncomingConnection {
                     let cause = "this port no longer has a certificate";
                     return Err(HandshakeError::Other(cause.to_owned()));
                 };
-                let (stream, mut connect_info) = handshake(stream, config, revocation).await?;
+                let has_name =
+                    |name: &str| tls.with_context(role, |it| it.has_name(name)) == Some(true);
+                let (stream, mut connect_info) =
+                    handshake(stream, config, revocation, has_name).await?;
                 if role == TlsRole::Client && !tls.exposure.certificates_name_users() {
                     connect_info.certificate = None;
                 }
@@ -95,12 +102,27 @@ impl PendingConnection for IncomingConnection {
     }
 }
 
+/// `has_name` says whether this member's certificate is valid for a host.
 async fn handshake(
     stream: Socket,
     config: Arc<ServerConfig>,
     revocation: RevocationCheck,
+    has_name: impl Fn(&str) -> bool,
 ) -> Result<(MaybeTlsStream, ConnectInfo), HandshakeError> {
-    let accepting = TlsAcceptor::from(config).accept(stream).into_fallible();
+    let local_ip = stream.local_ip();
+    let mut acceptor = LazyConfigAcceptor::new(Acceptor::default(), stream);
+    let started = match (&mut acceptor).await {
+        Ok(started) => started,
+        Err(error) => {
+            if let Some(stream) = acceptor.take_io() {
+                linger(stream).await;
+            }
+            return Err(explain::handshake(&error));
+        }
+    };
+    // A client sends no name if it has dialled an address.
+    let requested = started.client_hello().server_name().map(str::to_owned);
+    let accepting = started.into_stream(config).into_fallible();
     let (accepted, reason) = rejection::with_reason(accepting).await;
     match accepted {
         Ok(stream) => {
@@ -113,7 +135,13 @@ async fn handshake(
         Err((error, stream)) => {
             // The alert tells the client what is wrong, so it must arrive.
             linger(stream).await;
-            Err(reason.map_or_else(|| explain::handshake(&error), HandshakeError::Theirs))
+            let host = requested.or_else(|| Some(local_ip?.to_string()));
+            let rejection =
+                host.and_then(|host| explain::rejection(&error, &host, has_name(&host)));
+            Err(reason
+                .map(HandshakeError::Theirs)
+                .or(rejection)
+                .unwrap_or_else(|| explain::handshake(&error)))
         }
     }
 }

@@ -198,6 +198,12 @@ impl TlsContext {
         self.server_config.clone()
     }
 
+    /// Whether this member's certificate is valid for a host name or an address.
+    pub(super) fn has_name(&self, host: &str) -> bool {
+        let leaf = self.identity.as_ref().and_then(|it| CertInfo::parse(it.cert.first()?));
+        leaf.is_some_and(|leaf| leaf.names.is_valid_for_host(host))
+    }
+
     /// Summarizes this member's certificate, if it has one. `flag` names its file.
     pub(super) fn local_summary(&self, flag: &str) -> Option<CertificateSummary> {
         self.summarize(flag, &self.identity.as_ref()?.cert)
@@ -211,12 +217,22 @@ impl TlsContext {
     /// A chain stops working as soon as any of its certificates expires.
     fn summarize(&self, flag: &str, chain: &[CertificateDer<'_>]) -> Option<CertificateSummary> {
         let leaf = CertInfo::parse(chain.first()?)?;
-        let earliest = self.issuers(chain).into_iter().min_by_key(|ca| ca.not_after);
-        let (ends, subject) = match earliest.filter(|ca| ca.not_after < leaf.not_after) {
-            Some(ca) => (ca.expiry(), format!("its CA {}", ca.subject)),
-            None => (leaf.expiry(), leaf.subject),
+        let summary = |cert: &CertInfo, subject| CertificateSummary {
+            flag: flag.to_owned(),
+            subject,
+            ends: cert.expiry(),
+            lifetime_seconds: Some(cert.not_after.saturating_sub(cert.not_before)),
+            issuer: None,
         };
-        Some(CertificateSummary { flag: flag.to_owned(), subject, ends })
+        let ca = self.issuers(chain).into_iter().min_by_key(|ca| ca.not_after);
+        let is_first = ca.as_ref().is_some_and(|ca| ca.not_after < leaf.not_after);
+        let is_later = ca.as_ref().is_some_and(|ca| ca.not_after > leaf.not_after);
+        let ca = ca.map(|ca| summary(&ca, format!("its CA {}", ca.subject)));
+        if is_first {
+            return ca;
+        }
+        let issuer = ca.filter(|_| is_later).map(Box::new);
+        Some(CertificateSummary { issuer, ..summary(&leaf, leaf.subject.clone()) })
     }
 
     /// The CAs of a sorted chain, up to the first trusted one. Other CAs in the files do not count.

@@ -62,6 +62,25 @@ pub(super) fn handshake(error: &io::Error) -> HandshakeError {
     failure(error).unwrap_or_else(|| HandshakeError::Other(error.to_string()))
 }
 
+/// Returns why a client has rejected this member's certificate, if it has. Go's clients send the same alert
+/// for any cause. `has_name` says whether the certificate is valid for the `host` that was dialled.
+pub(super) fn rejection(error: &io::Error, host: &str, has_name: bool) -> Option<HandshakeError> {
+    use AlertDescription::{BadCertificate, CertificateUnknown};
+    let Error::AlertReceived(BadCertificate | CertificateUnknown) = tls_error(error)? else {
+        return None;
+    };
+    let cause = match has_name {
+        true => format!(
+            "is valid for {host}. So unless that has expired, it does not trust the CA, as when it has \
+             not been restarted since the CA was replaced"
+        ),
+        false => format!("lacks the requested name {host}"),
+    };
+    Some(HandshakeError::Alert(format!(
+        "it rejected the certificate sent to it, which {cause} (remote error: tls: bad certificate)"
+    )))
+}
+
 fn failure(error: &io::Error) -> Option<HandshakeError> {
     match tls_error(error) {
         Some(error) => Some(from_tls_error(error)),

@@ -82,7 +82,15 @@ impl<P: Platform> ClientPort<P> {
                 metrics.server.record_response(method, response);
             }
             Ok(UnaryResponse::Sliced(_)) => {}
-            Err(status) => metrics.server.record_refusal(method, status),
+            Err(status) => {
+                metrics.server.record_refusal(method, status);
+                if method == RpcMethod::Authenticate && status.code == GrpcCode::InvalidArgument {
+                    self.shared
+                        .metrics
+                        .refusals
+                        .record_login(self.platform.mono(), metadata.address);
+                }
+            }
         }
         outcome.map_err(|status| status.for_method(method))
     }

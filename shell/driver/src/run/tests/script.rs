@@ -224,7 +224,11 @@ impl ScriptedNode {
                 out.push(Output::Disk(Op::SyncDir { path: "".into(), ticket }));
                 self.pending.push((ticket, id, request));
             }
-            Request::Members(_) | Request::Progress | Request::Transfer(_) | Request::Confirm => {
+            Request::Members(_)
+            | Request::Progress
+            | Request::Move { .. }
+            | Request::Transfer(_)
+            | Request::Confirm => {
                 unreachable!("no test sends this request")
             }
             Request::V3(request) => {

@@ -22,13 +22,7 @@ impl Operator {
             return Ok(());
         }
         // A member that was added last may not vote yet.
-        self.wait(|state| {
-            let has_learner = |host: &&usize| {
-                state.hosts[**host].view().is_none_or(|it| it.cluster.iter().any(|it| it.learner))
-            };
-            members.iter().find(has_learner).map(|host| (*host, "lists a learner".to_owned()))
-        })
-        .await?;
+        self.await_no_learner().await?;
         // Proxies may have another route to a member than its peers have.
         let spared = if self.rng.coin() { hosts[members.len()..].to_vec() } else { Vec::new() };
         let proxies = hosts[members.len()..].to_vec();

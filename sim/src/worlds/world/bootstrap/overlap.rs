@@ -102,7 +102,7 @@ impl Operator {
     }
 
     /// Begins the fault. Returns the flags of the process, if it is killed.
-    fn take_out(&mut self, host: usize) -> Option<Flags> {
+    pub(super) fn take_out(&mut self, host: usize) -> Option<Flags> {
         self.record(|| format!("take out n{host}"));
         let state = &mut *self.world.lock();
         match self.rng.below(3) {
@@ -121,7 +121,7 @@ impl Operator {
         None
     }
 
-    fn bring_back(&self, host: usize, flags: Option<Flags>) {
+    pub(super) fn bring_back(&self, host: usize, flags: Option<Flags>) {
         self.record(|| format!("bring back n{host}"));
         let state = &mut *self.world.lock();
         state.network.heal_all();

@@ -25,6 +25,7 @@ pub(super) fn build(host: usize, change: &MembersRequest) -> Request<Full<Bytes>
             (Method::DELETE, format!("/v2/members/{id}"), String::new())
         }
         MembersRequest::AddLearner { .. }
+        | MembersRequest::AddSuccessor { .. }
         | MembersRequest::Promote { .. }
         | MembersRequest::PromoteWithToken { .. } => {
             unreachable!("this world has no clients of the v3 API")

@@ -1,4 +1,5 @@
-//! Reads the SRV records for a running member, whose founders may be unable to find it.
+//! Reads the SRV records again and again: for a running member whose founders may be unable to find it, and
+//! for a process that waits for a place.
 
 use alloc::string::String;
 use alloc::vec::Vec;
@@ -54,20 +55,19 @@ impl FounderLookup {
         self.retry.cancel();
     }
 
-    /// At the end of a round that has found records, returns their URLs. There are none if this member
-    /// has a record, because the founders then ask it.
+    /// At the end of a round that has found records, returns their URLs, and whether this member has one.
     pub(crate) fn handle_dns(
         &mut self,
         now: Instant,
         call: CallId,
         answer: DnsResult,
         fx: &mut Effects<'_>,
-    ) -> Option<Vec<Url>> {
+    ) -> Option<(Vec<Url>, bool)> {
         let records = self.round.as_mut()?.0.handle_dns(call, answer, fx)?;
         let (_, urls) = self.round.take()?;
         self.retry.schedule(now);
         match records {
-            SrvRecords::Services(records) => Some(records.urls_unless_listed(&urls)),
+            SrvRecords::Services(records) => Some(records.urls_and_own(&urls)),
             SrvRecords::Missing(_) => None,
         }
     }

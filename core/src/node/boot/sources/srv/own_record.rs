@@ -78,11 +78,11 @@ impl ResolvedRecords {
         Some((own, rows().filter_map(url).collect()))
     }
 
-    /// The URLs of all records, or none if the member that advertises `urls` has a record.
-    pub(super) fn urls_unless_listed(&self, urls: &[Url]) -> Vec<Url> {
+    /// The URLs of all records, and whether the member that advertises `urls` has one.
+    pub(super) fn urls_and_own(&self, urls: &[Url]) -> (Vec<Url>, bool) {
         let rows = || self.targets.iter().map(|(host, port)| self.row(host, *port, urls));
         let is_listed = rows().any(|row| !row.local_urls.is_empty());
-        rows().filter(|_| !is_listed).filter_map(|row| self.url(&row)).collect()
+        (rows().filter_map(|row| self.url(&row)).collect(), is_listed)
     }
 
     fn url(&self, row: &RecordRow<'_>) -> Option<Url> {

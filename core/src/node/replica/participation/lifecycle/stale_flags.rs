@@ -44,7 +44,11 @@ impl FlagCheck {
     fn run(&mut self, next: Self, cx: &Context, fx: &mut Effects<'_>) {
         *self = next;
         let Some(local) = cx.state.cluster.members.get(&cx.owner.member) else { return };
-        let notes = differences(&cx.config, local, &cx.state.cluster, next == Self::Done);
+        let mut notes = differences(&cx.config, local, &cx.state.cluster, next == Self::Done);
+        // A flag that has changed was reported at the start.
+        notes.retain(|it| {
+            !matches!(it, Note::PeerUrlsDiffer(_)) || cx.unlisted_peer_urls().is_none()
+        });
         fx.out.extend(notes.into_iter().map(Output::Note));
     }
 }
@@ -84,13 +88,10 @@ fn differences(config: &Config, local: &Member, cluster: &Cluster, has_quorum: b
         });
     }
 
-    let flags = match config.given_peer_urls() {
-        Some(urls) if !urls.is_empty() => bootstrap.advertise_peer_urls,
-        _ => list.urls(&config.name).unwrap_or_default().to_vec(),
-    };
-    if !flags.is_empty() && !may_be_same(&flags, &local.peer_urls) {
-        let client = config.advertise_client_urls.first().cloned();
-        let mismatch = PeerUrlMismatch { member: local.clone(), flags, client, quorum: has_quorum };
+    if let Some(flags) = config.flagged_peer_urls()
+        && !may_be_same(&flags, &local.peer_urls)
+    {
+        let mismatch = PeerUrlMismatch { member: local.clone(), flags, is_automatic: false };
         notes.push(Note::PeerUrlsDiffer(Box::new(mismatch)));
     }
     notes

@@ -26,11 +26,13 @@ use crate::node::replica::context::Context;
 use crate::node::replica::context::attempt::Attempt;
 use crate::node::replica::disk::durable_log::DurableLog;
 use crate::node::replica::membership::peers::KnownPeers;
-use crate::node::replica::membership::promote;
+use crate::node::replica::membership::{promote, successors};
 use crate::raft::{Entry, EntryKind, MemberChange, ProposeResult};
 use crate::state::cluster::change::ConfChangeError;
 use crate::state::cluster::json::{ConfChangeContext, encode_member};
-use crate::state::cluster::learner::{add_manual_mark, has_manual_mark, needs_manual_promotion};
+use crate::state::cluster::learner::{
+    add_marks, has_manual_mark, needs_manual_promotion, read_predecessor,
+};
 use crate::state::entry::conf_change::{ConfChange, ConfChangeKind};
 use crate::state::machine::State;
 
@@ -72,10 +74,14 @@ impl QueuedChange {
         self.added.as_ref().is_some_and(|member| !member.learner)
     }
 
+    fn adds_successor(&self) -> bool {
+        read_predecessor(&self.change.context).is_some()
+    }
+
     /// Whether the change adds an explicit learner beyond `-max-learners`. Members that are
     /// promoted automatically do not count, because etcd would have added them as voters.
     fn exceeds_learner_limit(&self, cx: &Context) -> bool {
-        if !has_manual_mark(&self.change.context) {
+        if !has_manual_mark(&self.change.context) || self.adds_successor() {
             return false;
         }
         let Some(added) = &self.added else { return false };
@@ -255,6 +261,9 @@ impl ConfChanges {
                     return;
                 }
             }
+            if first.adds_successor() && !successors::prepare(cx) {
+                return;
+            }
             let mut change = first.change.clone();
             if first.proposed.is_none() && first.exceeds_learner_limit(cx) {
                 self.reject_first(cx, Response::Members(Err(MembersFailure::TooManyLearners)));
@@ -352,16 +361,20 @@ fn build_change(
         let context = ConfChangeContext { member, promote: false }.encode().into();
         ConfChange { id, kind, node, context }
     };
+    let add_learner = |peer_urls: Vec<Url>, predecessor, is_manual| {
+        let node = new_member_id(cx, now, &peer_urls);
+        let member = Member { learner: true, ..new_member(node, peer_urls) };
+        let context = add_marks(encode_member(&member), predecessor, is_manual).into();
+        (ConfChange { id, kind: ConfChangeKind::AddLearner, node, context }, Some(member))
+    };
     match request {
         MembersRequest::Add { peer_urls } => {
             let member = new_member(new_member_id(cx, now, &peer_urls), peer_urls);
             (change(ConfChangeKind::AddNode, member.clone()), Some(member))
         }
-        MembersRequest::AddLearner { peer_urls } => {
-            let node = new_member_id(cx, now, &peer_urls);
-            let member = Member { learner: true, ..new_member(node, peer_urls) };
-            let context = add_manual_mark(encode_member(&member)).into();
-            (ConfChange { id, kind: ConfChangeKind::AddLearner, node, context }, Some(member))
+        MembersRequest::AddLearner { peer_urls } => add_learner(peer_urls, None, true),
+        MembersRequest::AddSuccessor { peer_urls, predecessor, stays_learner } => {
+            add_learner(peer_urls, Some(predecessor), stays_learner)
         }
         MembersRequest::Promote { id: learner }
         | MembersRequest::PromoteWithToken { id: learner, .. } => {
