@@ -48,8 +48,7 @@ impl Member {
 
     /// Whether one of its peer URLs is among `urls`, however they are spelled.
     pub(crate) fn has_any_peer_url(&self, urls: &[Url]) -> bool {
-        let is_same = |own: &Url, url: &Url| own == url || own.canonical() == url.canonical();
-        self.peer_urls.iter().any(|own| urls.iter().any(|url| is_same(own, url)))
+        self.peer_urls.iter().any(|own| urls.iter().any(|url| own.is_equivalent(url)))
     }
 }
 

@@ -533,13 +533,14 @@ impl fmt::Display for PeerUrlMismatch {
         write!(f, "other members connect to {label} at {listed}, but the flags set {given}. ")?;
         if *is_automatic {
             return f.write_str(
-                "With -auto-join, the leader publishes that once it reaches this member only there",
+                "With -auto-join, the leader publishes that once it reaches this member only there. If \
+                 most members have moved, follow docs/runbooks/change-address.md",
             );
         }
         write!(
             f,
-            "If this member has moved, run at a member with a leader: quorate member update {id} \
-             --peer-urls {}. If most members have moved, follow docs/runbooks/change-address.md",
+            "If most members have moved, follow docs/runbooks/change-address.md. If only this one has, \
+             run at a member with a leader: quorate member update {id} --peer-urls {}",
             quote(&given)
         )
     }

@@ -14,6 +14,7 @@ pub(crate) enum Owner {
     Versions,
     LearnerLinks,
     MoveRequest,
+    DuplicateCheck,
     MoveChecks,
     PeerSecret,
     // What is on the disk?

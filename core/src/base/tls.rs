@@ -55,6 +55,9 @@ pub enum HandshakeError {
     /// The remote side aborted the handshake with this alert.
     #[error("it refused the handshake: {0}")]
     Alert(String),
+    /// The connection has ended. A client also does that to a spare one, so nobody has refused anything.
+    #[error("{0}")]
+    Closed(String),
     /// Any other error, with its message.
     #[error("{0}")]
     Other(String),

@@ -148,6 +148,13 @@ impl Url {
         format!("{}://{userinfo}{host}:{}{tail}", self.scheme.as_str(), self.port)
     }
 
+    /// Whether both have the same [canonical](Self::canonical) form. Most URLs differ without that cost.
+    pub(crate) fn is_equivalent(&self, other: &Self) -> bool {
+        let may_be_respelt = self.host.contains(':') || self.socket_path().is_some();
+        let may_match = self.host.eq_ignore_ascii_case(&other.host) && self.port == other.port;
+        self == other || (may_match || may_be_respelt) && self.canonical() == other.canonical()
+    }
+
     /// The host alone, in its canonical form and without brackets.
     pub fn canonical_host(&self) -> String {
         let (address, zone) = split_zone(&self.host);

@@ -74,6 +74,7 @@ use disk::durable_log::DurableLog;
 use disk::repair::Repair;
 use disk::snapshots::Snapshots;
 use disk::start_files::StartFiles;
+use membership::duplicate_check::DuplicateCheck;
 use membership::founders::FounderDialer;
 use membership::learner_links::LearnerLinks;
 use membership::move_checks::MoveChecks;
@@ -120,6 +121,7 @@ pub(crate) struct Replica {
     founders: FounderDialer,
     learner_links: LearnerLinks,
     move_request: MoveRequest,
+    duplicate_check: DuplicateCheck,
     move_checks: MoveChecks,
     data_loss: DataLossDetector,
     log_comparison: LogComparison,
@@ -206,6 +208,7 @@ impl Replica {
             founders: FounderDialer::new(config),
             learner_links: LearnerLinks::new(&cx),
             move_request: MoveRequest::default(),
+            duplicate_check: DuplicateCheck::default(),
             move_checks: MoveChecks::default(),
             log_comparison: LogComparison::new(start),
             data_loss: DataLossDetector::new(
@@ -371,6 +374,7 @@ impl Replica {
         self.learner_links.advance(cx, fx);
         self.move_request.advance(cx, &mut self.origin, &mut self.move_checks, fx);
         self.move_checks.advance(cx, fx);
+        self.duplicate_check.advance(cx, fx);
         self.log_comparison.advance(cx, &mut self.peers, self.data_loss.has_lost_data(), fx);
         self.data_loss.finish_integrity_check(cx, self.log_comparison.is_waiting());
         if cx.is_established_leader() {

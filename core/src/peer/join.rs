@@ -28,7 +28,7 @@ pub(crate) const STANDBY_HEADER: &str = "x-quorate-standby";
 /// Names the silent member that the sender would succeed, now or after a longer silence.
 pub(crate) const SUCCEEDS_HEADER: &str = "x-quorate-succeeds";
 
-/// Set in a consent if the sender has made way for another member, and may join beside that.
+/// Set if the sender was not removed by an operator, but has made way for another member.
 pub(crate) const READMITS_HEADER: &str = "x-quorate-readmits";
 
 /// Says why the leader does not publish the URLs of a `PUT`.

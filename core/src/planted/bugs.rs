@@ -603,6 +603,8 @@ bugs! {
     AwaitStuckSuccessor,
     /// A process whose place another has taken joins as a further member, whatever its list says.
     GrowAfterDisplacement,
+    /// A process that has waited for the place of a voter joins beside that once it returns.
+    GrowBesideReturnedVoter,
     /// A leader counts the time for which it was paused as the silence of its peers.
     CountPauseAsSilence,
     /// A member asks for the peer URL in its flags, although that has not changed.

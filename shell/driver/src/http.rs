@@ -294,9 +294,11 @@ async fn establish<P: Platform, S: Service>(
         () = closed() => return None,
         () = platform.sleep(admission.limits.head_timeout) => return None,
     };
-    let report = |failure: &_| {
+    let report = |failure: &HandshakeError| {
         admission.log_handshake_failure(platform.mono(), &origin, failure);
-        server.service.record_refused_handshake(&origin, failure);
+        if !matches!(failure, &HandshakeError::Closed(_)) {
+            server.service.record_refused_handshake(&origin, failure);
+        }
     };
     established.inspect_err(report).ok()
 }

@@ -116,7 +116,7 @@ pub(super) fn findings(
         capacity::check(capacity, source, owner, &mut found);
     }
     settings::check(members, &mut found);
-    clients::check(members, &mut found);
+    clients::check(members, now_s, &mut found);
     for member in &report.members {
         let follower = leader.and_then(|leader| leader.follower(&member.id));
         if let Some(transfer) = follower.and_then(|follower| follower.transfer.as_ref()) {
@@ -137,7 +137,7 @@ pub(super) fn findings(
     }
     corruption::check(report, members, &mut found);
     check_elections(report, now_s, &mut found);
-    check_topology(report, members, results, &mut found);
+    check_topology(report, members, results, now_s, &mut found);
     check_shared_client_urls(report, &mut found);
     let responses = results.iter().flat_map(|result| &result.outcome);
     let is_migrating = responses.into_iter().any(|state| state.vars.migration.is_some());
@@ -214,6 +214,7 @@ fn check_topology(
     report: &ClusterReport,
     members: &[(&MemberReport, &Responses)],
     results: &[EndpointResult],
+    now_s: i64,
     found: &mut FindingList,
 ) {
     if let [one, other, ..] = report.clusters.as_slice() {
@@ -236,7 +237,9 @@ fn check_topology(
         // With `-listen-client-http-urls`, a member is right to advertise its gRPC port.
         let mut errors =
             results.iter().filter(|it| it.url == *url).filter_map(|it| it.outcome.as_ref().err());
-        if errors.any(|error| error.kind == CallErrorKind::GrpcOnly) {
+        if errors.any(|error| error.kind == CallErrorKind::GrpcOnly)
+            || member.has_expired_certificate(now_s)
+        {
             continue;
         }
         found.advise(
@@ -293,7 +296,8 @@ fn refused_release(report: &ClusterReport) -> Option<Finding> {
         };
         Vec::from_iter(report.members.iter().filter(runs))
     };
-    let old = running(Version::new(0, 0, 0)..OLDEST_PEER);
+    // A member whose report has timed out looks like the first release.
+    let old = running(Version::new(0, 2, 0)..OLDEST_PEER);
     let new = running(FIRST_WITH_OLDEST_PEER..Version::new(u16::MAX, 0, 0));
     let names = |members: &[&MemberReport]| {
         Vec::from_iter(members.iter().map(|it| it.label())).join(" and ")

@@ -161,6 +161,14 @@ pub struct MemberReport {
 }
 
 impl MemberReport {
+    /// Whether one of its certificates has expired at this Unix time in seconds.
+    pub(super) fn has_expired_certificate(&self, now_s: i64) -> bool {
+        let certificates = self.condition.iter().flat_map(|it| &it.certificates);
+        certificates
+            .flat_map(|it| it.chain())
+            .any(|it| it.days_left(now_s).is_some_and(|days| days < 0))
+    }
+
     /// Returns whether the member responded. While it fetches its first snapshot, a new member
     /// responds only to the leader.
     pub fn has_responded(&self) -> bool {

@@ -156,6 +156,14 @@ impl JoinPolicy {
         plant!(AdmitClientCertificate, let may_be_client = false);
         match certificate {
             None if is_member => {}
+            None if moves.is_some()
+                && (self.requires_certificate || view.auth.enabled || view.users.enabled()) =>
+            {
+                return Err(error(
+                    403,
+                    "with auth or client certificates, a move needs a peer certificate",
+                ));
+            }
             None if self.requires_certificate || view.auth.enabled || view.users.enabled() => {
                 return Err(error(
                     403,
@@ -242,13 +250,21 @@ impl JoinAdmission {
                 let Self { request, waits, bars_succession, .. } = &self;
                 let application =
                     Application { request, view, progress, waits: *waits, bar: *bars_succession };
+                let has_made_way =
+                    request.former.iter().any(|id| view.cluster.replaced.contains(id));
+                let made_way = has_made_way.then(|| (READMITS_HEADER, "true".into()));
                 match application.find_vacancy() {
+                    Ok(vacancy @ Vacancy::AsSuccessor(_)) => {
+                        self.headers.extend(made_way);
+                        self.fill(vacancy, view)?
+                    }
                     Ok(vacancy) => self.fill(vacancy, view)?,
                     Err(Obstacle { cause, predecessor }) => {
                         let mut reply = reply(&cause);
                         reply
                             .headers
                             .extend(predecessor.map(|id| (SUCCEEDS_HEADER, id.to_string())));
+                        reply.headers.extend(made_way);
                         return Err(reply);
                     }
                 }

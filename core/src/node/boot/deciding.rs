@@ -100,7 +100,8 @@ impl BootSequence {
         fx: &mut Effects<'_>,
     ) -> BootStage {
         match self.restarter(&stored) {
-            Some(restarter) if !stored.is_forced => {
+            Some(mut restarter) if !stored.is_forced => {
+                restarter.may_have_moved = self.config.auto_join_token().is_some();
                 self.begin_survey(now, Role::Restarter(restarter));
                 BootStage::Restarting(Box::new(stored))
             }

@@ -333,7 +333,8 @@ pub(super) fn doubt(search: &Search, offer: &Offer) -> Option<Doubt> {
 }
 
 /// A removed member starts anew only if a quorum has added its URL again, or had only replaced it and
-/// readmits it. Otherwise it exits, or no removal would last. It keeps its files, because the report of its removal may have been false.
+/// readmits it. Otherwise it exits, or no removal would last. It keeps its files, because the report of
+/// its removal may have been false.
 fn rejoin(search: &Search, is_out_of_time: bool) -> Decision {
     let offers = || trusted(search).map(|(_, offer)| offer);
     match offers().find(|offer| offer.is_consent) {
@@ -346,7 +347,7 @@ fn rejoin(search: &Search, is_out_of_time: bool) -> Decision {
         },
         // Without `-auto-join`, the member must exit soon, so it asks each peer only once.
         None if search.has_ended => Decision::StayOut,
-        None if !is_out_of_time || offers().any(|it| it.is_added_again) => {
+        None if !is_out_of_time || offers().any(|it| it.is_added_again || it.is_readmission) => {
             Wait(WaitCause::Admission)
         }
         // One peer without the old ID outweighs the others, which may lag.

@@ -146,7 +146,7 @@ impl BootSurvey {
     /// Gives the table a row for each target of the role, and no other.
     fn update_targets(&mut self, now: Instant) {
         let mut targets = match &self.role {
-            Role::Restarter(restarter) => restarter.targets(),
+            Role::Restarter(restarter) => restarter.targets(&self.seen),
             Role::Alone(lone) => lone.targets(),
             Role::Forcer(forcer) => forcer.targets(&self.seen),
             Role::Joiner(joiner) => joiner.targets(),

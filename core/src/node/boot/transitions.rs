@@ -66,6 +66,10 @@ impl BootSequence {
         let roster = optional_file(&self.config, done.result)?.and_then(|it| Roster::decode(&it));
         self.begin_bootstrap(now, self.config.bootstrap()?, fx)?;
         if let Some(Role::Applicant(applicant, _)) = self.role_mut() {
+            let is_own_learner = |roster: &Roster| {
+                roster.members().iter().any(|it| it.id == roster.owner.member && it.learner)
+            };
+            applicant.was_learner = roster.as_ref().is_some_and(is_own_learner);
             applicant.set_old_id(roster.map(|roster| roster.owner.member));
         }
         Ok(())

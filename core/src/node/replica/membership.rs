@@ -7,9 +7,11 @@
 //! - [`promote`] makes voters of the learners that have caught up.
 //! - [`successors`] removes a silent member once a learner can take its place.
 //! - [`move_request`] and [`move_checks`] publish the new peer URLs of a member that has moved.
+//! - [`duplicate_check`] stops the process that such a member has left behind.
 //! - [`versions`] tracks what the members run, and raises the cluster version.
 //! - [`migration`] finishes a migration from etcd, and keeps it safe until then.
 
+pub(super) mod duplicate_check;
 pub(super) mod founders;
 pub(super) mod learner_links;
 pub(super) mod migration;

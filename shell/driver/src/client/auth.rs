@@ -110,8 +110,14 @@ impl<P: Platform> ClientPort<P> {
         access: Access<'_>,
     ) -> Result<bool, Reply> {
         let name = common_name(caller);
-        let authorize =
-            |view: &View| authorize_both_apis(&view.auth, &view.users, head, name, access);
+        let authorize = |view: &View| {
+            let verdict = authorize_both_apis(&view.auth, &view.users, head, name, access);
+            // The verdict for a known user depends on the password.
+            if verdict == AuthVerdict::Refused && head.header("authorization").is_some() {
+                self.shared.metrics.refusals.record_login(self.platform.mono(), caller.address);
+            }
+            verdict
+        };
         self.is_granted(caller, view, authorize).await
     }
 

@@ -149,6 +149,7 @@ const fn needs_scaling(bug: Bug) -> bool {
             | ReplaceReturnedMember
             | AwaitStuckSuccessor
             | GrowAfterDisplacement
+            | GrowBesideReturnedVoter
             | CountPauseAsSilence
             | PublishUnchangedFlag
             | PublishUnreachedUrl

@@ -12,10 +12,13 @@ use crate::api::lockouts::{Lockout, LockoutKind};
 /// The most clients that are named. A scan from many addresses must not bury other findings.
 const MAX_NAMED: usize = 5;
 
-pub(super) fn check(members: &[(&MemberReport, &Responses)], found: &mut FindingList) {
+pub(super) fn check(members: &[(&MemberReport, &Responses)], now_s: i64, found: &mut FindingList) {
     let mut clients: BTreeMap<_, (Lockout, Vec<&str>)> = BTreeMap::new();
     for (member, own) in members {
-        for lockout in &own.vars.health.lockouts {
+        // Another finding says why all clients refuse such a member.
+        let is_clients_fault =
+            |it: &&Lockout| it.kind == LockoutKind::Login || !member.has_expired_certificate(now_s);
+        for lockout in own.vars.health.lockouts.iter().filter(is_clients_fault) {
             let first = || (Lockout { attempts: 0, ..lockout.clone() }, Vec::new());
             let (total, names) =
                 clients.entry((&lockout.client, lockout.kind)).or_insert_with(first);

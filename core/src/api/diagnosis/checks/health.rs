@@ -53,7 +53,7 @@ fn check_member(
             | HealthProblem::ClockSkew
             | HealthProblem::CertificateExpiring => continue,
             HealthProblem::PeerUrlUnlisted => {
-                check_move(member, responses, found);
+                check_move(member, responses, has_quorum, found);
                 continue;
             }
             // These only follow from another finding.
@@ -111,7 +111,12 @@ fn check_member(
 
 /// Reports a member that no peer reaches since it has moved. It comes first, because it is the cause of
 /// any refusal or missing quorum.
-fn check_move(member: &MemberReport, responses: &Responses, found: &mut FindingList) {
+fn check_move(
+    member: &MemberReport,
+    responses: &Responses,
+    has_quorum: bool,
+    found: &mut FindingList,
+) {
     let Some(PendingMove { urls, is_automatic, obstacle }) = &responses.vars.health.pending_move
     else {
         return;
@@ -119,10 +124,14 @@ fn check_move(member: &MemberReport, responses: &Responses, found: &mut FindingL
     let (name, listed, urls) = (member.label(), member.peer_urls.join(","), urls.join(","));
     let command = format!("quorate member update {} --peer-urls {}", member.id, quote(&urls));
     let remedy = match (is_automatic, obstacle) {
+        _ if !has_quorum => format!(
+            "if most members have moved, follow docs/runbooks/change-address.md. Otherwise start the \
+             members that are down, and then run {command}"
+        ),
         (false, _) => format!("before you move another member, run {command}"),
         (true, None) => format!("wait until the leader has published that, or run {command}"),
         (true, Some(obstacle)) => {
-            format!("run {command}. That does not happen by itself: {obstacle}")
+            format!("that is not published by itself ({obstacle}), so run {command}")
         }
     };
     let what =

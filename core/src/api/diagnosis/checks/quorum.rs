@@ -176,6 +176,9 @@ fn replacement_remedy(
         own.vars.health.shared_settings.get("auto-join").is_some_and(|it| it == "true")
     };
     let start = match members.iter().all(auto_joins) {
+        true if silent.peer_urls.iter().any(|url| url.starts_with("http:")) => {
+            "as usual, on an empty directory. With auth, put 'join -replace -endpoints URL' before its flags"
+        }
         true => "as usual, on an empty directory",
         // Without its flags, the command would add another member, with the default name and URLs.
         false => "with 'join -replace -endpoints URL' before all its usual flags",

@@ -204,14 +204,19 @@ impl Application<'_> {
             .into());
         }
         let readmits = request.former.iter().any(has_made_way);
+        let is_removed = |id: &MemberId| cluster.removed.contains(id) && !has_made_way(id);
+        // The group that has started this process will end the voter, although that has returned.
+        let has_returned = request.former.iter().any(|id| cluster.members.contains_key(id));
+        plant!(GrowBesideReturnedVoter, let has_returned = false);
+        let is_surplus = (readmits || has_returned) && !request.former.iter().any(is_removed);
         let lists_all = request.listed.iter().any(|url| request.has_url(url))
             && voters().all(|voter| request.lists(voter))
             // The place of the former member may be between its removal and a promotion.
             && cluster.iter().all(|it| !it.learner || request.lists(it) || self.is_standby(it));
         plant!(GrowAfterDisplacement, let lists_all = true);
-        if readmits && !lists_all {
-            let cause = "another member has taken the place of this process. To add it anyway, name it \
-                         and every voter in its -initial-cluster or SRV records";
+        if is_surplus && !lists_all {
+            let cause = "another member has taken the place of this process, or has returned to it. To add it \
+                         anyway, name it and every voter in its -initial-cluster or SRV records";
             return Err(String::from(cause).into());
         }
         Ok(Vacancy::Further { readmits })

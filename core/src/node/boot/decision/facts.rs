@@ -265,8 +265,9 @@ pub struct Offer {
     /// Whether that member cannot be the removed one.
     pub is_added_again: bool,
     /// Whether this process has made way for another member, and the leader would add it beside that.
+    /// A successor that has made way for its predecessor may also wait for the next silence.
     pub is_readmission: bool,
-    /// Whether the list omits a voter, which may have died too recently for the leader to have noticed.
+    /// Whether a voter may have died too recently for the leader to have noticed.
     pub may_miss_dead_voter: bool,
     /// Whether its cluster ID is the one that the list gives.
     pub has_listed_cluster_id: bool,

@@ -45,6 +45,8 @@ pub(crate) struct Applicant {
     rejoin: Option<RejoinCause>,
     /// The ID of a removed member, if its files name it.
     pub(crate) old_id: Option<MemberId>,
+    /// Whether that member was a learner. If it has only made way, it waits for a place again.
+    pub(crate) was_learner: bool,
     /// The members in the list or in the SRV records.
     pub(super) founders: Vec<ListedFounder>,
     /// Whether some SRV records are still being resolved.
@@ -104,6 +106,7 @@ impl Applicant {
             token: config.auto_join_token(),
             rejoin,
             old_id: None,
+            was_learner: false,
             founders: Vec::new(),
             is_list_partial: false,
             contacts: BTreeMap::new(),
@@ -298,12 +301,12 @@ impl Applicant {
         }
     }
 
-    /// Whether the list omits a voter of a cluster that could consent without it.
+    /// Whether the cluster could consent without a voter that has just died. Even a list that names that
+    /// voter may be about to drop it, as an SRV record is deleted late.
     fn may_miss_dead_voter(&self, info: &ClusterInfo) -> bool {
         let voters = || info.members.iter().filter(|member| !member.learner);
         info.predecessor.is_none()
             && voters().count() > 2
-            && voters().any(|voter| !self.request.lists(voter))
             && self.consent.is_none_or(|(lasted, _)| lasted < NOTICE_TIME + self.slack)
     }
 
@@ -367,7 +370,9 @@ impl Applicant {
             is_consent: info.confirmed_by == ConfirmedBy::Quorum,
             entry,
             is_added_again: is_new && entry != Entry::OldId,
-            is_readmission: info.readmits,
+            is_readmission: info.readmits
+                && (self.was_learner
+                    || info.confirmed_by == ConfirmedBy::Quorum && info.predecessor.is_none()),
             may_miss_dead_voter: self.may_miss_dead_voter(info),
             has_listed_cluster_id: info.cluster == self.listed_cluster_id(),
             has_other_founder: self.has_other_founder(info),

@@ -56,6 +56,8 @@ impl BootSurvey {
         match (query, &self.role) {
             // These two are short, because an own URL may still lead to a machine that is gone.
             (BootQuery::Identity, _) => self.settings.election_timeout - self.settings.slack,
+            // A restart must not wait long for peers that are gone.
+            (_, Role::Restarter(it)) if it.moved_to().is_none() => Duration::from_secs(1),
             (BootQuery::Place, Role::Applicant(it, _)) if it.is_own(url) => Duration::from_secs(1),
             (_, Role::Forcer(_)) => TICK * self.forced_ticks_left().max(1),
             // As in etcd.

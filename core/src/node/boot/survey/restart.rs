@@ -33,6 +33,8 @@ pub(crate) struct Restarter {
     pub(super) name: String,
     /// The peer URLs in the flags, if they are new.
     new_urls: Option<Vec<Url>>,
+    /// Set with `-auto-join`, with which a copy of this directory may have moved the member meanwhile.
+    pub(crate) may_have_moved: bool,
 }
 
 impl Restarter {
@@ -44,7 +46,14 @@ impl Restarter {
         let recorded = peers.remove(peers.iter().position(|it| it.id == roster.owner.member)?);
         let new_urls = urls.filter(|urls| !recorded.has_any_peer_url(urls));
         let cluster = ClusterKey { id: roster.owner.cluster, nonce: Some(roster.nonce) };
-        (!peers.is_empty()).then(|| Self { cluster, recorded, peers, name: name.into(), new_urls })
+        (!peers.is_empty()).then(|| Self {
+            cluster,
+            recorded,
+            peers,
+            name: name.into(),
+            new_urls,
+            may_have_moved: false,
+        })
     }
 
     /// Whether the flags have the recorded name, and move the member nowhere else.
@@ -60,25 +69,29 @@ impl Restarter {
         if is_renamed { self.new_urls.as_deref() } else { None }
     }
 
-    pub(super) fn targets(&self) -> Vec<Target> {
+    pub(super) fn targets(&self, seen: &Observations) -> Vec<Target> {
+        let asks_peers = self.may_have_moved || self.moved_to().is_some();
+        let peers = self.peers.iter().filter(|_| asks_peers).flat_map(|peer| &peer.peer_urls);
+        let mut targets = Vec::from_iter(peers.map(|url| (BootQuery::Members, url.clone())));
         if self.moved_to().is_none() {
-            return self
-                .recorded
-                .peer_urls
-                .iter()
-                .map(|url| (BootQuery::Identity, url.clone()))
-                .collect();
+            let listed = self.lists(seen).filter_map(|info| info.member(self.recorded.id));
+            let own = listed.chain([&self.recorded]).flat_map(|member| &member.peer_urls);
+            targets.extend(own.map(|url| (BootQuery::Identity, url.clone())));
         }
-        let urls = self.peers.iter().flat_map(|peer| &peer.peer_urls);
-        urls.map(|url| (BootQuery::Members, url.clone())).collect()
+        targets
+    }
+
+    /// The responses of the peers in this cluster.
+    fn lists<'a>(&self, seen: &'a Observations) -> impl Iterator<Item = &'a ClusterInfo> + use<'a> {
+        let (cluster, running) =
+            (self.cluster, seen.running(BootQuery::Members).map(|(_, info)| info));
+        running.filter(move |info| info.compare(cluster) == ClusterMatch::Same)
     }
 
     pub(super) fn facts(&self, seen: &Observations) -> Facts {
         let has_moved_unannounced = self.moved_to().is_some_and(|urls| {
-            let running = seen.running(BootQuery::Members).map(|(_, info)| info);
-            let mut lists = running.filter(|info| info.compare(self.cluster) == ClusterMatch::Same);
             // The ID of a removed member is of no use to a clone.
-            lists.all(|info| {
+            self.lists(seen).all(|info| {
                 info.member(self.recorded.id).is_some_and(|it| !it.has_any_peer_url(urls))
             })
         });
@@ -86,9 +99,11 @@ impl Restarter {
     }
 
     fn own_url(&self, seen: &Observations) -> OwnUrl {
+        let is_unheard = |query| seen.rows(query).any(|(_, report)| report.is_none());
+        let awaits_list = self.may_have_moved && self.lists(seen).next().is_none();
         if self.original(seen).is_some() {
             OwnUrl::SameMember
-        } else if seen.rows(BootQuery::Identity).any(|(_, report)| report.is_none()) {
+        } else if is_unheard(BootQuery::Identity) || awaits_list && is_unheard(BootQuery::Members) {
             OwnUrl::Unheard
         } else {
             OwnUrl::Silent
@@ -161,7 +176,11 @@ impl Forcer {
 
     /// The own URLs come first, so that a quorum ends the start at once.
     pub(super) fn targets(&self, seen: &Observations) -> Vec<Target> {
-        let mut targets = self.fallback.as_ref().map(Restarter::targets).unwrap_or_default();
+        let mut targets = self
+            .fallback
+            .as_ref()
+            .map(|it| it.targets(&Observations::default()))
+            .unwrap_or_default();
         if targets.iter().all(|own| matches!(seen.reports.get(own), Some(Some(_)))) {
             let both = |url: &Url| {
                 [BootQuery::Members, BootQuery::Confirmed].map(|query| (query, url.clone()))

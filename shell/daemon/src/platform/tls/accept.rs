@@ -66,7 +66,7 @@ impl PendingConnection for IncomingConnection {
     async fn establish(self) -> Result<(MaybeTlsStream, ConnectInfo), HandshakeError> {
         let Self { stream, tls, .. } = self;
         let first =
-            stream.peek().await.map_err(|error| HandshakeError::Other(error.to_string()))?;
+            stream.peek().await.map_err(|error| HandshakeError::Closed(error.to_string()))?;
         let address = stream.peer_ip();
         let plain = ConnectInfo { address, ..ConnectInfo::default() };
         let Some(first) = first else {

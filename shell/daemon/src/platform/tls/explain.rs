@@ -59,7 +59,7 @@ const fn concerns_certificate(error: &Error) -> bool {
 
 /// Returns the reason why a handshake failed.
 pub(super) fn handshake(error: &io::Error) -> HandshakeError {
-    failure(error).unwrap_or_else(|| HandshakeError::Other(error.to_string()))
+    failure(error).unwrap_or_else(|| HandshakeError::Closed(error.to_string()))
 }
 
 /// Returns why a client has rejected this member's certificate, if it has. Go's clients send the same alert
@@ -84,7 +84,7 @@ pub(super) fn rejection(error: &io::Error, host: &str, has_name: bool) -> Option
 fn failure(error: &io::Error) -> Option<HandshakeError> {
     match tls_error(error) {
         Some(error) => Some(from_tls_error(error)),
-        None if error.kind() == ErrorKind::UnexpectedEof => Some(HandshakeError::Other(
+        None if error.kind() == ErrorKind::UnexpectedEof => Some(HandshakeError::Closed(
             "the remote side closed the TLS connection unexpectedly".to_owned(),
         )),
         None => None,

@@ -31,13 +31,15 @@ impl Operator {
         .await?;
         self.has_founders = false;
         self.guide(|guide| {
-            guide.places = Some(Places::new(guide.members().map(|it| it.1).collect()))
+            guide.places = Some(Places::new(guide.members().map(|it| it.1).collect()));
         });
         let victim = self.rng.pick(&members);
         let jump = (self.rng.pick(&members), self.rng.pick(&[0, 3_600_000, -3_600_000]));
         self.world.lock().jump_clock(jump.0, jump.1);
         match self.rng.below(10) {
             0..5 => self.replace_machine(victim).await?,
+            // During faults, the machine may get no response before the member returns.
+            5 if !self.has_faults() && self.rng.coin() => self.return_during_wait(victim).await?,
             5 => self.return_before_successor(victim).await?,
             6 => self.start_beside_listed_voter(victim).await?,
             7 | 8 => self.move_disk(victim).await?,
@@ -68,7 +70,7 @@ impl Operator {
         self.wipe(host);
         let fresh = format!("i-{:x}", self.rng.below(1 << 32));
         self.guide(|guide| {
-            guide.names[host] = name_of.map_or(fresh, |old| guide.names[old].clone())
+            guide.names[host] = name_of.map_or(fresh, |old| guide.names[old].clone());
         });
         host
     }

@@ -147,6 +147,13 @@ fn process_that_has_made_way_joins_only_if_its_list_names_it_and_all_voters() {
 }
 
 #[test]
+fn process_that_has_waited_for_a_voter_does_not_join_beside_it_once_that_returns() {
+    let waiting = |listed| JoinRequest { former: [id('a')].into(), ..process("x", "x", listed) };
+    Situation::new(&[]).assert_waits(&waiting("bcdex"), "has returned");
+    assert_eq!(Situation::new(&[]).ask(&waiting("abcdex")), FURTHER);
+}
+
+#[test]
 fn interrupted_replacement_continues_beside_a_silent_voter() {
     let request = JoinRequest { replaces: Some(id('z')), ..process("z", "z", "abcz") };
     assert_eq!(Situation::new(&[('c', 1)]).with_removed('z', false).ask(&request), FURTHER);

@@ -18,15 +18,14 @@ impl Operator {
     pub(super) async fn move_disk(&mut self, old: usize) -> Verdict {
         let (id, others) = (self.id(old), self.others(old));
         let host = self.new_machine(Some(old));
-        if self.rng.coin() {
-            self.stop(old).await?;
-        }
+        let old_flags = if self.rng.coin() { Some(self.stop(old).await?) } else { None };
         self.terminate(old);
         self.record(|| format!("move the disk of n{old} to n{host}"));
-        {
+        let copy = {
             let state = &mut *self.world.lock();
             state.hosts[host].files = mem::take(&mut state.hosts[old].files);
-        }
+            state.hosts[host].files.durable_copy()
+        };
         let flags = self.render_flags(host, &others);
         self.start(host, flags.clone(), Outcome::Member(id));
         if self.rng.below(3) == 0 {
@@ -54,6 +53,15 @@ impl Operator {
         })
         .await?;
         self.world.lock().stats.guide_moves += 1;
+        // The disk was only copied, and the old machine boots. After a failed call, it would run briefly.
+        if let Some(flags) = old_flags.filter(|_| !self.has_faults()) {
+            self.record(|| format!("boot n{old} on its old copy"));
+            self.world.lock().hosts[old].files = copy;
+            self.start(old, flags, Outcome::Refused(1, "is already running at".to_owned()));
+            self.await_outcomes().await?;
+            self.terminate(old);
+            self.wipe(old);
+        }
         Ok(())
     }
 

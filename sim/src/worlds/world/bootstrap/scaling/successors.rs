@@ -136,6 +136,18 @@ impl Operator {
         self.await_no_learner().await
     }
 
+    /// The silent member returns while a machine with a new name waits for its place. That does not join.
+    pub(super) async fn return_during_wait(&mut self, victim: usize) -> Verdict {
+        let (others, stopped) = (self.others(victim), self.take_out(victim));
+        let host = self.start_candidate(None, &others);
+        self.write_until(self.now() + NEW_NAME_WAIT - 1000 * MS).await;
+        self.bring_back(victim, stopped);
+        self.write_until(self.now() + 2 * SETTLE_TIME).await;
+        self.terminate(host);
+        self.set_records(&self.members());
+        self.await_no_learner().await
+    }
+
     /// A machine with a new name, whose list names a silent voter, neither joins nor takes its place.
     pub(super) async fn start_beside_listed_voter(&mut self, victim: usize) -> Verdict {
         let stopped = self.take_out(victim);
