@@ -207,10 +207,14 @@ mod storage {
 /// History, revert, continuous backups and the audit log.
 mod undo {
     mod audit;
+    mod buckets;
+    mod encryption;
     mod follow;
     mod history;
+    mod jobs;
     mod large;
     mod lineages;
+    mod lost_site;
     mod revert;
 }
 

@@ -8,6 +8,7 @@ pub(crate) mod background;
 pub(crate) mod backup;
 pub(crate) mod blackhole;
 pub(crate) mod browser;
+pub(crate) mod bucket;
 #[allow(dead_code, reason = "the unit tests of the daemon include this file too")]
 pub(crate) mod certificates;
 pub(crate) mod cgroup;

@@ -208,7 +208,7 @@ groups:
         labels:
           severity: warning
         annotations:
-          summary: "No member of {{ $labels.job }} has served a backup for 26 hours."
+          summary: "No backup of {{ $labels.job }} was stored for 26 hours."
           description: "Read the log of the job that takes the backups."
           runbook_url: "file:///usr/share/doc/quorate/docs/runbooks/backups.md"
 

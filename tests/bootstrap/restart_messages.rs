@@ -134,7 +134,7 @@ fn moved_member_logs_the_command_that_updates_its_peer_url() {
     start(&mut cluster, &new, &["-force-new-cluster"]);
     let line = cluster.await_log(0, "quorate member update");
     assert!(line.contains("WARN") && line.contains(&old), "{line}");
-    let words = line.split_once("quorate ").and_then(|(_, rest)| rest.split_once(". ")).unwrap().0;
+    let words = line.split_once(": quorate ").unwrap().1.trim_end();
     let mut update = clean_command(binary());
     update.args(words.split(' ')).args(["--endpoints", &cluster.url(0, "")]);
     assert!(update.output().expect("the client runs").status.success(), "{words}");

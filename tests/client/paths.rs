@@ -53,10 +53,9 @@ fn ambiguous_paths_are_refused_without_creating_files() {
         ("backup infra0:2379", "looks like the source of a backup"),
         ("backup http://root:secret@infra0/ -keep 3", "looks like the source of a backup"),
         ("backup -local true", "'true' is not a valid flag"),
-        ("backup -", "'-' is not a valid flag"),
-        ("backup -to -", "-to must be a local path, but '-' names standard output"),
-        ("backup -to-dir s3://bucket/prod -keep 7", "-to-dir must be a local path"),
-        ("backup -to-dir gs://bucket -follow", "-to-dir must be a local path"),
+        ("salvage dir -to -", "-to must be a local path, but '-' names standard output"),
+        ("backup -to-dir s3://bucket/prod -keep 7", "an upload needs a key"),
+        ("backup -to-dir gs://bucket -follow", "-to-dir has the scheme gs://"),
         ("backup offsite:/srv/backups/", "-to-dir must be a local path"),
         ("salvage dir -to s3://bucket/a", "-to must be a local path"),
         ("restore a -data-dir nfs://host/a", "-data-dir must be a local path"),
@@ -77,8 +76,11 @@ fn ambiguous_paths_are_refused_without_creating_files() {
 fn client_writes_no_file_for_a_url_or_a_dash() {
     let cluster = started(Cluster::new(1));
     sh(&cluster, "mkdir -p empty/s3:/bucket");
-    for command in ["quorate snapshot save", "ctl export --to"] {
-        for to in ["-", "s3://bucket/a"] {
+    let [url, dash] = ["s3://bucket/a", "-"];
+    for (command, targets) in
+        [("quorate snapshot save", &[url][..]), ("ctl export --to", &[url, dash])]
+    {
+        for to in targets {
             let output = sh(&cluster, &format!("cd empty; {command} {to} || find -type f | wc -l"));
             assert!(
                 output.contains("must be a local path") && output.ends_with("\n0\n"),

@@ -9,6 +9,7 @@
 //! - `<!-- stop -->` stops all servers, and `<!-- stop: infra1 infra2 -->` those members
 //! - `<!-- cluster -->` starts the cluster of the runbooks, and waits until it is healthy. With
 //!   `<!-- cluster: FLAGS -->`, its members get more flags, in which `NAME` is the member's name
+//! - `<!-- bucket -->` starts an S3 server with the bucket `backups`, and exports its variables
 //! - `<!-- start: infra2 -->` starts a member of that cluster again
 //! - `<!-- repeat until status: 5 -->` repeats each command of the block below it, until it has that
 //!   exit status and the output that the page shows. It also applies to a `run` comment below it
@@ -25,6 +26,7 @@ use std::time::Duration;
 
 use tempfile::TempDir;
 
+use crate::support::bucket::{S3Server, aws_variables};
 use crate::support::cluster::clean_command;
 use crate::support::dns::MockDnsServer;
 use crate::support::generated::{defined_tests, read, root};
@@ -87,6 +89,7 @@ page_tests! {
     backups_page_commands_work: "docs/operate/backups.md", "needs root";
     undo_page_commands_work: "docs/operate/undo.md", "needs root";
     continuous_backups_page_commands_work: "docs/operate/continuous-backups.md", "needs root";
+    off_site_backups_page_commands_work: "docs/operate/off-site-backups.md", "needs root, age, MinIO";
     membership_page_commands_work: "docs/operate/membership.md", "needs root";
     scaling_group_page_commands_work: "docs/operate/scaling-group.md", "needs root";
     certificate_login_page_commands_work: "docs/operate/certificate-login.md", "needs root";
@@ -101,6 +104,7 @@ page_tests! {
     directory_lost_runbook_works: "docs/runbooks/directory-lost.md", "needs root";
     drain_leader_runbook_works: "docs/runbooks/drain-leader.md", "needs root";
     lost_quorum_runbook_works: "docs/runbooks/lost-quorum.md", "needs root";
+    lost_site_runbook_works: "docs/runbooks/lost-site.md", "needs root, age, MinIO";
     member_down_runbook_works: "docs/runbooks/member-down.md", "needs root";
     no_leader_runbook_works: "docs/runbooks/no-leader.md", "needs root";
     replace_ca_runbook_works: "docs/runbooks/replace-ca.md", "needs root";
@@ -175,6 +179,7 @@ fn run_page(page: &str, bootstrap: Option<Bootstrap>) {
                 PageStep::Save { file, text } => runner.save(file, text),
                 PageStep::ServeZone(zone) => runner.serve_zone(zone),
                 PageStep::Stop => runner.stop_servers(),
+                PageStep::StartBucket => runner.start_bucket(),
                 PageStep::StartCluster(flags) => runner.start_cluster(flags),
                 PageStep::StartMember(member) => runner.start_member(member),
                 PageStep::StopMember(member) => runner.stop_member(member),
@@ -190,6 +195,7 @@ enum PageStep {
     Save { file: String, text: String },
     ServeZone(String),
     Stop,
+    StartBucket,
     StartCluster(String),
     StartMember(String),
     StopMember(String),
@@ -243,6 +249,7 @@ fn steps(page: &str) -> Vec<PageStep> {
             Some(("stop", members)) => {
                 steps.extend(members.split(' ').map(|it| PageStep::StopMember(it.to_owned())));
             }
+            Some(("bucket", "")) => steps.push(PageStep::StartBucket),
             Some(("cluster", flags)) => steps.push(PageStep::StartCluster(flags.to_owned())),
             Some(("start", member)) => steps.push(PageStep::StartMember(member.to_owned())),
             _ => {}
@@ -344,6 +351,7 @@ struct PageRunner {
     bootstrap: Option<Bootstrap>,
     /// The variables that the page has exported.
     variables: Vec<(String, String)>,
+    bucket: Option<S3Server>,
     dir: TempDir,
 }
 
@@ -362,6 +370,7 @@ impl PageRunner {
             cluster_flags: String::new(),
             bootstrap,
             variables: Vec::new(),
+            bucket: None,
             dir,
         }
     }
@@ -386,6 +395,12 @@ impl PageRunner {
         } else {
             self.attempt(example, 0).unwrap_or_else(|failure| panic!("{failure}"));
         }
+    }
+
+    fn start_bucket(&mut self) {
+        let server = self.bucket.insert(S3Server::start_at("10.0.1.5"));
+        self.variables
+            .extend(aws_variables(&server.endpoint).map(|(name, value)| (name.into(), value)));
     }
 
     /// Completes a command that starts a member. Its member flags must begin with `-name`.

@@ -11,6 +11,7 @@ use crate::support::generated::{assert_file, read};
 
 /// The peers that `.ci/peers` installs, and root. Each needs a test in the gate.
 const PEERS: &[&str] = &[
+    "age",
     "btrfs-progs",
     "chromium",
     "curl",
@@ -21,6 +22,7 @@ const PEERS: &[&str] = &[
     "fish",
     "Helm",
     "Kubernetes",
+    "MinIO",
     "node-etcd3",
     "openssl",
     "Patroni",

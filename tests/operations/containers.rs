@@ -19,6 +19,9 @@ use crate::support::wait::{WAIT_TIMEOUT, wait_for, wait_within};
 use crate::support::{require, sandbox};
 
 const SECURE_VALUES: &str = "tls.secretName=tls,auth.secretName=root,backup.claimName=backups";
+const BUCKET_VALUES: &str = "tls.secretName=tls,auth.secretName=root,backup.to=s3://b/p,backup.follow=true,\
+    backup.recipients={age1a,age1b},s3.secretName=aws,s3.caSecretName=ca,s3.serviceAccountName=s3,\
+    restore.from=s3://b/p,restore.identitySecretName=age";
 const POD_DOMAIN: &str = "quorate-peers.default.svc.cluster.local";
 
 /// Writes new keys through all members in turn, and remembers those that were acknowledged.
@@ -132,6 +135,8 @@ fn chart_checks_its_values_and_renders_custom_resources() {
         ("replica=3", "replica"),
         ("auth.secretName=a", "needs tls"),
         ("restore.from=/backups", "needs backup.claimName"),
+        ("backup.to=s3://b/p", "needs backup.recipients"),
+        ("backup.to=gs://b/p", "/backup/to"),
     ] {
         let error = sandbox::run(&mut helm_template(values)).unwrap_err();
         assert!(error.split_once("Error:").is_some_and(|it| it.1.contains(cause)), "{error}");
@@ -140,6 +145,16 @@ fn chart_checks_its_values_and_renders_custom_resources() {
     for expected in ["kind: PodMonitor", "QuorateQuorumLost", &format!("*.{POD_DOMAIN}"), IMAGE] {
         assert!(rendered.contains(expected), "{expected} is missing in {rendered}");
     }
+    let off_site = stdout_of(&mut helm_template(BUCKET_VALUES));
+    let (_, job) = off_site.split_once("kind: Deployment").expect("the backup is continuous");
+    let job = job.split("\n---").next().unwrap_or_default();
+    for expected in
+        ["-to-dir=s3://b/p", "-recipient=age1b", "backup:$(BACKUP_PASSWORD)", "name: \"aws\""]
+    {
+        assert!(job.contains(expected), "{expected} is missing in {job}");
+    }
+    assert!(!job.contains("root") && !job.contains("identity"), "{job}");
+    assert!(off_site.contains("-identity=") && !off_site.contains("/backups"), "{off_site}");
     let allow_list = format!("-peer-cert-allowed-hostname=quorate-0.{POD_DOMAIN}");
     assert!(rendered.contains(&allow_list), "{rendered}");
     let assigned =
@@ -270,6 +285,7 @@ impl Kubelet<'_> {
                 from if from["secretKeyRef"] == json!({"name": "root", "key": "password"}) => {
                     "root".into()
                 }
+                from if from["secretKeyRef"]["name"] == "quorate-backup-user" => "generated".into(),
                 from if from["configMapKeyRef"]["optional"] == true => continue,
                 _ => expand(&variable["value"], &env),
             };
@@ -359,7 +375,8 @@ fn chart_is_admitted_and_scales_with_tls_and_auth() {
     let other =
         "backup.claimName=b,backup.follow=true,requireSeparateNodes=true,restore.from=/backups"
             .to_owned();
-    let [one, three, five, _] = admit([secure(1), secure(3), secure(5), other]);
+    let [one, three, five, ..] =
+        admit([secure(1), secure(3), secure(5), other, BUCKET_VALUES.into()]);
     let template = |objects: &Objects| objects["StatefulSet/quorate"]["spec"]["template"].clone();
     assert_eq!(template(&one), template(&five), "scaling restarts no pod");
 
@@ -393,5 +410,7 @@ fn chart_is_admitted_and_scales_with_tls_and_auth() {
         running = upgraded.scale(running);
         writer.verify(running);
     }
+    let adds_user = three.iter().find(|(name, _)| name.starts_with("Job/quorate-user-"));
+    installed.run_job(adds_user.expect("the chart adds the backup's user").1);
     installed.run_job(&three["CronJob/quorate-backup"]["spec"]["jobTemplate"]);
 }

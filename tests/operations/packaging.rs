@@ -202,7 +202,10 @@ fn packaged_backup_unit_logs_in_without_a_password_in_its_arguments() {
     let client = Client::new();
     await_write(&client, "localhost");
     for (path, body) in [
-        ("user/add", r#"{"name":"root","password":"p@ss: w%rd"}"#),
+        ("user/add", r#"{"name":"backup","password":"p@ss: w%rd"}"#),
+        ("role/add", r#"{"name":"quorate-backup"}"#),
+        ("user/grant", r#"{"user":"backup","role":"quorate-backup"}"#),
+        ("user/add", r#"{"name":"root","password":"other"}"#),
         ("user/grant", r#"{"user":"root","role":"root"}"#),
         ("enable", "{}"),
     ] {

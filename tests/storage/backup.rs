@@ -1,7 +1,9 @@
 //! Tests `quorate backup` on running clusters, and `quorate restore` into new ones.
 
+use std::cell::RefCell;
 use std::fs;
-use std::net::TcpListener;
+use std::io::{BufRead as _, BufReader, Write as _};
+use std::net::{TcpListener, TcpStream};
 use std::os::unix::fs::PermissionsExt as _;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Output};
@@ -10,6 +12,7 @@ use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::thread;
 
 use quorate_core::base::units::format_bytes;
+use quorate_core::tools::backup::{BackupHeader, BackupWriter};
 use serde_json::Value;
 
 use crate::operations::status::put;
@@ -292,12 +295,17 @@ fn backup_never_overwrites_or_leaves_partial_files() {
 struct StalledBackups {
     dir: tempfile::TempDir,
     server: TcpListener,
+    connections: RefCell<Vec<TcpStream>>,
 }
 
 impl StalledBackups {
     fn new() -> Self {
         let server = TcpListener::bind((unique_address(), 0)).expect("a port is free");
-        Self { dir: tempfile::tempdir().expect("a directory for the test"), server }
+        Self {
+            dir: tempfile::tempdir().expect("a directory for the test"),
+            server,
+            connections: RefCell::default(),
+        }
     }
 
     /// Starts `command`, which runs the binary, and waits until it has a new partial file.
@@ -306,6 +314,15 @@ impl StalledBackups {
         command.args(["backup", "-endpoints", &url, flag]).arg(to);
         let before = self.partial_files();
         let process = Process::start(command, &self.dir.path().join("log"));
+        let (mut connection, _) = self.server.accept().expect("the command connects");
+        BufReader::new(&connection).lines().map_while(Result::ok).find(String::is_empty);
+        let (id, member, cluster, last, taken) = Default::default();
+        let header = BackupHeader { id, member, cluster, last, store_index: 0, taken, len: 9 };
+        let head = b"HTTP/1.1 200 OK\r\nContent-Length: 999\r\n\r\n";
+        connection
+            .write_all(&[&head[..], &BackupWriter::encode_header(&header)].concat())
+            .expect("it is sent");
+        self.connections.borrow_mut().push(connection);
         wait_until("the backup begins", || {
             self.partial_files().iter().any(|it| !before.contains(it))
         });
@@ -355,13 +372,16 @@ fn next_backup_deletes_the_partial_file_of_a_killed_run_only() {
         |name| backups.start(clean_command(binary()), "-to", &backups.dir.path().join(name));
     let mut killed = start("monday.backup");
     let [abandoned] = backups.partial_files().try_into().expect("one file");
-    // The command connects after it has locked its file.
-    let _connection = backups.server.accept().expect("the command connects");
+    wait_until("the file is locked", || {
+        fs::File::open(&abandoned).is_ok_and(|it| it.try_lock().is_err())
+    });
     let _running = start("tuesday.backup");
-    let _other_connection = backups.server.accept().expect("the command connects");
     let mut in_use = backups.partial_files();
     assert_eq!(in_use.len(), 2);
     in_use.retain(|path| *path != abandoned);
+    wait_until("the file is locked", || {
+        fs::File::open(&in_use[0]).is_ok_and(|it| it.try_lock().is_err())
+    });
     killed.kill();
     let _next = start("wednesday.backup");
     assert!(is_absent(&abandoned) && in_use[0].exists());

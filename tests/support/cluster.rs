@@ -498,10 +498,10 @@ pub(crate) fn clean_command(program: impl AsRef<OsStr>) -> Command {
     command
 }
 
-/// Removes etcd's variables from the environment of a command, and makes it run in `/`.
+/// Removes etcd's and AWS's variables from the environment of a command, and makes it run in `/`.
 pub(crate) fn clear_etcd_env(command: &mut Command) {
     for (variable, _) in std::env::vars_os() {
-        if variable.to_string_lossy().starts_with("ETCD_") {
+        if ["ETCD_", "AWS_"].iter().any(|prefix| variable.to_string_lossy().starts_with(prefix)) {
             command.env_remove(variable);
         }
     }

@@ -270,7 +270,7 @@ fn time_selects_a_state_and_tokens_are_not_stored() {
 #[test]
 #[ignore = "slow"]
 fn small_files_are_merged_and_a_copy_may_keep_their_parts() {
-    use quorate_core::tools::backup::continuous::{Archive, BackupFollower, PollTimes};
+    use quorate_core::tools::backup::continuous::{Archive, BackupFollower, FileStart, PollTimes};
     use quorate_core::tools::backup::fetch::BackupSources;
 
     let cluster = Cluster::started(1);
@@ -283,7 +283,7 @@ fn small_files_are_merged_and_a_copy_may_keep_their_parts() {
     let mut catalog = Archive::default();
     for (path, content) in dir_contents(&dir) {
         let name = path.file_name().expect("a name").to_string_lossy();
-        catalog.add(&name, || Ok((content.clone(), content.len() as u64)));
+        catalog.add(&name, Ok(FileStart::of(&content)));
     }
     let sources = BackupSources::parse(&cluster.url(0, ""), false).expect("a URL");
     let mut follower = BackupFollower::new(sources, std::time::Duration::MAX, &catalog);

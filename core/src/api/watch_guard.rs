@@ -34,7 +34,7 @@ impl WatchGuard {
     ) -> Self {
         let (key, recursive) = match access {
             Access::Keys { key, recursive, .. } => (key.into(), recursive),
-            Access::Root => ("/".into(), true),
+            Access::Root | Access::Backup => ("/".into(), true),
         };
         let certified_user = head.certified_user(common_name).map(String::from);
         let login = head.header("authorization").map(|it| ("authorization".into(), it.into()));

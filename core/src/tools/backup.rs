@@ -16,6 +16,7 @@ mod etcd;
 pub mod fetch;
 mod file;
 mod lineage;
+mod location;
 mod refusals;
 mod restore;
 pub mod retention;
@@ -30,7 +31,7 @@ use alloc::vec::Vec;
 use alloc::{format, vec};
 
 use crate::base::http::reply;
-use crate::base::http::{Reply, RequestHead};
+use crate::base::http::{Method, Reply, RequestHead};
 use crate::base::id::{ClusterId, LogId, MemberId};
 use crate::base::time::WallTime;
 use crate::base::time::rfc3339::Rfc3339;
@@ -41,11 +42,14 @@ pub use bump::RevisionBump;
 pub use etcd::{decode_etcd, decode_etcd_unverified, keep_way_back};
 pub use file::{BackupError, BackupReader, BackupWriter, CHUNK_BYTES};
 pub use lineage::Lineage;
+pub use location::Location;
 pub use refusals::{directory_in_use, exists, missing_flag, undeletable, unreadable, unwritable};
 pub use restore::{RestoredMember, decode, restore};
 pub use seed::{Seed, SeedCaller, SeedStep};
 pub use snapshot::{SnapshotStatus, SnapshotVerifier};
 pub use source::{BackupSource, DirContents};
+
+const STORED_PATH: &str = "/quorate/backup/stored";
 
 /// The metadata of a backup.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -119,6 +123,9 @@ pub fn headers() -> Vec<(&'static str, String)> {
 /// The response header that has [`describe_keys`] of a backup, which its receiver does not decode.
 pub const KEYS_HEADER: &str = "x-quorate-backup-keys";
 
+/// The response header that has the v3 revision of a backup.
+pub const REVISION_HEADER: &str = "x-quorate-backup-revision";
+
 /// Describes the v3 keys of a backup, such as `12 v3 keys at revision 40`.
 pub fn describe_keys(state: &StateSnapshot) -> String {
     let Some(v3) = &state.v3 else { return "no v3 keys".into() };
@@ -133,8 +140,23 @@ pub fn no_id_response() -> Reply {
 
 /// Whether a request asks for this member's local state, without a quorum confirming it is current.
 pub fn requests_local_state(request: &RequestHead) -> bool {
+    has_switch(request, "local")
+}
+
+/// Whether the client of a backup will [confirm](is_confirmation) that it has stored it. Other clients
+/// cannot, so their backup counts once it is sent.
+pub fn announces_confirmation(request: &RequestHead) -> bool {
+    has_switch(request, "confirms")
+}
+
+/// Whether a request says that a backup of this member is durable.
+pub fn is_confirmation(request: &RequestHead) -> bool {
+    request.method == Method::Post && request.path == STORED_PATH
+}
+
+fn has_switch(request: &RequestHead, switch: &str) -> bool {
     form_urlencoded::parse(request.query.as_bytes())
-        .any(|(name, value)| name == "local" && value == "true")
+        .any(|(name, value)| name == switch && value == "true")
 }
 
 /// The response while this member is at its limit of concurrent backups.
@@ -151,7 +173,10 @@ pub fn state(view: &View) -> StateSnapshot {
     state
 }
 
-/// The response to a user who has the root role in the v2 API, but not in the v3 API.
-pub fn both_roots_response() -> Reply {
-    reply::message(401, "Insufficient credentials: a backup needs the role root in both APIs")
+/// The response to a user who may take a backup in the v2 API, but not in the v3 API.
+pub fn both_apis_response() -> Reply {
+    reply::message(
+        401,
+        "Insufficient credentials: a backup needs the role quorate-backup or root in both APIs",
+    )
 }

@@ -83,12 +83,14 @@ pub trait Host {
     fn map(&self, file: &File) -> io::Result<Bytes>;
 
     /// Returns the header of a backup, and its v3 keys with a history that includes `point`.
+    /// `identity` is the file with the private keys.
     ///
     /// # Errors
     /// The backup cannot be read, or cannot be restored to that point.
     fn read_backup(
         &self,
         path: &str,
+        identity: Option<&str>,
         point: RestorePoint,
     ) -> Result<(BackupHeader, KeyspaceImage), Refusal>;
 
@@ -96,7 +98,12 @@ pub trait Host {
     ///
     /// # Errors
     /// The backup cannot be read completely.
-    fn read_history(&self, path: &str, reader: HistoryReader<'_>) -> Result<(), Refusal>;
+    fn read_history(
+        &self,
+        path: &str,
+        identity: Option<&str>,
+        reader: HistoryReader<'_>,
+    ) -> Result<(), Refusal>;
 
     /// Returns the directory for large temporary files.
     fn temp_dir(&self) -> PathBuf;

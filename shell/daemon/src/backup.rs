@@ -1,39 +1,35 @@
 //! `quorate backup`: saves a backup from a running member to a file, or into a directory.
 //!
-//! `quorate_core::tools::backup` builds the requests and verifies the response. This module writes
-//! the file.
+//! `quorate_core::tools::backup` builds the requests and verifies the response. This module chooses the
+//! target, and reports the result.
 
+mod claim;
 mod directory;
+mod download;
 mod follow;
-mod partial;
 
-use std::fs::File;
-use std::io::{self, Error, ErrorKind, Seek as _, Write as _};
-use std::path::Path;
+use std::io::{Error, ErrorKind};
 use std::time::Duration;
 
 use quorate_core::Config;
 use quorate_core::base::error::Refusal;
-use quorate_core::base::http::{Call, CallResponse};
+use quorate_core::base::time::rfc3339::Rfc3339;
 use quorate_core::base::units::format_bytes;
-use quorate_core::config::host::DiskSpace;
 use quorate_core::config::root_password::trim_login;
-use quorate_core::tools::backup::continuous::{BackupFollower, check_reserve};
+use quorate_core::tools::backup::continuous::{BackupFollower, POSITION_FILE, path_of};
 use quorate_core::tools::backup::fetch::BackupSources;
-use quorate_core::tools::backup::{self, BackupError, BackupHeader, BackupReader, BackupWriter};
-use quorate_shell::{FetchResult, fetch_with_head};
-use rustix::fs::{Advice, fadvise};
-use tempfile::NamedTempFile;
+use quorate_core::tools::backup::{self, BackupHeader, BackupWriter, Location};
+use serde_json::json;
 
+use crate::console;
 use crate::environment::read_variable;
 use crate::flags::{CommandLine, DEFAULT_KEEP_FOR};
 use crate::new_dir::progress_bar;
-use crate::platform::{TokioPlatform, parent_dir, sync_dir};
-use crate::restore::verify;
-use crate::threads::runtime;
+use crate::platform::TokioPlatform;
+use crate::report::Report;
+use crate::repository::{Keys, Recipients, Repository, partial};
 use directory::BackupDir;
-
-use crate::syscall;
+use download::{Download, SavedBackup};
 
 /// The default client URL of a member on this machine.
 const DEFAULT_ENDPOINTS: &str = "http://127.0.0.1:2379";
@@ -42,6 +38,7 @@ const DEFAULT_ENDPOINTS: &str = "http://127.0.0.1:2379";
 pub(crate) const USER_VARIABLE: &str = "QUORATE_BACKUP_USER";
 
 /// Where the backup goes.
+#[derive(Clone, Copy)]
 enum Target<'a> {
     File(&'a str),
     /// A directory, and how many backups it keeps.
@@ -79,7 +76,7 @@ impl<'a> Target<'a> {
 
 /// Takes a backup. Returns the lines to print.
 pub(crate) fn run(cli: &CommandLine) -> Result<Vec<String>, Refusal> {
-    let target = Target::of(cli)?;
+    let (target, is_json) = (Target::of(cli)?, Report::is_json(cli)?);
     let endpoints = cli.subcommand_flag("endpoints").unwrap_or(DEFAULT_ENDPOINTS);
     let mut sources = BackupSources::parse(endpoints, cli.is_subcommand_flag_set("local"))?;
     if let Some(user) = cli.subcommand_flag("user") {
@@ -89,165 +86,179 @@ pub(crate) fn run(cli: &CommandLine) -> Result<Vec<String>, Refusal> {
         sources = sources.with_user(USER_VARIABLE, &trim_login(&user))?;
     }
     let config = Config::validate(cli.settings.clone(), TokioPlatform::random())?;
-    match target {
-        Target::File(to) => {
-            let mut file = BackupFile::create(to)?;
-            let header = file.download_from_any(sources, &config)?;
-            file.persist(&header, Path::new(to))
+    let job = Job::open(cli, target, sources, config)?;
+    let report = match target {
+        Target::File(to) => job.save_file(to),
+        Target::Dir(to, keep) => job.save_into(to, keep),
+        Target::Follow(to, keep_for) => {
+            console::format_messages_as_json(is_json);
+            match follow::run(&job, to, keep_for)? {}
         }
-        Target::Follow(to, keep_for) => match follow::run(to, keep_for, &sources, &config)? {},
-        Target::Dir(to, keep) => {
-            partial::delete_on(&partial::STOP_SIGNALS)?;
-            let dir = BackupDir::open(to, keep)?;
-            let mut file = BackupFile::new(to, dir.create_partial())?;
-            let header = file.download_from_any(sources, &config)?;
-            let saved = file.persist(&header, &dir.path_for(&header))?;
-            Ok([saved, dir.delete_expired(&header)?].concat())
+    };
+    let lines = job.repository.conclude(report)?.into_lines(is_json);
+    if job.repository.is_pipe {
+        lines.into_iter().for_each(console::error);
+        return Ok(Vec::new());
+    }
+    Ok(lines)
+}
+
+/// What each kind of backup needs.
+struct Job {
+    repository: Repository,
+    sources: BackupSources,
+    config: Config,
+    /// Whether `-unencrypted` is set.
+    wants_clear_text: bool,
+}
+
+impl Job {
+    fn open(
+        cli: &CommandLine,
+        target: Target<'_>,
+        sources: BackupSources,
+        config: Config,
+    ) -> Result<Self, Refusal> {
+        let location = match target {
+            Target::File(to) => Location::of_target("-to", to)?,
+            Target::Dir(to, _) | Target::Follow(to, _) => Location::of_target("-to-dir", to)?,
+        };
+        if location == Location::Pipe && !matches!(target, Target::File(_)) {
+            let refusal = Refusal::new("standard output takes one backup, and no directory");
+            return Err(refusal
+                .hint("use 'quorate backup -' without -keep and -follow")
+                .into_syntax_error());
+        }
+        let wants_clear_text = cli.is_subcommand_flag_set("unencrypted");
+        let keys = match (cli.subcommand_flag("recipient"), wants_clear_text, location) {
+            (Some(_), true, _) => {
+                return Err(
+                    Refusal::new("set only one of -recipient and -unencrypted").into_syntax_error()
+                );
+            }
+            (Some(list), false, _) => Keys::Public(Recipients::parse(list)?),
+            (None, false, Location::Bucket { .. }) => {
+                return Err(needs_key("a backup has all secrets, so an upload needs a key"));
+            }
+            (None, ..) => Keys::None,
+        };
+        Ok(Self { repository: Repository::new(location, keys)?, sources, config, wants_clear_text })
+    }
+
+    /// Refuses to continue an encrypted backup in clear text, if only a flag was forgotten.
+    fn check_not_downgraded(&self, dir: &str, newest: &str) -> Result<(), Refusal> {
+        let Self { repository, wants_clear_text, .. } = self;
+        if !repository.encrypts()
+            && !wants_clear_text
+            && repository.is_encrypted(&path_of(dir, newest))
+        {
+            return Err(needs_key(&format!(
+                "{dir} has encrypted backups, but this one has no key"
+            )));
+        }
+        Ok(())
+    }
+
+    fn check_continuation(&self, dir: &str) -> Result<(), Refusal> {
+        self.check_not_downgraded(dir, POSITION_FILE)
+    }
+
+    fn save_file(&self, to: &str) -> Result<Report, Refusal> {
+        prepare_file(&self.repository, to)?;
+        let saved = Download::new(self, to).run(self.sources.clone(), |_| Ok(to.to_owned()))?;
+        Ok(self.report(&saved))
+    }
+
+    fn save_into(&self, to: &str, keep: usize) -> Result<Report, Refusal> {
+        partial::delete_on(&partial::STOP_SIGNALS)?;
+        let dir = BackupDir::open(&self.repository, to, keep)?;
+        dir.newest().map_or(Ok(()), |name| self.check_not_downgraded(to, &name))?;
+        let saved = Download::new(self, to).run(self.sources.clone(), |it| Ok(dir.path_for(it)))?;
+        let mut report = self.report(&saved);
+        dir.delete_expired(&saved.header, &mut report)?;
+        Ok(report)
+    }
+
+    fn report(&self, saved: &SavedBackup) -> Report {
+        let SavedBackup { header, path, bytes, keys, revision } = saved;
+        let keys = keys.as_ref().map(|keys| format!("{keys}, ")).unwrap_or_default();
+        let is_encrypted = self.repository.encrypts();
+        let verb = if is_encrypted { "encrypted, and saved" } else { "saved" };
+        let place = if self.repository.is_pipe { "standard output" } else { path };
+        Report {
+            lines: vec![
+                format!("{header} ({keys}{})", format_bytes(*bytes)),
+                format!("it was {verb} to {place}"),
+            ],
+            fields: json!({
+                "path": path,
+                "id": header.name(),
+                "cluster_id": header.cluster.to_string(),
+                "member_id": header.member.to_string(),
+                "taken": Rfc3339(header.taken.unix_nanos()).to_string(),
+                "log_index": header.last.index,
+                "revision": revision,
+                "bytes": bytes,
+                "encrypted": is_encrypted,
+                "deleted": [],
+            }),
         }
     }
 }
 
-/// Why a download from one member failed. The next member may still succeed.
-enum DownloadError {
-    Refused(CallResponse),
-    Damaged(BackupError),
-    Transport(String),
+fn needs_key(message: &str) -> Refusal {
+    Refusal::new(message)
+        .hint("create one with 'age-keygen -o FILE', and pass its public key: -recipient age1...")
+        .hint("to store clear text, set -unencrypted")
 }
 
-/// Why this process aborted a download.
-enum AbortReason {
-    Damaged(BackupError),
-    Unwritable(Error),
+fn write_refusal(path: &str, error: &Error) -> Refusal {
+    match error.kind() {
+        ErrorKind::AlreadyExists => backup::exists(path),
+        ErrorKind::ResourceBusy => backup::directory_in_use(path),
+        _ if path == "-" => {
+            Refusal::new(format!("cannot write the backup to standard output: {error}"))
+        }
+        _ => backup::unwritable(path, &error.to_string()),
+    }
 }
 
-/// The backup file. It has a temporary name until the backup is complete, and is deleted if the
-/// command fails or is interrupted. Only its owner can read it.
+fn prepare_file(repository: &Repository, to: &str) -> Result<(), Refusal> {
+    partial::delete_on(&partial::STOP_SIGNALS)?;
+    repository.prepare_file(to).map_err(|error| write_refusal(to, &error))
+}
+
+/// The local file for a backup that this process encodes.
 pub(crate) struct BackupFile<'a> {
-    /// The value of `-to` or `-to-dir`, for messages.
-    target: &'a str,
-    file: NamedTempFile,
-    /// The member's description of the keys. Releases before 0.3.0 send none.
-    keys: Option<String>,
-    /// The space before the download, if the file must leave the reserve of a continuous backup.
-    space: Option<DiskSpace>,
+    repository: Repository,
+    path: &'a str,
 }
 
 impl<'a> BackupFile<'a> {
-    fn new(target: &'a str, created: io::Result<NamedTempFile>) -> Result<Self, Refusal> {
-        let file = created.map_err(|error| backup::unwritable(target, &error.to_string()))?;
-        Ok(Self { target, file, keys: None, space: None })
+    /// Checks that the file can be created.
+    pub(crate) fn prepare(path: &'a str) -> Result<Self, Refusal> {
+        let repository = Repository::new(Location::Local, Keys::None)?;
+        prepare_file(&repository, path)?;
+        Ok(Self { repository, path })
     }
 
-    /// Begins the file `to`, which must not exist.
-    pub(crate) fn create(to: &'a str) -> Result<Self, Refusal> {
-        let path = Path::new(to);
-        if path.symlink_metadata().is_ok() {
-            return Err(backup::exists(to));
-        }
-        partial::delete_on(&partial::STOP_SIGNALS)?;
-        Self::new(to, partial::create_unique(parent_dir(path)))
-    }
-
-    /// Writes a backup that this process encodes.
+    /// Writes the file. Returns the lines to print.
     pub(crate) fn write(
-        &mut self,
-        header: &BackupHeader,
-        mut chunks: BackupWriter,
-    ) -> Result<(), Refusal> {
-        let bar = progress_bar("writing", header.len);
-        let written = chunks.try_for_each(|chunk| {
-            bar.inc(chunk.len() as u64);
-            self.file.write_all(&chunk)
-        });
-        bar.finish_and_clear();
-        written.map_err(|error| backup::unwritable(self.target, &error.to_string()))
-    }
-
-    /// Tries the endpoints in turn until one sends an intact backup.
-    fn download_from_any(
-        &mut self,
-        mut sources: BackupSources,
-        config: &Config,
-    ) -> Result<BackupHeader, Refusal> {
-        let runtime = runtime()?;
-        let platform = TokioPlatform::new(runtime.handle().clone(), config, None);
-        loop {
-            let call = sources.next_call()?;
-            match runtime.block_on(self.download(&platform, &call))? {
-                Ok(header) => return Ok(header),
-                Err(DownloadError::Refused(response)) => sources.refused(&response),
-                Err(DownloadError::Damaged(damage)) => sources.damaged(&damage),
-                Err(DownloadError::Transport(cause)) => sources.failed(&cause),
-            }
-        }
-    }
-
-    /// Replaces the file's contents with one member's backup. The outer error is a local write
-    /// failure, which no other member can fix.
-    async fn download(
-        &mut self,
-        platform: &TokioPlatform,
-        call: &Call,
-    ) -> Result<Result<BackupHeader, DownloadError>, Refusal> {
-        let unwritable = |error: Error| backup::unwritable(self.target, &error.to_string());
-        let file = self.file.as_file_mut();
-        file.set_len(0).and_then(|()| file.rewind()).map_err(unwritable)?;
-        let mut reader = BackupReader::checking();
-        let bar = progress_bar("receiving", 0);
-        let on_head = |head: CallResponse| {
-            self.keys = head.header(backup::KEYS_HEADER).map(str::to_owned);
-        };
-        let fetched = fetch_with_head(platform, call, on_head, |bytes| {
-            bar.inc_length(bytes.len() as u64);
-            bar.inc(bytes.len() as u64);
-            reader.push(bytes).map_err(AbortReason::Damaged)?;
-            let has_room = check_reserve(self.space, reader.header().map_or(0, |it| it.len));
-            has_room.map_err(|cause| AbortReason::Unwritable(Error::other(cause)))?;
-            file.write_all(bytes).map_err(AbortReason::Unwritable)
-        });
-        let fetched = fetched.await;
-        bar.finish_and_clear();
-        Ok(match fetched {
-            FetchResult::Whole => {
-                reader.finish().map(|(header, _)| header).map_err(DownloadError::Damaged)
-            }
-            FetchResult::Refused(response) => Err(DownloadError::Refused(response)),
-            FetchResult::Stopped(AbortReason::Damaged(damage)) => {
-                Err(DownloadError::Damaged(damage))
-            }
-            FetchResult::Stopped(AbortReason::Unwritable(error)) => return Err(unwritable(error)),
-            FetchResult::Broken(cause) => Err(DownloadError::Transport(cause)),
-        })
-    }
-
-    /// Verifies the file on disk, and gives it its final name unless another file has taken that
-    /// name meanwhile. Returns the lines to print.
-    pub(crate) fn persist(
         self,
         header: &BackupHeader,
-        path: &Path,
-    ) -> Result<Vec<String>, Refusal> {
-        let Self { target, file, keys, .. } = self;
-        let unwritable = |error: &Error| backup::unwritable(target, &error.to_string());
-        sync_and_verify(file.as_file()).map_err(|error| unwritable(&error))?;
-        let size = file.as_file().metadata().map_err(|error| unwritable(&error))?.len();
-        file.persist_noclobber(path).map_err(|failure| match failure.error.kind() {
-            ErrorKind::AlreadyExists => backup::exists(&path.display().to_string()),
-            _ => unwritable(&failure.error),
-        })?;
-        sync_dir(parent_dir(path)).map_err(|error| unwritable(&error))?;
-        let keys = keys.map(|keys| format!("{keys}, ")).unwrap_or_default();
-        let summary = format!("{header} ({keys}{})", format_bytes(size));
-        Ok(vec![summary, format!("it was saved to {}", path.display())])
+        mut chunks: BackupWriter,
+    ) -> Result<[String; 2], Refusal> {
+        let (Self { repository, path }, bar) = (self, progress_bar("writing", header.len));
+        let written = repository.create(path, header).and_then(|mut file| {
+            chunks.try_for_each(|chunk| {
+                bar.inc(chunk.len() as u64);
+                file.write(&chunk)
+            })?;
+            file.commit()
+        });
+        let size = format_bytes(bar.position());
+        bar.finish_and_clear();
+        written.map_err(|error| write_refusal(path, &error))?;
+        Ok([format!("{header} ({size})"), format!("it was saved to {path}")])
     }
-}
-
-/// Makes a backup durable, then reads it back and verifies its checksums.
-fn sync_and_verify(mut file: &File) -> io::Result<()> {
-    file.sync_all()?;
-    // Otherwise the read would only verify the page cache. Not every file system supports this.
-    syscall::check("fadvise64", fadvise(file, 0, None, Advice::DontNeed));
-    file.rewind()?;
-    let damaged = |damage| Error::other(format!("the file is damaged when read back: {damage}"));
-    verify(file)?.map_err(damaged)
 }

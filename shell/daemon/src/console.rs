@@ -6,12 +6,28 @@
 use std::fmt::Display;
 use std::io::{ErrorKind, Write as _, stderr, stdout};
 use std::process::ExitCode;
+use std::sync::atomic::{AtomicBool, Ordering};
 
 use quorate_core::base::error::Refusal;
 
 /// Writes a line to standard output, and ignores errors.
 pub(crate) fn line(line: impl Display) {
     let _ = writeln!(stdout(), "{line}");
+}
+
+static ARE_MESSAGES_JSON: AtomicBool = AtomicBool::new(false);
+
+/// Chooses the format of all later [messages](message).
+pub(crate) fn format_messages_as_json(is_json: bool) {
+    ARE_MESSAGES_JSON.store(is_json, Ordering::Relaxed);
+}
+
+/// Writes what a long command has to say meanwhile: a line, or a line with a JSON object.
+pub(crate) fn message(text: &str) {
+    match ARE_MESSAGES_JSON.load(Ordering::Relaxed) {
+        true => line(serde_json::json!({ "message": text })),
+        false => line(text),
+    }
 }
 
 /// Writes a line to standard error, and ignores errors.

@@ -18,6 +18,7 @@ use quorate_ctl::{Host, ProgramName, TlsFiles};
 use tokio::runtime::Runtime;
 
 use crate::platform::{EndpointTls, TokioPlatform};
+use crate::repository::Repository;
 use crate::threads::runtime;
 use crate::{arguments, flags, mmap, restore};
 
@@ -87,13 +88,19 @@ impl Host for Binary {
     fn read_backup(
         &self,
         path: &str,
+        identity: Option<&str>,
         point: RestorePoint,
     ) -> Result<(BackupHeader, KeyspaceImage), Refusal> {
-        restore::keys::read(path, point)
+        Repository::read_from(path, identity, |it| restore::keys::read(it, path, point))
     }
 
-    fn read_history(&self, path: &str, reader: HistoryReader<'_>) -> Result<(), Refusal> {
-        restore::keys::read_history(path, reader)
+    fn read_history(
+        &self,
+        path: &str,
+        identity: Option<&str>,
+        reader: HistoryReader<'_>,
+    ) -> Result<(), Refusal> {
+        Repository::read_from(path, identity, |it| restore::keys::read_history(it, path, reader))
     }
 
     fn temp_dir(&self) -> PathBuf {

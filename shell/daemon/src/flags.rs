@@ -36,7 +36,7 @@ use operands::GivenFlags;
 const SHORT_HELP: &str = include_str!("flags/short_help.txt");
 
 /// The flags of subcommands that name a file or directory to write.
-const DESTINATION_FLAGS: [&str; 4] = ["to", "to-dir", "dir", "timeline"];
+const DESTINATION_FLAGS: [&str; 3] = ["to", "dir", "timeline"];
 
 /// A parsed command line.
 #[derive(Clone, Debug)]
@@ -234,6 +234,9 @@ pub(crate) fn parse(
         check_join(&parsed.settings)?;
         return merge_settings(parsed, environment, command::join_inherits);
     }
+    if parsed.command == Command::Restore {
+        return merge_restore_settings(parsed, environment);
+    }
     if parsed.command == Command::Explain {
         // The report has this refusal like any other, in the format that was asked for.
         let mut unmerged = parsed.clone();
@@ -243,6 +246,23 @@ pub(crate) fn parse(
         });
     }
     merge_settings(parsed, environment, subcommand.accepts)
+}
+
+/// Takes what a restore needs of a member's settings. A flag overrides the configuration file, so that the
+/// operator can add a list, or choose another directory.
+fn merge_restore_settings(
+    mut parsed: CommandLine,
+    environment: impl IntoIterator<Item = (OsString, OsString)>,
+) -> Result<CommandLine, Refusal> {
+    let is_used = |flag: &str| command::RESTORE_MEMBER_FLAGS.contains(&flag);
+    let mut flags = parsed.settings.clone().only(|flag| is_used(flag) && flag != "config-file");
+    parsed.notices.extend(flags.sanitize());
+    parsed.settings = parsed.settings.only(|flag| flag == "config-file");
+    let mut merged = merge_settings(parsed, environment, is_used)?;
+    for (flag, given) in flags.iter() {
+        merged.settings.set(flag, given.clone());
+    }
+    Ok(merged)
 }
 
 /// Refuses the flags that ask for another kind of start. A member's usual flags may switch them off.
@@ -323,14 +343,15 @@ fn parse_subcommand(
     let mut parsed = CommandLine::new(command(operands));
     parsed.subcommand = Some(name);
     for (flag, mut text) in last_values(subcommand.flags(), &given) {
-        if subcommand.has_start && flag.name == "endpoints" {
-            // As in etcd, this flag adds to its earlier values.
+        if subcommand.has_start && flag.name == "endpoints" || flag.name == "recipient" {
+            // As in etcd and in age, these flags add to their earlier values.
             let lists = given.iter().filter(|(name, _)| *name == flag.name);
             text = Vec::from_iter(lists.map(|(_, list)| sanitize_value(flag, list))).join(",");
         }
         if subcommand.non_member_flags().any(|own_flag| own_flag.name == flag.name) {
             let value = sanitize_value(flag, &text);
-            if DESTINATION_FLAGS.contains(&flag.name) {
+            // A backup has more kinds of targets, and checks them itself.
+            if DESTINATION_FLAGS.contains(&flag.name) && name != "backup" {
                 check_destination(&format!("-{}", flag.name), &value)?;
             }
             parsed.subcommand_flags.push((flag.name, value));

@@ -22,7 +22,7 @@ mod uncached;
 pub(crate) use files::{
     DataDir, layout_of, list_dir, parent_dir, resolve_wal_dir, separate_wal_dir, sync_dir,
 };
-pub(crate) use tls::{EndpointTls, read_private_key, read_public_key};
+pub(crate) use tls::{EndpointTls, default_provider, read_private_key, read_public_key};
 
 use std::borrow::Cow;
 use std::future::Future;

@@ -68,7 +68,7 @@ pub(crate) fn salvage(cli: &CommandLine, dir: &str) -> Result<ExitCode, Refusal>
         return Err(Refusal::new(format!("{to} is inside the member's directory"))
             .hint("set -to to a file elsewhere, preferably on another disk"));
     }
-    let mut file = BackupFile::create(to)?;
+    let file = BackupFile::prepare(to)?;
     let (files, _) = inspect(&mut source)?;
     let keeps_unverified = cli.is_subcommand_flag_set("keep-unverified");
     let Some(salvage) = recover(&files, keeps_unverified)? else {
@@ -81,8 +81,7 @@ pub(crate) fn salvage(cli: &CommandLine, dir: &str) -> Result<ExitCode, Refusal>
     };
     salvage.key_lines().chain(salvage.summary()).for_each(console::line);
     let (header, chunks) = salvage.backup(TokioPlatform::random(), wall_time());
-    file.write(&header, chunks)?;
-    file.persist(&header, Path::new(to))?.into_iter().for_each(console::line);
+    file.write(&header, chunks)?.into_iter().for_each(console::line);
     let (verdict, status) = match salvage.is_complete() {
         true => ("nothing is lost", 0),
         false => ("the backup is incomplete", EXIT_DEGRADED),

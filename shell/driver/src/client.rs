@@ -53,6 +53,7 @@ use quorate_core::base::tls::HandshakeError;
 use quorate_core::config::{ClientLimits, Resources};
 use quorate_core::interface::{self, Request, Task, TaskResult, View};
 use quorate_core::tools::backup::continuous::ChangesRequest;
+use quorate_core::tools::backup::is_confirmation;
 use tokio::sync::{Semaphore, oneshot};
 
 use self::turns::Turns;
@@ -305,6 +306,9 @@ impl<P: Platform> ClientPort<P> {
             }
             Route::Reply(_) if is_finish_request(head) => {
                 Box::pin(self.handle_finish(head, caller, body))
+            }
+            Route::Reply(_) if is_confirmation(head) => {
+                Box::pin(self.handle_backup_confirmation(head, caller))
             }
             Route::Reply(reply) => match ChangesRequest::parse(head) {
                 Some(request) => Box::pin(self.handle_changes(request, head, caller)),

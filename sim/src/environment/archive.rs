@@ -4,16 +4,13 @@ use std::collections::BTreeMap;
 
 use bytes::Bytes;
 use quorate_core::config::host::DiskSpace;
-use quorate_core::tools::backup::continuous::{Archive, ArchiveDir, ArchiveFiles};
+use quorate_core::tools::backup::continuous::{ArchiveDir, ArchiveFiles, DirSyscalls};
 
 use super::disk::FileSystem;
 use crate::rng::SimRng;
 
 /// The path of the directory in messages.
 pub(crate) const ARCHIVE_PATH: &str = "continuous";
-
-/// The file into which a base is downloaded.
-const PARTIAL_BASE: &str = ".quorate-backup.partial";
 
 /// The files of the directory at one moment, by name.
 #[derive(Clone, Debug, Default)]
@@ -30,12 +27,6 @@ impl ArchiveFiles for ArchiveCopy {
 
     fn exists(&self, name: &str) -> bool {
         self.0.contains_key(name)
-    }
-
-    fn read_start(&self, name: &str) -> Result<(Vec<u8>, u64), String> {
-        let content = self.read(name)?;
-        let start = content.iter().copied().take(Archive::HEADER_BYTES as usize);
-        Ok((start.collect(), content.len() as u64))
     }
 
     fn read(&self, name: &str) -> Result<Bytes, String> {
@@ -93,17 +84,13 @@ impl ArchiveFiles for ArchiveDisk {
         self.visible.exists(name)
     }
 
-    fn read_start(&self, name: &str) -> Result<(Vec<u8>, u64), String> {
-        self.visible.read_start(name)
-    }
-
     fn read(&self, name: &str) -> Result<Bytes, String> {
         self.visible.read(name)
     }
 }
 
-impl ArchiveDir for ArchiveDisk {
-    type Base = Bytes;
+impl DirSyscalls for ArchiveDisk {
+    type Error = String;
 
     fn create(&mut self, name: &str, content: &Bytes) -> Result<(), String> {
         self.begin_operation()?;
@@ -126,13 +113,7 @@ impl ArchiveDir for ArchiveDisk {
         Ok(())
     }
 
-    fn name_base(&mut self, base: Bytes, name: &str) -> Result<(), String> {
-        self.remove(PARTIAL_BASE)?;
-        self.create(PARTIAL_BASE, &base)?;
-        self.rename(PARTIAL_BASE, name)
-    }
-
-    fn remove(&mut self, name: &str) -> Result<(), String> {
+    fn unlink(&mut self, name: &str) -> Result<(), String> {
         self.begin_operation()?;
         self.files.remove(name.into());
         if self.visible.0.remove(name).is_some() {
@@ -141,10 +122,24 @@ impl ArchiveDir for ArchiveDisk {
         Ok(())
     }
 
-    fn sync(&mut self) -> Result<(), String> {
+    fn sync_names(&mut self) -> Result<(), String> {
         self.begin_operation()?;
         self.files.sync_dir("");
         Ok(())
+    }
+}
+
+impl ArchiveDir for ArchiveDisk {
+    fn write(&mut self, name: &str, content: &Bytes) -> Result<(), String> {
+        self.write_durably(name, content)
+    }
+
+    fn remove(&mut self, names: &[String]) -> Result<(), String> {
+        names.iter().try_for_each(|name| self.unlink(name))
+    }
+
+    fn sync(&mut self) -> Result<(), String> {
+        self.sync_names()
     }
 
     fn space(&self) -> Option<DiskSpace> {

@@ -101,7 +101,7 @@ pub(crate) struct BackupClient {
 
 #[derive(Debug)]
 struct Process {
-    run: FollowRun<Bytes>,
+    run: FollowRun,
     dies_at: u64,
     /// The pending request for changes, and whether it was sent after the faults.
     poll: Option<(BackupRequest, bool)>,
@@ -114,8 +114,30 @@ struct Process {
 struct Download {
     sources: BackupSources,
     request: Option<BackupRequest>,
-    /// A backup that has arrived, and when it is durable. A large one takes many polls.
+    /// A backup whose header has arrived, and when the rest has. A large one takes many polls.
     received: Option<(Bytes, u64)>,
+    name: Option<String>,
+}
+
+impl Process {
+    /// Stores the base that is being downloaded, if it has a name and has arrived by `now`.
+    fn store_base(&mut self, disk: &mut ArchiveDisk, now: u64, clocks: Now) -> Result<(), Refusal> {
+        let Some(download) = &mut self.download else { return Ok(()) };
+        let has_arrived = |(_, at): &mut (Bytes, u64)| *at <= now && download.name.is_some();
+        let Some(((file, _), name)) =
+            download.received.take_if(has_arrived).zip(download.name.clone())
+        else {
+            return Ok(());
+        };
+        download.name = None;
+        if let Err(damage) = verify(&file) {
+            download.sources.damaged(&damage);
+            return Ok(());
+        }
+        disk.write(&name, &file).map_err(Refusal::new)?;
+        (self.download, self.has_downloaded) = (None, true);
+        self.run.handle_download(disk, Ok(()), clocks.mono)
+    }
 }
 
 impl BackupClient {
@@ -131,6 +153,7 @@ impl BackupClient {
             merged_files: [1, 3, 8][rng.index(3)],
             merged_bytes: [4000, 1 << 20][rng.index(2)],
             rebase_bytes: [20_000, 1 << 30][rng.index(2)],
+            idle_interval: Duration::from_secs([0, 0, 3][rng.index(3)]),
         };
         Some(Self {
             hosts: options.hosts(),
@@ -138,7 +161,7 @@ impl BackupClient {
             limits,
             mean_uptime: options.backup_uptime_ms * MS,
             disk: ArchiveDisk::default(),
-            oracle: FollowerOracle::new(options.hosts(), keep_for, limits.rebase_bytes),
+            oracle: FollowerOracle::new(options.hosts(), keep_for, limits),
             process: None,
             wake_at: rng.below(4000 * MS),
             // Otherwise the next base would be due only after minutes.
@@ -279,15 +302,28 @@ impl BackupClient {
         if dies {
             self.disk.operations_left = Some(self.rng.below(TURN_OPERATIONS));
         }
-        let next = match process.run.handle_response(&mut self.disk, response, cx.clocks()) {
+        let arrived_by = if cx.has_faults { cx.now } else { u64::MAX };
+        let stored = process.store_base(&mut self.disk, arrived_by, cx.clocks());
+        let next = stored
+            .and_then(|()| process.run.handle_response(&mut self.disk, response, cx.clocks()));
+        let next = match next {
             Ok(next) => next,
             Err(_) if self.disk.operations_left == Some(0) => return self.crash(cx),
             Err(refusal) => return Err(exit(&refusal)),
         };
         self.wake_at = next.at.as_nanos().max(cx.now + MS);
+        match (next.base_name, &mut process.download) {
+            (None, _) => {}
+            (Some(Ok(name)), Some(download)) => download.name = Some(name),
+            (Some(Err(cause)), Some(download)) => {
+                download.sources.failed(&cause);
+                download.received = None;
+            }
+            (Some(_), None) => return Err("names a base that it does not download".to_owned()),
+        }
         let begins_download = next.download.is_some();
         if let Some(sources) = next.download {
-            let download = Download { sources, request: None, received: None };
+            let download = Download { sources, request: None, received: None, name: None };
             if process.download.replace(download).is_some() {
                 return Err("downloads two bases at once".to_owned());
             }
@@ -342,7 +378,7 @@ impl BackupClient {
                 let names: Vec<&String> = files.0.keys().collect();
                 let name = names[self.rng.index(names.len())].clone();
                 cx.record(|| "the operator deletes a file".to_owned());
-                self.disk.remove(&name).and_then(|()| self.disk.sync())?;
+                self.disk.remove(&[name]).and_then(|()| self.disk.sync())?;
                 self.oracle.on_deletion(self.disk.visible())
             }
             _ => Ok(()),
@@ -378,27 +414,24 @@ impl BackupClient {
         let idle = BackupAction::Sleep(DOWNLOAD_POLL);
         let Some(process) = &mut self.process else { return idle };
         let Some(download) = &mut process.download else { return idle };
-        let result = match (&download.received, download.sources.next_call()) {
-            (Some((_, at)), _) if cx.has_faults && cx.now < *at => return idle,
-            (Some((file, _)), _) => match verify(file) {
-                Ok(header) => Ok((header, file.clone())),
-                Err(damage) => {
-                    download.sources.damaged(&damage);
-                    download.received = None;
-                    return BackupAction::Sleep(MS);
-                }
-            },
-            (None, Ok(call)) => {
+        if download.received.is_some() {
+            return idle;
+        }
+        match download.sources.next_call() {
+            Ok(call) => {
                 let host = host_of(&call, self.hosts);
                 download.request = Some(cx.oracles.backup_truth(cx.now).on_request(host, &call));
                 cx.record(|| format!("asks {}", call.url));
-                return BackupAction::Call(host, Call { timeout: DOWNLOAD_TIMEOUT, ..call });
+                BackupAction::Call(host, Call { timeout: DOWNLOAD_TIMEOUT, ..call })
             }
-            (None, Err(refusal)) => Err(refusal),
-        };
-        (process.download, process.has_downloaded) = (None, true);
-        process.run.handle_download(&mut self.disk, result, cx.clocks().mono);
-        idle
+            Err(refusal) => {
+                (process.download, process.has_downloaded) = (None, true);
+                let handled =
+                    process.run.handle_download(&mut self.disk, Err(refusal), cx.clocks().mono);
+                handled.expect("a failure deletes nothing");
+                idle
+            }
+        }
     }
 
     fn finish_download(
@@ -423,15 +456,28 @@ impl BackupClient {
         self.disturb(&mut response, cx);
         cx.record(|| describe(&response));
         let delay = if self.rng.below(4) == 0 { self.rng.below(6000 * MS) } else { 0 };
-        if let Some(download) = self.process.as_mut().and_then(|it| it.download.as_mut()) {
+        if let Some(Process { run, download: Some(download), .. }) = &mut self.process {
             match response {
-                PollResponse::Body(file) => download.received = Some((file, cx.now + delay)),
+                PollResponse::Body(file) => match read_header(&file) {
+                    Ok(header) => {
+                        run.handle_base_header(header);
+                        download.received = Some((file, cx.now + delay));
+                    }
+                    Err(damage) => download.sources.damaged(&damage),
+                },
                 PollResponse::Refused(response) => download.sources.refused(&response),
                 PollResponse::Broken(cause) => download.sources.failed(&cause),
             }
         }
         Ok(())
     }
+}
+
+/// The header of a backup whose later bytes may be damaged.
+fn read_header(file: &Bytes) -> Result<BackupHeader, BackupError> {
+    let mut reader = BackupReader::checking();
+    let _ = reader.push(file);
+    reader.header().copied().map_or_else(|| verify(file), Ok)
 }
 
 fn verify(file: &Bytes) -> Result<BackupHeader, BackupError> {

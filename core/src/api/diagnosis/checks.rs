@@ -116,7 +116,7 @@ pub(super) fn findings(
         capacity::check(capacity, source, owner, &mut found);
     }
     settings::check(members, &mut found);
-    clients::check(members, now_s, &mut found);
+    clients::check(members, now, &mut found);
     for member in &report.members {
         let follower = leader.and_then(|leader| leader.follower(&member.id));
         if let Some(transfer) = follower.and_then(|follower| follower.transfer.as_ref()) {
@@ -137,7 +137,7 @@ pub(super) fn findings(
     }
     corruption::check(report, members, &mut found);
     check_elections(report, now_s, &mut found);
-    check_topology(report, members, results, now_s, &mut found);
+    check_topology(report, members, results, now, &mut found);
     check_shared_client_urls(report, &mut found);
     let responses = results.iter().flat_map(|result| &result.outcome);
     let is_migrating = responses.into_iter().any(|state| state.vars.migration.is_some());
@@ -214,7 +214,7 @@ fn check_topology(
     report: &ClusterReport,
     members: &[(&MemberReport, &Responses)],
     results: &[EndpointResult],
-    now_s: i64,
+    now: WallTime,
     found: &mut FindingList,
 ) {
     if let [one, other, ..] = report.clusters.as_slice() {
@@ -238,7 +238,7 @@ fn check_topology(
         let mut errors =
             results.iter().filter(|it| it.url == *url).filter_map(|it| it.outcome.as_ref().err());
         if errors.any(|error| error.kind == CallErrorKind::GrpcOnly)
-            || member.has_expired_certificate(now_s)
+            || member.has_expired_certificate(now)
         {
             continue;
         }

@@ -5,6 +5,7 @@ use alloc::vec::Vec;
 
 use serde::Serialize;
 
+use crate::base::time::WallTime;
 use crate::interface::condition::{Election, MemberCondition, RecentSeries};
 
 /// The status of a cluster.
@@ -161,12 +162,12 @@ pub struct MemberReport {
 }
 
 impl MemberReport {
-    /// Whether one of its certificates has expired at this Unix time in seconds.
-    pub(super) fn has_expired_certificate(&self, now_s: i64) -> bool {
+    /// Whether one of its certificates has expired by `now`.
+    pub(super) fn has_expired_certificate(&self, now: WallTime) -> bool {
         let certificates = self.condition.iter().flat_map(|it| &it.certificates);
         certificates
             .flat_map(|it| it.chain())
-            .any(|it| it.days_left(now_s).is_some_and(|days| days < 0))
+            .any(|it| it.days_left(now).is_some_and(|days| days < 0))
     }
 
     /// Returns whether the member responded. While it fetches its first snapshot, a new member

@@ -375,7 +375,7 @@ impl Replica {
             }
             Some(Owner::PeerSecret) => self.secret.rollout.handle_response(cx, call, &result),
             Some(Owner::DuplicateCheck) => {
-                self.duplicate_check.handle_response(cx, call, &result, fx)
+                self.duplicate_check.handle_response(cx, call, &result, fx);
             }
             Some(Owner::MoveRequest) => self.move_request.handle_response(cx, call, &result, fx),
             Some(Owner::MoveChecks) => self.move_checks.handle_response(cx, call, &result),

@@ -14,12 +14,13 @@ use alloc::collections::BTreeMap;
 use alloc::string::String;
 
 pub(crate) use http_auth::basic_auth_user;
-pub use http_auth::{AuthVerdict, authorize, authorize_both_apis, authorize_v3_root};
+pub use http_auth::{AuthVerdict, authorize, authorize_both_apis, authorize_v3_user};
 pub use identity::{PasswordClaim, V2Credentials, V2Identity};
 pub use password_cache::PasswordCache;
 pub use record::{RoleForm, UserForm, V2Permissions, V2Role, V2User};
 
 use crate::state::v2::store::StoreImage;
+use crate::state::v3::auth::BACKUP_ROLE;
 
 /// The store directory of all auth data.
 pub(crate) const AUTH_DIR: &str = "/2";
@@ -58,6 +59,8 @@ pub(crate) struct Versioned<T> {
 pub enum Access<'a> {
     /// Change users, roles or members.
     Root,
+    /// Take a backup.
+    Backup,
     /// Read or write keys.
     Keys {
         /// The key from the URL path, percent-decoded but not cleaned.
@@ -100,6 +103,9 @@ impl Auth {
         let mut roles = user.roles.iter().flatten();
         match access {
             Access::Root => roles.any(|role| role == ROOT_NAME),
+            Access::Backup => roles.any(|role| {
+                role == ROOT_NAME || role == BACKUP_ROLE && self.roles.contains_key(role)
+            }),
             Access::Keys { key, recursive, write } => roles.any(|role| {
                 let allows = |granted: &V2Permissions| granted.allows(key, recursive, write);
                 role == ROOT_NAME || self.permissions(role).is_some_and(allows)

@@ -53,6 +53,9 @@ use session::Sessions;
 /// The name of the user that auth requires, and of the role that permits everything.
 pub const ROOT: &str = "root";
 
+/// The role, in either API, whose users may take backups and snapshots. It needs no permission.
+pub const BACKUP_ROLE: &str = "quorate-backup";
+
 /// The mutable auth state of the v3 API.
 #[derive(Clone, Debug)]
 pub struct Users {

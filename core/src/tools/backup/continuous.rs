@@ -17,6 +17,7 @@ mod feed;
 mod fixture;
 mod follower;
 mod history;
+mod label;
 mod lineages;
 mod replay;
 mod reserve;
@@ -25,14 +26,14 @@ mod run;
 #[cfg(test)]
 mod tests;
 
-pub use archive::{Archive, POSITION_FILE, RestorePoint};
-pub use batch::ChangeBatch;
+pub use archive::{Archive, POSITION_FILE, RestorePoint, SpanBounds};
+pub use batch::{ChangeBatch, Fingerprint};
 pub use clocks::PollTimes;
-pub(crate) use directory::path_of;
-pub use directory::{ArchiveDir, ArchiveFiles, scan};
+pub use directory::{ArchiveDir, ArchiveFiles, DirSyscalls, FileStart, path_of, scan};
 pub use feed::{ChangeFeed, ChangesRequest, FeedLimits};
 pub use follower::{BackupFollower, FollowerLimits, FollowerStep};
 pub use history::{ChangeTime, HistoryEvent, HistoryReader, HistorySink};
+pub use label::{FileLabel, RecipientsHash};
 pub use lineages::LineageDir;
 pub use replay::ChangeReplay;
 pub use reserve::check_reserve;

@@ -8,10 +8,10 @@ use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use serde::Deserialize;
 
-use super::{BackupError, refusals};
+use super::{BackupError, STORED_PATH, refusals};
 use crate::api::router::BACKUP_PATH;
 use crate::base::error::Refusal;
-use crate::base::http::{Call, CallResponse};
+use crate::base::http::{Call, CallResponse, Method};
 use crate::base::server_url::ServerUrl;
 use crate::base::time::Duration;
 use crate::base::tls::TlsRole;
@@ -19,6 +19,8 @@ use crate::base::tls::TlsRole;
 /// How long a member may send nothing. Before it sends, the member has a quorum confirm that its
 /// state is current, and measures its store. The transfer as a whole has no timeout.
 const IDLE_TIMEOUT: Duration = Duration::from_secs(120);
+
+const CONFIRMATION_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// The members to request a backup from, in the order of `-endpoints`.
 #[derive(Clone, Debug)]
@@ -71,8 +73,16 @@ impl BackupSources {
     /// # Errors
     /// All members have failed; the refusal says why.
     pub fn next_call(&self) -> Result<Call, Refusal> {
-        let query = if self.local { "?local=true" } else { "" };
-        self.call(&[BACKUP_PATH, query].concat(), IDLE_TIMEOUT)
+        let local = if self.local { "&local=true" } else { "" };
+        self.call(&format!("{BACKUP_PATH}?confirms=true{local}"), IDLE_TIMEOUT)
+    }
+
+    /// The request that tells the current member that its backup is durable. Only that counts for its metric.
+    ///
+    /// # Errors
+    /// As for [`next_call`](Self::next_call).
+    pub fn confirmation(&self) -> Result<Call, Refusal> {
+        Ok(Call { method: Method::Post, ..self.call(STORED_PATH, CONFIRMATION_TIMEOUT)? })
     }
 
     pub(super) const fn count(&self) -> usize {
@@ -101,6 +111,12 @@ impl BackupSources {
         Ok(call)
     }
 
+    /// The refusal after a member has failed in the middle of a pipe, which cannot begin again.
+    pub fn broken_pipe(self) -> Refusal {
+        let refusal = Refusal::new("the backup on standard output is incomplete");
+        self.causes.into_iter().fold(refusal, Refusal::hint).hint("discard it, and try again")
+    }
+
     /// Records that the current member responded with something other than a backup.
     pub fn refused(&mut self, response: &CallResponse) {
         self.is_rejected |= matches!(response.status, 401 | 403);
@@ -122,9 +138,9 @@ impl BackupSources {
 
 pub(super) fn refusal_cause(response: &CallResponse) -> String {
     match response.status {
-        401 => "auth is on, so only root may take a backup: \
-                set QUORATE_BACKUP_USER=root:PASSWORD. If both APIs have auth on, the user \
-                must be root in both"
+        401 => "auth is on, so a backup needs a user with the role quorate-backup or root: set \
+                QUORATE_BACKUP_USER=NAME:PASSWORD. If both APIs have auth on, the user needs such a \
+                role in both"
             .into(),
         404 => {
             format!("it does not serve {BACKUP_PATH}, so it is not a client port, or it runs etcd")

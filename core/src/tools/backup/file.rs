@@ -88,6 +88,13 @@ impl BackupWriter {
         Self { header, dump: Bytes::new(), chunks: Some(chunks), crc: crc32fast::Hasher::new() }
     }
 
+    /// The first bytes of a file with this header.
+    pub fn encode_header(header: &BackupHeader) -> Vec<u8> {
+        let mut out = encode(header);
+        out.put_u32_le(crc32fast::hash(&out));
+        out
+    }
+
     fn append_crc(&mut self, mut out: Vec<u8>) -> Bytes {
         self.crc.update(&out);
         let crc = self.crc.clone().finalize().to_le_bytes();

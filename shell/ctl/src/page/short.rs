@@ -39,6 +39,7 @@ downgrade validate 3.5 --endpoints etcd-member:2379
 downgrade enable 3.5 --endpoints etcd-member:2379
 downgrade cancel --endpoints etcd-member:2379
 user add alice
+user add-backup backup
 user grant-role alice app
 user get alice --detail
 user list
@@ -66,6 +67,7 @@ dev
 import infra0.etcd --data-dir infra0.quorate
 backup today.backup --endpoints http://10.0.1.10:2379
 backup backups/ --keep 7
+backup s3://backups/prod --follow --recipient age1...
 restore today.backup --check
 restore today.backup --name a --data-dir a.quorate \
     --initial-advertise-peer-urls http://10.0.1.10:2380 \

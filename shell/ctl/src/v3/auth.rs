@@ -4,6 +4,7 @@ use std::io::{IsTerminal as _, stdin};
 
 use bytes::Bytes;
 use quorate_core::api::v3::{RpcError, RpcRequest};
+use quorate_core::config::root_password::trim_password;
 use quorate_core::proto::auth::{
     EmptyRequest, Permission, PermissionType, RoleAddRequest, RoleGrantPermissionRequest,
     RoleRequest, RoleRevokePermissionRequest, UserAddOptions, UserAddRequest,
@@ -11,6 +12,7 @@ use quorate_core::proto::auth::{
     UserRevokeRoleRequest,
 };
 use quorate_core::proto::maintenance::HeaderResponse;
+use quorate_core::state::v3::auth::BACKUP_ROLE;
 use quorate_shell::Platform;
 
 use super::error::bad_arguments;
@@ -48,6 +50,15 @@ pub(super) async fn user<P: Platform>(
             let summary = format!("User {} created", request.name);
             (RpcRequest::UserAdd(request), summary)
         }
+        "add-backup" => {
+            let [name] = name()?;
+            let user = prepare_backup_user(context, new_user(context, name).await?).await?;
+            let summary = format!("User {user} can take backups");
+            (
+                RpcRequest::UserGrantRole(UserGrantRoleRequest { user, role: BACKUP_ROLE.into() }),
+                summary,
+            )
+        }
         "delete" => {
             let [name] = name()?;
             let summary = format!("User {name} deleted");
@@ -74,6 +85,44 @@ pub(super) async fn user<P: Platform>(
     };
     let response = client.call(request).await?;
     printer.print(&Report::Done { response: &response, summary: summary.into() })
+}
+
+/// Creates the role and the user, or sets the password of a user who has no other role. A deployment tool
+/// may run that again and again. Returns the name.
+async fn prepare_backup_user<P: Platform>(
+    Context { client, .. }: &Context<'_, P>,
+    mut request: UserAddRequest,
+) -> Result<String, CliError> {
+    // As a backup does with the same password from a file.
+    request.password = trim_password(&request.password).to_owned();
+    let (name, password) = (request.name.clone(), request.password.clone());
+    match client.call::<HeaderResponse>(RpcRequest::UserAdd(request)).await {
+        Err(error) if error.is(RpcError::UserExists) => {
+            let known: UserGetResponse =
+                client.call(RpcRequest::UserGet(UserRequest { name: name.clone() })).await?;
+            if let Some(role) = known.roles.iter().find(|role| *role != BACKUP_ROLE) {
+                return Err(bad_arguments(format!(
+                    "user {name} has the role {role}, so choose another name"
+                )));
+            }
+            if !password.is_empty() {
+                let request = UserChangePasswordRequest {
+                    name: name.clone(),
+                    password,
+                    ..Default::default()
+                };
+                client.call::<HeaderResponse>(RpcRequest::UserChangePassword(request)).await?;
+            }
+        }
+        added => _ = added?,
+    }
+    match client
+        .call::<HeaderResponse>(RpcRequest::RoleAdd(RoleAddRequest { name: BACKUP_ROLE.into() }))
+        .await
+    {
+        Err(error) if !error.is(RpcError::RoleExists) => Err(error.into()),
+        _ => Ok(name),
+    }
 }
 
 async fn print_user<P: Platform>(context: &Context<'_, P>, name: &str) -> Result<(), CliError> {

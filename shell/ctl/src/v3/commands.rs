@@ -241,8 +241,15 @@ const SNAPSHOT: [Command; 3] = [
     command("restore", "create a data directory from a file", "<file>", &[File], &flags::RESTORE),
 ];
 
-const USER: [Command; 7] = [
+const USER: [Command; 8] = [
     command("add", "add a user", "<user>[:<password>]", &[Text], &flags::USER_ADD),
+    command(
+        "add-backup",
+        "add or update a user who can only back up",
+        "<user>[:<password>]",
+        &[Text],
+        &flags::USER_ADD,
+    ),
     command("get", "show the roles of a user", "<user>", &[User], &flags::USER_GET),
     command("list", "list all users", " ", &[], &[]),
     command("delete", "delete a user", "<user>", &[User], &[]),

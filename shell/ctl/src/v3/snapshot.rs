@@ -2,7 +2,8 @@
 
 use std::ffi::{OsStr, OsString};
 use std::fs::{self, File, OpenOptions};
-use std::io::{self, Write as _};
+use std::io::{self, IsTerminal as _, Write as _};
+use std::os::fd::AsFd as _;
 use std::os::unix::ffi::OsStrExt as _;
 use std::os::unix::fs::OpenOptionsExt as _;
 use std::path::{Path, PathBuf};
@@ -44,12 +45,17 @@ pub(super) fn file_argument<'a>(line: &'a CommandLine, usage: &str) -> Result<&'
     }
 }
 
-/// Writes `FILE.part`, and renames it once it is complete, verified and synced.
+/// Writes `FILE.part`, and renames it once it is complete, verified and synced. `-` is standard output.
 pub(super) async fn save<P: Platform>(context: &Context<'_, P>) -> Result<(), CliError> {
     let Context { line, settings, client, printer, .. } = context;
     let path = file_argument(line, "snapshot save expects one argument")?;
-    check_destination("the file of snapshot save", &path.to_string_lossy())
-        .map_err(|refusal| refused_argument(&refusal))?;
+    let is_piped = path == "-";
+    if !is_piped {
+        check_destination("the file of snapshot save", &path.to_string_lossy())
+            .map_err(|refusal| refused_argument(&refusal))?;
+    } else if io::stdout().is_terminal() {
+        return Err(bad_arguments("standard output is a terminal; redirect it, or name a file"));
+    }
     if let names @ [_, _, ..] = settings.endpoint_names.as_slice() {
         let names = redact(&names.join(" ")).to_string();
         let cause =
@@ -57,13 +63,20 @@ pub(super) async fn save<P: Platform>(context: &Context<'_, P>) -> Result<(), Cl
         return Err(error(INTERRUPTED, cause));
     }
     let mut signals = StopSignals::new()?;
-    let mut part = PartFile::create(path).map_err(|cause| unwritable(path, &cause))?;
+    let part = (!is_piped).then(|| PartFile::create(path)).transpose();
+    let part = part.map_err(|cause| unwritable(path, &cause))?;
+    // The buffer of `stdout` would look for line ends.
+    let file = match &part {
+        Some(part) => part.file.try_clone(),
+        None => io::stdout().as_fd().try_clone_to_owned().map(File::from),
+    };
+    let mut file = file.map_err(|cause| unwritable(path, &cause))?;
     let progress = Progress::new("receiving", Unit::Bytes, 0);
     let limit = Some(settings.common.total_timeout)
         .filter(|limit| settings.has_command_timeout && !limit.is_zero());
     let is_local = line.flags.is_set("local");
     let receiving = async {
-        let receiving = receive(client, is_local, &mut part.file, path, &progress);
+        let receiving = receive(client, is_local, &mut file, path, &progress);
         with_timeout(client.platform(), limit, receiving).await.unwrap_or_else(|| {
             // The wait for the first response has the same limit, so either timer may expire first.
             let remedy = match progress.position() {
@@ -76,6 +89,10 @@ pub(super) async fn save<P: Platform>(context: &Context<'_, P>) -> Result<(), Cl
     let received = signals.interrupt(receiving).await;
     progress.finish_and_clear();
     received.ok_or_else(|| error(INTERRUPTED, "context canceled"))??;
+    let Some(part) = part else {
+        printer.console.eprint("Snapshot written to standard output\n");
+        return Ok(());
+    };
     part.commit(path).map_err(|cause| unwritable(path, &cause))?;
     printer.line([b"Snapshot saved at ", path.as_os_str().as_bytes()].concat())
 }

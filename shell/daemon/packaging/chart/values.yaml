@@ -19,8 +19,13 @@ tls:
 auth:
   secretName: "" # a Secret whose key `password` is root's password; needs TLS
 
+# Set `to` or `claimName`; there are no backups without one.
 backup:
-  claimName: "" # the PersistentVolumeClaim for the files; no backups without it
+  to: "" # s3://BUCKET/PREFIX
+  claimName: "" # the PersistentVolumeClaim for the files
+  recipients: [] # public keys of age; a bucket needs one
+  # With auth, a Secret whose key `password` is that of the user `backup`. By default, Helm generates one.
+  userSecretName: ""
   schedule: "0 * * * *"
   keep: 48
   follow: false # back up continuously instead
@@ -28,8 +33,15 @@ backup:
 
 # Restore instead of forming an empty cluster. Set it at installation, and unset it afterwards.
 restore:
-  from: "" # /backups, which is backup.claimName, or a path in it
+  from: "" # s3://BUCKET/PREFIX; or /backups, which is backup.claimName, or a path in it
+  identitySecretName: "" # a Secret whose key `identity` is the private key of age
   extraArgs: [] # such as -time=2026-01-31T12:00:00Z
+
+# How backups and restores reach a bucket.
+s3:
+  secretName: "" # a Secret with AWS's variables, such as AWS_ACCESS_KEY_ID and AWS_ENDPOINT_URL
+  serviceAccountName: "" # for a role, instead of an access key
+  caSecretName: "" # a Secret with ca.crt, for a private CA
 
 # A PodMonitor and alerts for the Prometheus operator.
 prometheus:

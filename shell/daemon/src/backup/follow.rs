@@ -1,101 +1,207 @@
 //! `quorate backup -follow`: makes the requests and the file operations of the core's `FollowRun`.
+//!
+//! After a fault of the bucket, the command begins a new run, exactly as a new process would.
 
 use std::convert::Infallible;
-use std::fs::{self, OpenOptions};
-use std::io::{self, Write as _};
-use std::os::unix::fs::OpenOptionsExt as _;
-use std::panic::resume_unwind;
-use std::path::Path;
-use std::thread::{self, JoinHandle};
+use std::io::Write as _;
+use std::sync::mpsc::{self, Sender};
+use std::thread::{self, Scope};
 use std::time::Duration;
 
-use bytes::Bytes;
-use quorate_core::Config;
 use quorate_core::base::error::Refusal;
 use quorate_core::base::http::Call;
-use quorate_core::config::host::{DiskSpace, HostSyscalls as _};
 use quorate_core::tools::backup::continuous::{
-    ArchiveDir, ArchiveFiles, FollowRun, FollowerLimits, LineageDir, PollResponse, unwritable,
+    ArchiveDir as _, ArchiveFiles as _, ChangeBatch, FollowRun, FollowerLimits, LineageDir,
+    PollResponse, path_of,
 };
 use quorate_core::tools::backup::fetch::BackupSources;
 use quorate_core::tools::backup::{BackupHeader, Lineage};
 use quorate_shell::{FetchResult, Platform as _, fetch};
-use tempfile::NamedTempFile;
 use tokio::runtime::Runtime;
 use tokio::signal::unix::{SignalKind, signal};
+use tokio::sync::oneshot;
+use tokio::task::block_in_place;
 
-use super::directory::{BackupDir, remove};
-use super::{BackupFile, partial, sync_and_verify};
+use super::claim::{Claim, stand_by};
+use super::download::Download;
+use super::{Job, write_refusal};
 use crate::console;
-use crate::host::LocalHost;
-use crate::platform::{TokioPlatform, sync_dir};
-use crate::restore::archive::ContinuousDir;
+use crate::platform::TokioPlatform;
+use crate::repository::{Fault, RepositoryDir, partial};
 use crate::threads::runtime;
 
-/// A thread that downloads a base, and makes it durable.
-type Download = JoinHandle<Result<(BackupHeader, NamedTempFile), Refusal>>;
+const RESTART_PAUSE: Duration = Duration::from_secs(1);
 
 /// Follows the cluster until a signal arrives.
-pub(super) fn run(
-    to: &str,
-    keep_for: Duration,
-    sources: &BackupSources,
-    config: &Config,
-) -> Result<Infallible, Refusal> {
+pub(super) fn run(job: &Job, to: &str, keep_for: Duration) -> Result<Infallible, Refusal> {
     let runtime = runtime()?;
     exit_on_signal(&runtime);
     partial::delete_on(&[libc::SIGHUP])?;
-    let root = BackupDir::open(to, 0)?;
-    let platform = TokioPlatform::new(runtime.handle().clone(), config, None);
-    let mut current = LineageDir::all(&ContinuousDir::new(to))?.pop().unwrap_or(LineageDir::FIRST);
-    let mut expected = None;
+    let platform = TokioPlatform::new(runtime.handle().clone(), &job.config, None);
+    let claim = job.repository.is_bucket.then(Claim::new);
+    let mut command = Follow {
+        job,
+        root: to,
+        keep_for,
+        runtime,
+        platform,
+        claim,
+        lineage: None,
+        interruption: None,
+    };
     loop {
-        let path = current.path(to);
-        let own = (current != LineageDir::FIRST).then(|| BackupDir::open(&path, 0)).transpose()?;
-        let locked = own.as_ref().unwrap_or(&root);
-        // This frees the space of a base that a killed run has left.
-        locked.create_partial().map_err(|error| unwritable(&path, &error.to_string()))?;
-        let (dir, limits) = (&mut ContinuousDir::new(&path), FollowerLimits::default());
-        let mut run = FollowRun::start(dir, sources.clone(), keep_for, limits, platform.now())?;
-        run.expect(expected);
-        let lineage = follow(run, &path, locked, &runtime, &platform, config)?;
-        let next = current.successor(to, lineage, ContinuousDir::new)?;
-        console::line(format!(
-            "the cluster was restored, forced or formed again, so its backup continues in {}. The \
-             earlier files stay, and can be restored as {}",
-            next.path(to),
-            current.name_in(to)
-        ));
-        (current, expected) = (next, Some(lineage));
+        let Err(refusal) = command.follow_lineages();
+        match job.repository.take_fault() {
+            None => return Err(refusal),
+            Some(Fault { refusal, is_transient: false }) => return Err(refusal),
+            Some(Fault { refusal: Refusal { message, hints, .. }, .. }) => {
+                if command.interruption.replace(message.clone()).is_none() {
+                    console::message(&format!("{message}; retrying. {}", hints.join("; ")));
+                }
+                thread::sleep(RESTART_PAUSE);
+            }
+        }
     }
 }
 
-/// Follows one lineage into the directory `to`. Returns the one that has replaced it.
-fn follow(
-    mut run: FollowRun<NamedTempFile>,
-    to: &str,
-    locked: &BackupDir,
-    runtime: &Runtime,
-    platform: &TokioPlatform,
-    config: &Config,
-) -> Result<Lineage, Refusal> {
-    let mut dir = ContinuousDir::new(to);
-    let mut download: Option<Download> = None;
-    loop {
-        let call = run.begin_poll(platform.mono())?;
-        let response = runtime.block_on(poll(platform, &call));
-        if let Some(download) = download.take_if(|download| download.is_finished()) {
-            let result = download.join().unwrap_or_else(|panic| resume_unwind(panic));
-            run.handle_download(&mut dir, result, platform.mono());
+struct Follow<'a> {
+    job: &'a Job,
+    root: &'a str,
+    keep_for: Duration,
+    runtime: Runtime,
+    platform: TokioPlatform,
+    /// Set in a bucket.
+    claim: Option<Claim>,
+    /// The directory, once it is known, and the cluster for which it was created.
+    lineage: Option<(LineageDir, Option<Lineage>)>,
+    /// The fault that has ended the last run, until another has begun.
+    interruption: Option<String>,
+}
+
+/// Why a run has ended without an error.
+enum RunEnd {
+    /// The members have this other history.
+    Replaced(Lineage),
+    /// Another job has taken over.
+    Displaced,
+}
+
+/// What the thread of a download sends.
+enum BaseEvent {
+    /// It waits for the name.
+    Header(BackupHeader, Sender<Result<String, String>>),
+    Ended(Result<(), Refusal>),
+}
+
+impl<'a> Follow<'a> {
+    fn follow_lineages(&mut self) -> Result<Infallible, Refusal> {
+        let (root, repository) = (self.root, &self.job.repository);
+        let prepare =
+            |path: &str| repository.prepare_dir(path).map_err(|it| write_refusal(path, &it));
+        let open = |path: &str| repository.dir(path);
+        let _root_lock = prepare(root)?;
+        loop {
+            let (current, expected) = match self.lineage {
+                Some(known) => known,
+                None => {
+                    let last = LineageDir::all(&open(root))?.pop().unwrap_or(LineageDir::FIRST);
+                    self.job.check_continuation(&last.path(root))?;
+                    (LineageDir::current(root, open)?, None)
+                }
+            };
+            let path = current.path(root);
+            let _lock = (current != LineageDir::FIRST).then(|| prepare(&path)).transpose()?;
+            // The thread of a download ends once the run has dropped its channels.
+            match thread::scope(|scope| self.follow(open(&path), expected, scope))? {
+                RunEnd::Displaced => {
+                    console::message(&format!(
+                        "another job has taken over {path}; waiting until it stops"
+                    ));
+                    stand_by(&open(&path));
+                }
+                RunEnd::Replaced(lineage) => {
+                    let next = current.successor(root, lineage, open)?;
+                    self.check_fault()?;
+                    console::message(&format!(
+                        "the cluster was restored, forced or formed again, so its backup continues in \
+                         {}. The earlier files stay, and can be restored as {}",
+                        next.path(root),
+                        current.name_in(root)
+                    ));
+                    self.lineage = Some((next, Some(lineage)));
+                }
+            }
         }
-        let next = run.handle_response(&mut dir, response, platform.now())?;
-        if let Some(sources) = next.download {
-            download = Some(begin_download(to, locked, sources, config)?);
+    }
+
+    /// After a fault, no conclusion from the files holds. The caller reports the fault itself.
+    fn check_fault(&self) -> Result<(), Refusal> {
+        if self.job.repository.has_fault() {
+            Err(Refusal::new("the run has met a fault"))
+        } else {
+            Ok(())
         }
-        thread::sleep(next.at.since(platform.mono()));
-        // A download owns a file in this directory, so it must end first.
-        if let (Some(lineage), None) = (next.successor, &download) {
-            return Ok(lineage);
+    }
+
+    /// Follows one lineage into `dir`.
+    fn follow<'scope>(
+        &mut self,
+        mut dir: RepositoryDir<'_>,
+        expected: Option<Lineage>,
+        scope: &'scope Scope<'scope, '_>,
+    ) -> Result<RunEnd, Refusal>
+    where
+        'a: 'scope,
+    {
+        let Self { job, keep_for, platform, claim, .. } = &*self;
+        claim.iter().for_each(|claim| claim.take(&dir));
+        let limits =
+            if claim.is_some() { FollowerLimits::for_bucket() } else { FollowerLimits::default() };
+        let mut run =
+            FollowRun::start(&mut dir, job.sources.clone(), *keep_for, limits, platform.now())?;
+        run.expect(expected);
+        self.check_fault()?;
+        if self.interruption.take().is_some() {
+            console::message("the bucket responds again");
+        }
+        let Self { job, platform, runtime, claim, .. } = &*self;
+        let (sender, events) = mpsc::channel();
+        let (mut naming, mut _cancellation, mut checked_at) = (None, None, platform.mono());
+        loop {
+            let call = run.begin_poll(platform.mono())?;
+            let response = runtime.block_on(poll(platform, &call));
+            let received = platform.now();
+            let has_entries =
+                matches!(&response, PollResponse::Body(body) if ChangeBatch::has_entries(body));
+            if has_entries || received.mono.since(checked_at) >= limits.idle_interval / 2 {
+                checked_at = received.mono;
+                if claim.as_ref().is_some_and(|claim| claim.is_lost(&dir)) {
+                    return Ok(RunEnd::Displaced);
+                }
+            }
+            self.check_fault()?;
+            for event in events.try_iter() {
+                match event {
+                    BaseEvent::Header(header, reply) => {
+                        run.handle_base_header(header);
+                        naming = Some(reply);
+                    }
+                    BaseEvent::Ended(result) => {
+                        run.handle_download(&mut dir, result, received.mono)?;
+                    }
+                }
+            }
+            let next = run.handle_response(&mut dir, response, received)?;
+            if let Some(lineage) = next.successor {
+                return Ok(RunEnd::Replaced(lineage));
+            }
+            if let Some((name, reply)) = next.base_name.zip(naming.clone()) {
+                let _ = reply.send(name);
+            }
+            if let Some(sources) = next.download {
+                _cancellation = Some(begin_download(job, &dir, sources, sender.clone(), scope)?);
+            }
+            thread::sleep(next.at.since(platform.mono()));
         }
     }
 }
@@ -110,60 +216,30 @@ async fn poll(platform: &TokioPlatform, call: &Call) -> PollResponse {
     }
 }
 
-fn begin_download(
-    to: &str,
-    dir: &BackupDir,
+/// Starts the thread that stores a base. It is canceled when the result is dropped.
+fn begin_download<'scope>(
+    job: &'scope Job,
+    dir: &RepositoryDir<'_>,
     sources: BackupSources,
-    config: &Config,
-) -> Result<Download, Refusal> {
-    let (to, config, file) = (to.to_owned(), config.clone(), dir.create_partial());
-    let download = thread::Builder::new().spawn(move || {
-        let mut base = BackupFile::new(&to, file)?;
-        base.space = LocalHost.disk_space(&to);
-        let header = base.download_from_any(sources, &config)?;
-        sync_and_verify(base.file.as_file())
-            .map_err(|error| unwritable(&to, &error.to_string()))?;
-        Ok((header, base.file))
+    events: Sender<BaseEvent>,
+    scope: &'scope Scope<'scope, '_>,
+) -> Result<oneshot::Sender<Infallible>, Refusal> {
+    let (cancel, cancellation) = oneshot::channel();
+    let (to, space) = (dir.path().to_owned(), dir.space());
+    let thread = thread::Builder::new().spawn_scoped(scope, move || {
+        let mut download = Download::new(job, &to);
+        (download.space, download.cancellation) = (space, Some(cancellation));
+        let saved = download.run(sources, |header| {
+            let (reply, name) = mpsc::channel();
+            let _ = events.send(BaseEvent::Header(*header, reply));
+            let name =
+                block_in_place(|| name.recv()).map_err(|_| "the run has ended".to_owned())??;
+            Ok(path_of(&to, &name))
+        });
+        let _ = events.send(BaseEvent::Ended(saved.map(drop)));
     });
-    download.map_err(|error| Refusal::new(format!("cannot start a thread: {error}")))
-}
-
-impl ArchiveDir for ContinuousDir {
-    type Base = NamedTempFile;
-
-    fn create(&mut self, name: &str, content: &Bytes) -> Result<(), String> {
-        create_synced(&self.file(name), content).map_err(|error| error.to_string())
-    }
-
-    fn rename(&mut self, from: &str, to: &str) -> Result<(), String> {
-        fs::rename(self.file(from), self.file(to)).map_err(|error| error.to_string())
-    }
-
-    fn name_base(&mut self, base: NamedTempFile, name: &str) -> Result<(), String> {
-        base.persist(self.file(name)).map(drop).map_err(|failure| failure.error.to_string())
-    }
-
-    fn remove(&mut self, name: &str) -> Result<(), String> {
-        remove(&self.file(name)).map_err(|error| error.to_string())
-    }
-
-    fn sync(&mut self) -> Result<(), String> {
-        sync_dir(Path::new(ArchiveFiles::path(self))).map_err(|error| error.to_string())
-    }
-
-    fn space(&self) -> Option<DiskSpace> {
-        LocalHost.disk_space(ArchiveFiles::path(self))
-    }
-
-    fn print(&mut self, line: &str) {
-        console::line(line);
-    }
-}
-
-fn create_synced(path: &Path, content: &[u8]) -> io::Result<()> {
-    let mut file = OpenOptions::new().write(true).create_new(true).mode(0o600).open(path)?;
-    file.write_all(content)?;
-    file.sync_all()
+    thread.map_err(|error| Refusal::new(format!("cannot start a thread: {error}")))?;
+    Ok(cancel)
 }
 
 /// The first process of a container ignores signals that have no handler.

@@ -60,7 +60,15 @@ const BACKUP_MEMBER_FLAGS: [&str; 4] = ["cert-file", "key-file", "trusted-ca-fil
 /// A deletion on Friday can still be undone on Monday.
 pub(crate) const DEFAULT_KEEP_FOR: &str = "3d";
 
-static BACKUP_FLAGS: [Flag; 7] = [
+const WRITE_OUT: Flag = Flag::new(
+    "write-out",
+    "FORMAT",
+    Grammar::Text,
+    "simple",
+    "Format of the output: simple or json. -w is short for it.",
+);
+
+static BACKUP_FLAGS: [Flag; 10] = [
     Flag::new(
         "endpoints",
         "URLS",
@@ -75,14 +83,16 @@ static BACKUP_FLAGS: [Flag; 7] = [
         "FILE",
         Grammar::Text,
         "",
-        "File to write. It must not exist yet. Only its owner can read it.",
+        "File to write, s3://BUCKET/KEY, or - for standard output. It must not exist yet. Only its owner \
+         can read a file.",
     ),
     Flag::new(
         "to-dir",
         "DIR",
         Grammar::Text,
         "",
-        "Directory in which to write a file with a number and the date in its name, instead of -to.",
+        "Directory or s3://BUCKET/PREFIX in which to write a file with a number and the date in its \
+         name, instead of -to.",
     ),
     Flag::new(
         "keep",
@@ -114,10 +124,32 @@ static BACKUP_FLAGS: [Flag; 7] = [
         "Back up what one member has, without confirming it with the others. Use it if there is no \
          quorum.",
     ),
+    Flag::new(
+        "recipient",
+        "KEY",
+        Grammar::Text,
+        "",
+        "Encrypt for this public key of age. Repeat the flag for several keys; each can decrypt.",
+    ),
+    Flag::new(
+        "unencrypted",
+        "",
+        Grammar::Bool,
+        "false",
+        "Store clear text, even in a bucket, or after encrypted backups.",
+    ),
+    WRITE_OUT,
 ];
 
-/// The member flags that `quorate restore` accepts.
-const RESTORE_MEMBER_FLAGS: [&str; 12] = [
+/// The member flags that `quorate restore` uses. It accepts the others too.
+pub(super) const RESTORE_MEMBER_FLAGS: [&str; 19] = [
+    "config-file",
+    "discovery",
+    "discovery-endpoints",
+    "discovery-srv",
+    "peer-addr",
+    "peer-client-cert-file",
+    "peer-client-key-file",
     "name",
     "data-dir",
     "wal-dir",
@@ -132,14 +164,22 @@ const RESTORE_MEMBER_FLAGS: [&str; 12] = [
     "help",
 ];
 
-static RESTORE_FLAGS: [Flag; 8] = [
+static RESTORE_FLAGS: [Flag; 10] = [
     Flag::new(
         "from",
         "FILE",
         Grammar::Text,
         "",
         "File written by 'quorate backup', or by 'etcdctl snapshot save' from Quorate or from etcd \
-         up to 3.7. Or a directory of scheduled or continuous backups.",
+         up to 3.7. Or a directory of scheduled or continuous backups. Either may be s3://BUCKET/..., \
+         and - is standard input.",
+    ),
+    Flag::new(
+        "identity",
+        "FILE",
+        Grammar::Text,
+        "",
+        "File with the private key of age, or with several, for an encrypted backup.",
     ),
     Flag::new(
         "seed",
@@ -193,6 +233,7 @@ static RESTORE_FLAGS: [Flag; 8] = [
         "false",
         "Only verify and describe the file or the spans of the directory, and write nothing.",
     ),
+    WRITE_OUT,
 ];
 
 /// The file that `quorate salvage` writes without `-to`.
@@ -469,9 +510,10 @@ static RESTORE: Subcommand = Subcommand {
     name: "restore",
     about: "Create a member's data directory from a backup or a snapshot of etcd, for a new \
             cluster. Restore each of its members from the same file. The path may also be given \
-            as --from.",
+            as --from. Takes the flags, variables and configuration file of the member, and ignores \
+            those that it does not need. Here, a flag overrides the file.",
     own_flags: &RESTORE_FLAGS,
-    accepts: |name| RESTORE_MEMBER_FLAGS.contains(&name),
+    accepts: |name| !matches!(name, "print-config" | "version"),
     operands: Operands::Flag { synopsis: "<file or dir>", flag: "from" },
     ..DEFAULTS
 };

@@ -4,7 +4,9 @@ use quorate_core::config::Flag;
 use quorate_core::config::flags;
 use quorate_ctl::HelpPage;
 
-use super::command::{self, MEMBER_STATUSES, Operands, Subcommand, describe, value_name};
+use super::command::{
+    self, MEMBER_STATUSES, Operands, RESTORE_MEMBER_FLAGS, Subcommand, describe, value_name,
+};
 use super::connection::connection_flags;
 
 /// Returns the help of a member, which lists the commands too.
@@ -34,7 +36,9 @@ pub(super) fn of(command: &Subcommand, args: &[String]) -> String {
     };
     let flags = if command.flags().next().is_some() { "[FLAGS]" } else { "" };
     let usage = format!("quorate {} {start} {flags} {operands}", command.name);
-    let member_flags = flags::all().filter(|it| (command.accepts)(it.name) && it.name != "help");
+    let is_used = |name| command.name != "restore" || RESTORE_MEMBER_FLAGS.contains(&name);
+    let member_flags = flags::all()
+        .filter(|it| (command.accepts)(it.name) && is_used(it.name) && it.name != "help");
     let page = HelpPage::new(summary, &usage, description)
         .flags(command.own_flags.iter().map(flag_row))
         .section("Connection flags", connection_flags(command.name).map(flag_row))

@@ -9,6 +9,7 @@ use quorate_core::base::error::Refusal;
 use quorate_core::base::secret::redact;
 use quorate_core::config::arguments::{self, Arguments};
 use quorate_core::config::strip;
+use quorate_core::tools::backup::Location;
 
 use super::command::{Operands, Subcommand};
 
@@ -24,7 +25,14 @@ pub(super) fn read(
     if args == ["help"] && !Path::new("help").exists() {
         return Ok(None);
     }
-    let (words, mut operands) = split(subcommand, args);
+    let has_formats = subcommand.own_flags.iter().any(|flag| flag.name == "write-out");
+    let expand = |word: &String| match word.strip_prefix("-w") {
+        Some(rest) if has_formats && (rest.is_empty() || rest.starts_with('=')) => {
+            format!("-write-out{rest}")
+        }
+        _ => word.clone(),
+    };
+    let (words, mut operands) = split(subcommand, &Vec::from_iter(args.iter().map(expand)));
     let read = arguments::read(&words, subcommand.flags()).map_err(|mut refusal| {
         // The first hint points to the flags of a member.
         refusal.hints.remove(0);
@@ -71,8 +79,10 @@ fn split(subcommand: &Subcommand, mut args: &[String]) -> (Vec<String>, Vec<Stri
             operands.extend_from_slice(&args[1..]);
             break;
         }
-        // Neither `-local true` nor `-`, for standard output, may create a file of that name.
-        let is_mistake = word == "-" || follows_switch && matches!(&**word, "true" | "false");
+        // Neither `-local true` nor `-`, where that is no pipe, may create a file of that name.
+        let has_pipe = matches!(subcommand.name, "backup" | "restore");
+        let is_mistake =
+            word == "-" && !has_pipe || follows_switch && matches!(&**word, "true" | "false");
         // The core knows which words are flags, also if their dashes are typographic.
         let alone = arguments::read(&args[..1], subcommand.flags());
         follows_switch = alone.is_ok();
@@ -94,8 +104,9 @@ fn backup_flag(flags: &GivenFlags, path: &str) -> Result<&'static str, Refusal> 
     // another cluster's data, or write among a member's files.
     // A name may also end in a time, such as 10:30.
     let has_port = |(_, port): (&str, &str)| port.parse::<u16>().is_ok_and(|port| port >= 1024);
-    let is_endpoint =
-        path.contains("://") || !path.contains('/') && path.rsplit_once(':').is_some_and(has_port);
+    let scheme = path.split_once("://").map(|(scheme, _)| scheme.to_ascii_lowercase());
+    let is_endpoint = scheme.is_some_and(|it| matches!(&*it, "http" | "https" | "unix" | "unixs"))
+        || !path.contains('/') && path.rsplit_once(':').is_some_and(has_port);
     let is_data_dir = ["member", "quorate"]
         .iter()
         .any(|name| Path::new(path).join(name).join("identity").exists());
@@ -109,7 +120,8 @@ fn backup_flag(flags: &GivenFlags, path: &str) -> Result<&'static str, Refusal> 
     }
     let has = |names: &[&str]| flags.iter().any(|(name, _)| names.contains(name));
     let follows = flags.iter().rfind(|it| it.0 == "follow").is_some_and(|it| super::is_true(&it.1));
-    let is_dir = path.ends_with('/') || Path::new(path).is_dir();
+    let is_bucket = matches!(Location::of_source("", path), Ok(Location::Bucket { key: "", .. }));
+    let is_dir = is_bucket || path.ends_with('/') || path != "-" && Path::new(path).is_dir();
     let needs_dir = follows || has(&["to-dir", "keep", "keep-for"]);
     Ok(if (is_dir || needs_dir) && !has(&["to"]) { "to-dir" } else { "to" })
 }

@@ -42,6 +42,7 @@ use rustls::pki_types::ServerName;
 use tokio_rustls::TlsConnector;
 
 pub(crate) use accept::{IncomingConnection, PortTls};
+pub(crate) use context::default_provider;
 pub(crate) use endpoint::EndpointTls;
 pub(crate) use files::{read_private_key, read_public_key};
 pub(crate) use stream::MaybeTlsStream;

@@ -5,29 +5,32 @@ use quorate_core::state::v3::keyspace::KeyspaceImage;
 use quorate_core::tools::backup::continuous::{HistoryReader, RestorePoint, restore_keys};
 use quorate_core::tools::backup::{BackupHeader, BackupSource};
 
-use super::archive::{self, ContinuousDir};
-use super::{SpoolFile, read_at, source, temp_dir};
+use super::file::{LoadedBackup, SpoolFile, temp_dir};
+use super::{archive, read_at, source};
 use crate::console;
+use crate::repository::Repository;
 
 /// Returns keys whose history should have `point`. Warns if a gap follows that point.
 pub(crate) fn read(
+    repository: &Repository,
     from: &str,
     point: RestorePoint,
 ) -> Result<(BackupHeader, KeyspaceImage), Refusal> {
     let temp = temp_dir();
-    let ((header, state), gap) = source::with_backup(from, point, |source| {
+    let (header, state, gap) = source::with_backup(repository, from, point, |source| {
         let spool = SpoolFile::new(&temp, "TMPDIR");
-        Ok(match (source, point) {
-            (BackupSource::File(_), RestorePoint::Revision(_)) => {
-                (read_at(source, RestorePoint::Latest, false, spool)?, None)
-            }
-            (BackupSource::File(_), _) => (read_at(source, point, false, spool)?, None),
+        let point = match (source, point) {
+            (BackupSource::File(_), RestorePoint::Revision(_)) => RestorePoint::Latest,
+            (BackupSource::File(_), _) => point,
             (BackupSource::Continuous(path), _) => {
-                let restored =
-                    archive::load(path, &spool, |dir, load| restore_keys(dir, point, load))?;
-                ((restored.header, restored.state), restored.gap_after)
+                let restored = archive::load(repository, path, &spool, |dir, load| {
+                    restore_keys(dir, point, load)
+                })?;
+                return Ok((restored.header, restored.state, restored.gap_after));
             }
-        })
+        };
+        let LoadedBackup { header, state, .. } = read_at(repository, source, point, false, spool)?;
+        Ok((header, state, None))
     })?;
     let v3 = state.v3.ok_or_else(|| {
         Refusal::new(format!("{from} has no v3 keys")).hint("'quorate restore' recovers v2 keys")
@@ -42,18 +45,22 @@ pub(crate) fn read(
     Ok((header, v3.keys))
 }
 
-pub(crate) fn read_history(from: &str, reader: HistoryReader<'_>) -> Result<(), Refusal> {
+pub(crate) fn read_history(
+    repository: &Repository,
+    from: &str,
+    reader: HistoryReader<'_>,
+) -> Result<(), Refusal> {
     // A revision selects a continuous backup, even beside a newer scheduled one.
     let (path, keys) =
-        source::with_backup(from, RestorePoint::Revision(1), |source| match source {
+        source::with_backup(repository, from, RestorePoint::Revision(1), |source| match source {
             BackupSource::File(file) => {
-                Ok((file.clone(), Some(read(file, RestorePoint::Latest)?.1)))
+                Ok((file.clone(), Some(read(repository, file, RestorePoint::Latest)?.1)))
             }
             BackupSource::Continuous(dir) => Ok((dir.clone(), None)),
         })?;
     if let Some(keys) = keys {
         return reader.read_keys(&path, &keys);
     }
-    let (dir, temp) = (ContinuousDir::new(&path), temp_dir());
-    reader.read_dir(&dir, |name| dir.load_base(name, &SpoolFile::new(&temp, "TMPDIR")))
+    let (dir, temp) = (repository.dir(&path), temp_dir());
+    reader.read_dir(&dir, |name| archive::load_base(&dir, name, &SpoolFile::new(&temp, "TMPDIR")))
 }

@@ -54,7 +54,7 @@ pub(super) fn decide(
             SeedStep::Skip(reason) => return Ok(ControlFlow::Break(reason)),
             SeedStep::Wait(causes) if causes == reported => {}
             SeedStep::Wait(causes) => {
-                console::line(format!(
+                console::message(&format!(
                     "waiting until all initial members say that they are empty: {causes}"
                 ));
                 reported = causes;

@@ -1,60 +1,45 @@
 //! Finds the backup that `-from` means. The core chooses among those in a directory.
 
-use std::fs::File;
-use std::io::{ErrorKind, Read as _};
-use std::path::Path;
-
 use quorate_core::base::error::Refusal;
 use quorate_core::tools::backup::continuous::{LineageDir, RestorePoint};
-use quorate_core::tools::backup::{BackupHeader, BackupSource, DirContents, Lineage};
+use quorate_core::tools::backup::{BackupSource, DirContents};
 
-use super::archive::ContinuousDir;
-
-/// Enough bytes for the header of a backup.
-const CHUNK_BYTES: u64 = 4096;
+use crate::repository::Repository;
 
 /// Passes the backup to `read`. If `-keep` deletes a scheduled backup before `read` has opened it,
 /// the directory has a newer one, which is passed next.
 pub(super) fn with_backup<T>(
+    repository: &Repository,
     from: &str,
     point: RestorePoint,
     mut read: impl FnMut(&BackupSource) -> Result<T, Refusal>,
 ) -> Result<T, Refusal> {
-    let has_vanished = |path: &str| {
-        Path::new(path).symlink_metadata().is_err_and(|error| error.kind() == ErrorKind::NotFound)
-    };
     loop {
-        let source = find(from, point)?;
+        let source = find(repository, from, point)?;
         match (read(&source), &source) {
-            (Err(_), BackupSource::File(path)) if path != from && has_vanished(path) => {}
+            (Err(_), BackupSource::File(path)) if path != from && !repository.exists(path) => {}
             (result, _) => return result,
         }
     }
 }
 
-fn find(from: &str, point: RestorePoint) -> Result<BackupSource, Refusal> {
-    if Path::new(from).is_dir() {
-        let contents = DirContents::read(from, ContinuousDir::new, |it| identify(Path::new(it)));
+fn find(repository: &Repository, from: &str, point: RestorePoint) -> Result<BackupSource, Refusal> {
+    let first_lineage = LineageDir::root_of_first(from);
+    if repository.is_dir(from) && !(repository.is_bucket && first_lineage.is_some()) {
+        let contents =
+            DirContents::read(from, |it| repository.dir(it), |it| repository.identify(it));
         return contents?.choose(point);
     }
-    Ok(match LineageDir::root_of_first(from).filter(|_| !Path::new(from).exists()) {
+    Ok(match first_lineage.filter(|_| !repository.exists(from)) {
         Some(root) => BackupSource::Continuous(root.to_owned()),
         None => BackupSource::File(from.to_owned()),
     })
 }
 
-/// The header and the lineage of a backup. `None` if the file is damaged, or is no backup.
-pub(crate) fn identify(path: &Path) -> Option<(BackupHeader, Lineage)> {
-    let file = path.is_file().then(|| File::open(path))?.ok()?;
-    Lineage::read(std::iter::from_fn(|| {
-        let mut chunk = Vec::new();
-        ((&file).take(CHUNK_BYTES).read_to_end(&mut chunk).ok()? > 0).then_some(chunk)
-    }))
-}
-
 #[cfg(test)]
 mod tests {
     use std::fs;
+    use std::path::Path;
 
     use super::*;
 
@@ -70,8 +55,12 @@ mod tests {
             let _ = fs::remove_file(&old);
             fs::read_to_string(path).map_err(|error| Refusal::new(error.to_string()))
         };
-        let read_from =
-            |from: &Path| with_backup(from.to_str().unwrap(), RestorePoint::Latest, read_file);
+        let read_from = |from: &Path| {
+            let from = from.to_str().unwrap();
+            Repository::read_from(from, None, |it| {
+                with_backup(it, from, RestorePoint::Latest, read_file)
+            })
+        };
         assert_eq!(read_from(dir.path()).unwrap(), "new");
         assert!(read_from(&old).is_err(), "a file that the operator has named is not replaced");
     }

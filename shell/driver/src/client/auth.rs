@@ -14,7 +14,7 @@ use quorate_core::base::http::{Reply, RequestHead};
 use quorate_core::interface::{Request, Task, TaskResult, View};
 use quorate_core::state::v2::auth::password::NewPassword;
 use quorate_core::state::v2::auth::{
-    Access, AuthVerdict, PasswordCache, PasswordClaim, authorize_both_apis, authorize_v3_root,
+    Access, AuthVerdict, PasswordCache, PasswordClaim, authorize_both_apis, authorize_v3_user,
 };
 use tokio::sync::oneshot;
 
@@ -128,7 +128,19 @@ impl<P: Platform> ClientPort<P> {
         caller: &ConnectInfo,
         view: &View,
     ) -> Result<bool, Reply> {
-        let authorize = |view: &View| authorize_v3_root(&view.users, head, common_name(caller));
+        self.has_v3_access(head, caller, view, Access::Root).await
+    }
+
+    /// Whether the v3 users grant `access`, or v3 authentication is disabled.
+    pub(super) async fn has_v3_access(
+        &self,
+        head: &RequestHead,
+        caller: &ConnectInfo,
+        view: &View,
+        access: Access<'_>,
+    ) -> Result<bool, Reply> {
+        let name = common_name(caller);
+        let authorize = |view: &View| authorize_v3_user(&view.users, head, name, access);
         self.is_granted(caller, view, authorize).await
     }
 

@@ -7,12 +7,14 @@ use std::time::Duration;
 use bytes::Bytes;
 use quorate_core::api::budget::Account;
 use quorate_core::api::readiness::CallNeeds;
+use quorate_core::api::v2::auth;
 use quorate_core::api::v2::read::admit;
 use quorate_core::api::v3::cost::PinnedHistory;
 use quorate_core::base::http::{Reply, RequestHead};
 use quorate_core::interface::v3::{NodeRequest, NodeResponse};
 use quorate_core::interface::{self, Request, View};
 use quorate_core::state::cluster::record::MEMBERS_DIR;
+use quorate_core::state::v2::auth::Access;
 use quorate_core::state::v2::store::{Command, Verb};
 use quorate_core::tools::backup::continuous::ChangesRequest;
 use quorate_core::tools::backup::{self, BackupHeader, BackupWriter};
@@ -37,7 +39,8 @@ pub(super) const MAX_BACKUPS: usize = 1;
 struct BackupBody<P> {
     chunks: ReadAhead<P, BackupWriter>,
     pinned: HistoryPin,
-    metrics: Arc<NodeMetrics>,
+    /// Set if the client will not confirm that it has stored the backup.
+    metrics: Option<Arc<NodeMetrics>>,
     _permit: OwnedSemaphorePermit,
 }
 
@@ -48,8 +51,8 @@ impl<P: Platform> BodyStream for BackupBody<P> {
         _room: usize,
     ) -> Poll<Option<Result<Bytes, BodyError>>> {
         let chunk = ready!(self.chunks.poll_next(cx));
-        if chunk.is_none() {
-            self.metrics.registry.record_backup(self.chunks.platform().wall());
+        if let (None, Some(metrics)) = (&chunk, &self.metrics) {
+            metrics.registry.record_backup(self.chunks.platform().wall());
         }
         Poll::Ready(chunk.map(Ok))
     }
@@ -60,6 +63,35 @@ impl<P: Platform> BodyStream for BackupBody<P> {
 }
 
 impl<P: Platform> ClientPort<P> {
+    /// Returns the first view that satisfies `predicate`, if the caller may take a backup by that.
+    async fn authorize_backup(
+        &self,
+        head: &RequestHead,
+        caller: &ConnectInfo,
+        predicate: fn(&View) -> bool,
+    ) -> Result<Arc<View>, Reply> {
+        let view = self.wait_for_view(predicate).await?;
+        if !self.has_access(head, caller, &view, Access::Backup).await? {
+            return Err(auth::unauthorized());
+        }
+        // A backup contains the keys of both APIs.
+        if !self.has_v3_access(head, caller, &view, Access::Backup).await? {
+            return Err(backup::both_apis_response());
+        }
+        Ok(view)
+    }
+
+    /// Handles `/quorate/backup/stored`.
+    pub(super) async fn handle_backup_confirmation(
+        &self,
+        head: &RequestHead,
+        caller: &ConnectInfo,
+    ) -> Result<Reply, Reply> {
+        self.authorize_backup(head, caller, View::serves_local_backup).await?;
+        self.shared.metrics.registry.record_backup(self.platform.wall());
+        Ok(Reply { status: 200, headers: Vec::new(), body: Bytes::new() })
+    }
+
     /// Handles `/quorate/backup/changes`.
     pub(super) async fn handle_changes(
         &self,
@@ -68,13 +100,10 @@ impl<P: Platform> ClientPort<P> {
         caller: &ConnectInfo,
     ) -> Result<Reply, Reply> {
         self.await_v2(CallNeeds::V2_STATE, head).await?;
-        self.require_root(head, caller, admit).await?;
+        self.authorize_backup(head, caller, admit).await?;
         let started = self.platform.wall();
         let is_confirmed = self.confirm_state().await;
-        let view = self.wait_for_view(admit).await?;
-        if !self.is_v3_root(head, caller, &view).await? {
-            return Err(backup::both_roots_response());
-        }
+        let view = self.authorize_backup(head, caller, admit).await?;
         if let Some(stored) = request.stored {
             self.shared.metrics.registry.continuous_backup.set(stored);
         }
@@ -107,7 +136,7 @@ impl<P: Platform> ClientPort<P> {
     ) -> Result<ServerResponse, Reply> {
         let is_local = backup::requests_local_state(head);
         let admit = if is_local { View::serves_local_backup } else { admit };
-        self.require_root(head, caller, admit).await?;
+        self.authorize_backup(head, caller, admit).await?;
         let permit =
             Arc::clone(&self.backups).try_acquire_owned().map_err(|_| backup::busy_response())?;
         if !is_local {
@@ -117,11 +146,8 @@ impl<P: Platform> ClientPort<P> {
                 return Err(self.render_reply(&response));
             }
         }
-        let view = self.wait_for_view(admit).await?;
-        // A backup contains the keys of both APIs.
-        if !self.is_v3_root(head, caller, &view).await? {
-            return Err(backup::both_roots_response());
-        }
+        // The entries that were applied meanwhile may have revoked the role.
+        let view = self.authorize_backup(head, caller, admit).await?;
         let pinned =
             HistoryPin::new(&self.shared.published, PinnedHistory::of(&view.keys), account);
         let state = backup::state(&view);
@@ -132,12 +158,14 @@ impl<P: Platform> ClientPort<P> {
         info!(event = "backup_started", to, "sending {header}");
         let mut headers = backup::headers();
         headers.push((backup::KEYS_HEADER, backup::describe_keys(&state)));
+        headers.push((backup::REVISION_HEADER, view.keys.revision().to_string()));
         let chunks =
             self.platform.run_blocking(move || BackupWriter::streaming(header, state)).await;
         let chunks = ReadAhead::new(self.platform.clone(), chunks)
             .yielding_to_writes(Arc::clone(&self.shared.published));
+        let metrics =
+            (!backup::announces_confirmation(head)).then(|| Arc::clone(&self.shared.metrics));
         let head = Reply { status: 200, headers, body: Bytes::new() };
-        let metrics = Arc::clone(&self.shared.metrics);
         Ok(ServerResponse::streaming(head, BackupBody { chunks, pinned, metrics, _permit: permit }))
     }
 }

@@ -105,7 +105,7 @@ impl<P: Platform> ClientPort<P> {
             let needed = self.shared.exposure.required_access(&view, access);
             if !self.has_access(head, caller, &view, needed).await? {
                 return Err(match needed {
-                    Access::Root => v2_keys_closed(&view),
+                    Access::Root | Access::Backup => v2_keys_closed(&view),
                     Access::Keys { .. } => keys::unauthorized(view.cluster_id),
                 });
             }

@@ -170,8 +170,8 @@ impl MetricsRegistry {
             ),
             last_backup: factory.gauge(
                 "quorate_last_backup_timestamp_seconds",
-                "Unix time at which this member last served a whole backup or snapshot; 0 if it \
-                 has served none since its start.",
+                "Unix time at which `quorate backup` last reported a backup of this member as durable, \
+                 or another client got a whole snapshot; 0 if neither has happened since its start.",
             ),
             continuous_backup: factory.gauge(
                 "quorate_continuous_backup_timestamp_seconds",

@@ -5,7 +5,9 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use bytes::Bytes;
-use quorate_core::tools::backup::continuous::{ChangeBatch, POSITION_FILE, RestorePoint};
+use quorate_core::tools::backup::continuous::{
+    ChangeBatch, FollowerLimits, POSITION_FILE, RestorePoint,
+};
 
 use super::Truth;
 use super::catalog::Catalog;
@@ -47,7 +49,7 @@ pub(crate) struct FollowerOracle {
     hosts: usize,
     /// In nanoseconds.
     keep_for: i64,
-    rebase_bytes: u64,
+    limits: FollowerLimits,
     /// The directory after the last complete turn. All of it must be durable.
     pub(super) durable: Catalog,
     /// Whether the operator has deleted a file, so that the directory may have a hole.
@@ -85,10 +87,10 @@ impl MissedReviews {
 }
 
 impl FollowerOracle {
-    pub(crate) fn new(hosts: usize, keep_for: Duration, rebase_bytes: u64) -> Self {
+    pub(crate) fn new(hosts: usize, keep_for: Duration, limits: FollowerLimits) -> Self {
         let keep_for = i64::try_from(keep_for.as_nanos()).unwrap_or(i64::MAX);
         let (durable, process) = Default::default();
-        Self { hosts, keep_for, rebase_bytes, durable, has_lost_file: false, process }
+        Self { hosts, keep_for, limits, durable, has_lost_file: false, process }
     }
 
     /// Records that the operator has deleted a file.
@@ -204,7 +206,12 @@ impl FollowerOracle {
                 let is_current = it.is_confirmed && !it.has_more;
                 // A member's clock that is ahead must not extend the span into the future.
                 let expected = if it.until > now { request.sent } else { it.until };
-                let is_at = |(last, until)| last == it.last && (until == expected || !is_current);
+                // An idle backup may keep its position for a while.
+                let idle =
+                    if it.is_empty() { self.limits.idle_interval.as_nanos() as i64 } else { 0 };
+                let allowed = expected - idle..=expected;
+                let is_at =
+                    |(last, until)| last == it.last && (allowed.contains(&until) || !is_current);
                 if !is_stored || !position.is_some_and(is_at) {
                     return Err(format!("got the entries up to {}, but has {position:?}", it.last));
                 }
@@ -268,7 +275,7 @@ impl FollowerOracle {
         };
         let later = catalog.changes.iter().filter(|batch| batch.last > base.index);
         let bytes: u64 = later.map(Batch::file_bytes).sum();
-        bytes > base.bytes.max(self.rebase_bytes) || bytes > 0 && base.taken < expiry
+        bytes > base.bytes.max(self.limits.rebase_bytes) || bytes > 0 && base.taken < expiry
     }
 
     /// Whether the directory can be restored to its end.

@@ -37,7 +37,7 @@ fn load_base(files: &ArchiveCopy) -> impl Fn(&str) -> LoadedBase {
 }
 
 fn check(files: &ArchiveCopy) -> Result<Vec<String>, Refusal> {
-    continuous::check(files, continuous::scan(files)?, load_base(files))
+    continuous::check(files, continuous::scan(files)?, load_base(files)).map(|it| it.spans())
 }
 
 fn is_named(name: &str, refusal: &Refusal) -> bool {

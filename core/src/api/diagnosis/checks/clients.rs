@@ -8,16 +8,21 @@ use super::{FindingList, Severity};
 use crate::api::diagnosis::report::MemberReport;
 use crate::api::diagnosis::responses::Responses;
 use crate::api::lockouts::{Lockout, LockoutKind};
+use crate::base::time::WallTime;
 
 /// The most clients that are named. A scan from many addresses must not bury other findings.
 const MAX_NAMED: usize = 5;
 
-pub(super) fn check(members: &[(&MemberReport, &Responses)], now_s: i64, found: &mut FindingList) {
+pub(super) fn check(
+    members: &[(&MemberReport, &Responses)],
+    now: WallTime,
+    found: &mut FindingList,
+) {
     let mut clients: BTreeMap<_, (Lockout, Vec<&str>)> = BTreeMap::new();
     for (member, own) in members {
         // Another finding says why all clients refuse such a member.
         let is_clients_fault =
-            |it: &&Lockout| it.kind == LockoutKind::Login || !member.has_expired_certificate(now_s);
+            |it: &&Lockout| it.kind == LockoutKind::Login || !member.has_expired_certificate(now);
         for lockout in own.vars.health.lockouts.iter().filter(is_clients_fault) {
             let first = || (Lockout { attempts: 0, ..lockout.clone() }, Vec::new());
             let (total, names) =

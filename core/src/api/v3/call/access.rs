@@ -48,8 +48,8 @@ pub(super) fn check(request: &RpcRequest, context: CallContext<'_>) -> Result<()
         | RpcRequest::Downgrade(_) => context.permissions()?.may_administer(),
         // A snapshot has the keys and users of both APIs.
         RpcRequest::Snapshot(_) => {
-            context.permissions()?.may_administer()?;
-            context.caller.cluster_permissions(context.view)?.may_administer()
+            context.permissions()?.may_back_up()?;
+            context.caller.cluster_permissions(context.view)?.may_back_up()
         }
         // Hashing a password is expensive, so only administrators may trigger it.
         RpcRequest::UserAdd(_) | RpcRequest::UserChangePassword(_) => {

@@ -154,6 +154,13 @@ impl Process {
         self.decide()
     }
 
+    /// Hears an offer for longer than a leader needs to notice a dead voter.
+    fn keep_hearing(&mut self, host: char, offer: &Reply) {
+        for _ in 0..5 {
+            self.after(1).hear(BootQuery::Place, host, offer.clone());
+        }
+    }
+
     fn dialled_by(mut self, hosts: &str) -> Self {
         for host in hosts.chars() {
             self.0.record_dial(self.0.now, id(host, DEFAULT), &[url(host)]);
@@ -477,7 +484,7 @@ fn default_token_counts_a_founder_only_under_its_name() {
             let mut offer = reply_with(token, 'a', members, members).confirmed();
             renamed.chars().for_each(|host| offer.member(host).name = format!("prod-{host}"));
             let mut c = Process::applicant(token, "abc", None);
-            c.hear(BootQuery::Place, 'a', offer);
+            c.keep_hearing('a', &offer);
             let expected = applies || token != DEFAULT;
             assert_eq!(c.after(3).decide() == Apply(0), expected, "{token} {members} {renamed}");
             assert!(expected || c.text().contains("is called prod-"), "{}", c.text());
@@ -500,7 +507,7 @@ fn default_token_needs_a_cluster_that_matches_the_list() {
         (DEFAULT, "ac", 'x', "acx", "acx", true),
     ] {
         let mut c = Process::applicant(token, listed, None).dialled_by("x");
-        c.hear(BootQuery::Place, host, reply_with(token, host, founders, members).confirmed());
+        c.keep_hearing(host, &reply_with(token, host, founders, members).confirmed());
         assert_eq!(
             c.after(3).decide() == Apply(0),
             applies,

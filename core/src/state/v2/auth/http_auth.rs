@@ -57,7 +57,7 @@ pub fn authorize(
 }
 
 /// Authorizes a v2 request, considering the users of both APIs. v3 users have no effect on v2 keys.
-/// But if auth is enabled only for v3, requests that need root require a v3 administrator.
+/// But if auth is enabled only for v3, all other requests need a v3 user.
 /// Otherwise, the v2 API could be used to bypass v3 auth.
 pub fn authorize_both_apis(
     auth: &Auth,
@@ -66,33 +66,37 @@ pub fn authorize_both_apis(
     common_name: Option<&str>,
     access: Access<'_>,
 ) -> AuthVerdict {
-    if auth.enabled || !users.enabled() || access != Access::Root {
+    if auth.enabled || !users.enabled() || matches!(access, Access::Keys { .. }) {
         return authorize(auth, head, common_name, access);
     }
-    authorize_v3_root(users, head, common_name)
+    authorize_v3_user(users, head, common_name, access)
 }
 
-/// Authorizes an HTTP request that needs the v3 role `root`, if auth is enabled for v3.
-pub fn authorize_v3_root(
+/// Authorizes an HTTP request by the v3 users, if auth is enabled for v3. All but a backup needs `root`.
+pub fn authorize_v3_user(
     users: &auth::UsersImage,
     head: &RequestHead,
     common_name: Option<&str>,
+    access: Access<'_>,
 ) -> AuthVerdict {
     if !users.enabled() {
         return AuthVerdict::Granted;
     }
-    let is_admin = |name: &str| {
+    let is_allowed = |name: &str| {
         let header = RequestHeader { username: name.into(), ..auth::internal_header() };
         let permissions = users.permissions_of(&header);
-        permissions.is_ok_and(|permissions| permissions.may_administer().is_ok())
+        permissions.is_ok_and(|permissions| match access {
+            Access::Backup => permissions.may_back_up().is_ok(),
+            Access::Root | Access::Keys { .. } => permissions.may_administer().is_ok(),
+        })
     };
     let header = head.header("authorization").unwrap_or_default();
     if header.is_empty() {
-        return verdict(head.certified_user(common_name).is_some_and(is_admin));
+        return verdict(head.certified_user(common_name).is_some_and(is_allowed));
     }
     let Some((user, password)) = parse_basic_auth(header) else { return AuthVerdict::Refused };
     let Ok(hash) = users.password_hash(&user) else { return AuthVerdict::Refused };
-    AuthVerdict::Password { granted: is_admin(&user), hash: hash.into(), user, password }
+    AuthVerdict::Password { granted: is_allowed(&user), hash: hash.into(), user, password }
 }
 
 const fn verdict(is_granted: bool) -> AuthVerdict {

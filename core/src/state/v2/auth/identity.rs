@@ -100,6 +100,10 @@ impl V2Identity {
             Some(user) => auth.allows(user, Access::Keys { key: ALL_KEYS, recursive: true, write }),
             None => guest.is_some_and(|guest| guest.allows(ALL_KEYS, true, write)),
         });
-        Ok(UserPermissions::by_v2(read, write))
+        Ok(UserPermissions::by_v2(
+            read,
+            write,
+            user.is_some_and(|it| auth.allows(it, Access::Backup)),
+        ))
     }
 }

@@ -7,7 +7,7 @@ use alloc::vec::Vec;
 
 use super::inverted_range::TreeOrder;
 use super::role::{KeyAccess, KeyRange, RangeEnd, RoleEntry};
-use super::{AuthError, ROOT, UserEntry, UsersImage, inverted_range};
+use super::{AuthError, BACKUP_ROLE, ROOT, UserEntry, UsersImage, inverted_range};
 use crate::proto::kv::{DeleteRangeRequest, Operation, PutRequest, TxnRequest};
 use crate::proto::log::{Proposal, RequestHeader};
 use crate::proto::maintenance::AlarmAction;
@@ -25,7 +25,7 @@ enum PermissionScope<'a> {
     /// Auth is disabled, or the user has the role `root`.
     All,
     /// Auth is enabled only for the v2 API. Its roles allow or deny all v3 keys alike.
-    ByV2 { read: bool, write: bool },
+    ByV2 { read: bool, write: bool, backup: bool },
     /// The user's roles decide. `as_etcd` matters only for [inverted ranges](inverted_range).
     Limited {
         name: &'a str,
@@ -153,9 +153,9 @@ impl UserPermissions<'_> {
     /// The permissions of an administrator.
     pub const ALL: Self = Self(PermissionScope::All);
 
-    /// Returns the permissions of a client whose v2 roles allow reading or writing all keys.
-    pub(crate) const fn by_v2(read: bool, write: bool) -> Self {
-        Self(PermissionScope::ByV2 { read, write })
+    /// Returns the permissions of a client whose v2 roles allow reading or writing all keys, or backups.
+    pub(crate) const fn by_v2(read: bool, write: bool, backup: bool) -> Self {
+        Self(PermissionScope::ByV2 { read, write, backup })
     }
 
     /// Checks that the user may make a proposal. `keys_of` returns the keys of a lease.
@@ -202,8 +202,22 @@ impl UserPermissions<'_> {
         }
     }
 
+    /// Checks that the user may take a backup or a snapshot.
+    ///
+    /// # Errors
+    /// The user has neither the role `root` nor [`BACKUP_ROLE`].
+    pub(crate) fn may_back_up(&self) -> Result<(), AuthError> {
+        match self.0 {
+            PermissionScope::ByV2 { backup: true, .. } => Ok(()),
+            PermissionScope::Limited { user: Some(user), .. } if user.has_role(BACKUP_ROLE) => {
+                Ok(())
+            }
+            _ => self.may_administer(),
+        }
+    }
+
     /// Checks that the user may administer the cluster: change users, roles, members and alarms,
-    /// compact, snapshot or hash the database, and transfer leadership.
+    /// compact or hash the database, and transfer leadership.
     ///
     /// # Errors
     /// The user lacks the role `root`.

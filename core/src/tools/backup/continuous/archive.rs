@@ -2,13 +2,14 @@
 //!
 //! Files of changes may overlap, because a copy of the directory may keep the parts of merged files.
 
-use alloc::collections::BTreeMap;
+use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::format;
 use alloc::string::{String, ToString as _};
 use alloc::vec::Vec;
 use core::fmt;
 
 use super::batch::BatchHeader;
+use super::directory::FileStart;
 use crate::base::error::Refusal;
 use crate::base::escape::escape;
 use crate::base::time::WallTime;
@@ -116,25 +117,47 @@ pub struct Archive {
     position: Option<BatchHeader>,
     damaged: BTreeMap<String, String>,
     ignored: Vec<String>,
+    /// The files that are not encrypted as new ones are.
+    with_other_keys: BTreeSet<String>,
+    /// Whether a file is encrypted, and has no readable header.
+    pub(super) has_opaque_file: bool,
+}
+
+/// The revisions and the times that a base and its changes can restore.
+#[derive(Clone, Copy, Debug)]
+pub struct SpanBounds {
+    /// The first and the last revision.
+    pub revisions: [i64; 2],
+    /// The first and the last moment.
+    pub times: [Rfc3339; 2],
 }
 
 impl Archive {
     /// How many bytes of each file [`add`](Self::add) needs.
-    pub const HEADER_BYTES: u64 = 128;
+    pub const HEADER_BYTES: usize = 128;
 
-    /// Adds a file. `read` returns its first bytes and its length, if its name is of interest.
-    pub fn add(&mut self, name: &str, read: impl FnOnce() -> Result<(Vec<u8>, u64), String>) {
+    /// Returns whether a name is that of a file to [`add`](Self::add). Otherwise records it.
+    pub(super) fn accepts(&mut self, name: &str) -> bool {
         if name.starts_with('.') || name == "lost+found" || name.starts_with(LINEAGE_STEM) {
-            return;
+            return false;
         }
-        let base = parse_base_name(name);
-        if base.is_none() && name != POSITION_FILE && !name.ends_with(".changes") {
-            return self.ignored.push(escape(name.as_bytes()));
-        }
-        let added = read().and_then(|(start, len)| {
-            let added = match base {
-                Some(base) => self.add_base(name, base, &start),
-                None => self.add_changes(name, &start, len),
+        let is_own =
+            parse_base_name(name).is_some() || name == POSITION_FILE || name.ends_with(".changes");
+        self.ignored.extend((!is_own).then(|| escape(name.as_bytes())));
+        is_own
+    }
+
+    /// Adds a base, a file of changes, or the position.
+    pub fn add(&mut self, name: &str, start: Result<FileStart, String>) {
+        let added = start.and_then(|start| {
+            let FileStart::Readable { bytes, len, has_other_keys } = start else {
+                self.has_opaque_file = true;
+                return Err("it is encrypted, and its header needs the private key".into());
+            };
+            self.with_other_keys.extend(has_other_keys.then(|| name.into()));
+            let added = match parse_base_name(name) {
+                Some(base) => self.add_base(name, base, &bytes),
+                None => self.add_changes(name, &bytes, len),
             };
             let is_added = added.map_err(|error| error.to_string())?;
             is_added.then_some(()).ok_or_else(|| "its name does not match its content".into())
@@ -219,6 +242,11 @@ impl Archive {
     pub(super) fn find(&self, after: u64, last: u64) -> Option<String> {
         let mut earlier = self.changes.range(..=(after, u64::MAX)).rev();
         earlier.find(|((_, end), _)| *end >= last).map(|(_, file)| file.header.file_name())
+    }
+
+    /// The names of the files of changes that begin at `index` or later, oldest first.
+    pub(super) fn files_from(&self, index: u64) -> impl Iterator<Item = String> {
+        self.changes.range((index, 0)..).map(|(_, file)| file.header.file_name())
     }
 
     fn headers(&self) -> impl Iterator<Item = &BatchHeader> {
@@ -324,19 +352,25 @@ impl Archive {
         known.chain(damaged).all(|index| index <= span.index).then_some(span)
     }
 
-    /// Describes each span that can be restored.
-    pub fn spans(&self) -> Vec<String> {
+    /// The spans that can be restored.
+    pub fn span_bounds(&self) -> Vec<SpanBounds> {
         let mut spans: Vec<RestorableSpan<'_>> =
             self.bases.values().map(|base| self.span(base)).collect();
         spans.dedup_by_key(|span| span.index);
-        let describe = |RestorableSpan { base, revision, until, .. }: RestorableSpan<'_>| {
-            let (first, since) = (base.revision, Rfc3339(base.header.taken.unix_nanos()));
-            format!(
-                "revisions {first} to {revision} can be restored, from {since} to {}",
-                Rfc3339(until)
-            )
+        let bounds =
+            |RestorableSpan { base, revision, until, .. }: RestorableSpan<'_>| SpanBounds {
+                revisions: [base.revision, revision],
+                times: [base.header.taken.unix_nanos(), until].map(Rfc3339),
+            };
+        spans.into_iter().map(bounds).collect()
+    }
+
+    /// Describes each span that can be restored.
+    pub fn spans(&self) -> Vec<String> {
+        let describe = |SpanBounds { revisions: [first, last], times: [since, until] }| {
+            format!("revisions {first} to {last} can be restored, from {since} to {until}")
         };
-        spans.into_iter().map(describe).collect()
+        self.span_bounds().into_iter().map(describe).collect()
     }
 
     /// Names the files that are no part of the backup.
@@ -419,12 +453,16 @@ impl Archive {
         (self.span(base).index == self.last_changes()?.last.index).then_some(base)
     }
 
-    /// Whether a restore from the current base would take too long, or it keeps changes from expiring.
+    /// Whether a restore from the current base would take too long or need another key, or that base
+    /// keeps changes from expiring.
     pub(super) fn is_base_due(&self, expiry: i64, rebase_bytes: u64) -> bool {
-        let Some(Base { header, .. }) = self.current_base() else { return true };
-        let later = self.changes.values().filter(|file| file.header.last.index > header.last.index);
-        let bytes: u64 = later.map(|file| file.bytes).sum();
-        bytes > header.len.max(rebase_bytes) || bytes > 0 && header.taken.unix_nanos() < expiry
+        let Some(Base { header, name, .. }) = self.current_base() else { return true };
+        let later = || self.changes.values().filter(|it| it.header.last.index > header.last.index);
+        let bytes: u64 = later().map(|file| file.bytes).sum();
+        let mut needed = later().map(|file| file.header.file_name()).chain([name.clone()]);
+        bytes > header.len.max(rebase_bytes)
+            || bytes > 0 && header.taken.unix_nanos() < expiry
+            || needed.any(|name| self.with_other_keys.contains(&name))
     }
 
     /// The files that no state after `expiry` needs. Bases come first, so that an interrupted

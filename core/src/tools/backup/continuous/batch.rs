@@ -127,11 +127,24 @@ impl ChangeBatch {
         Ok(Self { header, chunks: [body].into() })
     }
 
+    /// Whether an encoded batch is longer than its header.
+    pub const fn has_entries(encoded: &[u8]) -> bool {
+        encoded.len() > HEADER_LEN
+    }
+
     /// Encodes the batch.
     pub fn encode(&self) -> Bytes {
+        let mut crc = crc32fast::Hasher::new();
+        self.chunks.iter().for_each(|chunk| crc.update(chunk));
+        let mut out = self.encode_header(crc.finalize(), self.encoded_len());
+        self.chunks.iter().for_each(|chunk| out.put_slice(chunk));
+        out.into()
+    }
+
+    fn encode_header(&self, entries_crc: u32, capacity: usize) -> Vec<u8> {
         let BatchHeader { lineage, after, last, until, is_confirmed, has_more, has_diverged } =
             self.header;
-        let mut out = Vec::with_capacity(self.encoded_len());
+        let mut out = Vec::with_capacity(capacity);
         out.put_slice(&MAGIC);
         out.put_u32_le(VERSION);
         out.put_u64_le(lineage.cluster.0);
@@ -146,12 +159,9 @@ impl ChangeBatch {
             u64::from(is_confirmed) | u64::from(has_more) << 1 | u64::from(has_diverged) << 2,
         );
         out.put_u64_le((self.encoded_len() - HEADER_LEN) as u64);
-        let mut crc = crc32fast::Hasher::new();
-        self.chunks.iter().for_each(|chunk| crc.update(chunk));
-        out.put_u32_le(crc.finalize());
+        out.put_u32_le(entries_crc);
         out.put_u32_le(crc32fast::hash(&out));
-        self.chunks.iter().for_each(|chunk| out.put_slice(chunk));
-        out.into()
+        out
     }
 
     /// The size of the encoded batch.
@@ -186,23 +196,20 @@ impl ChangeBatch {
     }
 
     /// The fingerprint of the last entry that has one.
-    pub(super) fn fingerprint(&self) -> Option<Fingerprint> {
+    pub fn fingerprint(&self) -> Option<Fingerprint> {
         Fingerprint::of(&self.entries().filter(|entry| !entry.data.is_empty()).last()?)
     }
 
-    /// The revision after the entry `index`, if this batch knows it.
-    pub(super) fn revision_at(&self, index: u64) -> Option<i64> {
-        let positions = self.entries().map(|entry| entry.position());
-        let position =
-            [self.header.after].into_iter().chain(positions).find(|it| it.index == index);
-        Some(position?.revision)
+    /// The encoded header, without the checksum of the entries, which would confirm a guess of them.
+    pub(super) fn public_header(&self) -> Vec<u8> {
+        self.encode_header(0, HEADER_LEN)
     }
 }
 
 /// Identifies the history up to an entry. A member that runs on an older copy of its files can reach
 /// the same index, term and revision again, but each entry with data has a unique request ID.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) struct Fingerprint {
+pub struct Fingerprint {
     pub(super) index: u64,
     pub(super) hash: u64,
 }

@@ -10,7 +10,7 @@ use alloc::vec::Vec;
 
 use super::archive::{Archive, parse_base_name};
 use super::batch::{changes_name, parse_changes_name};
-use super::directory::ArchiveFiles;
+use super::directory::{ArchiveFiles, read_headers};
 use crate::base::error::Refusal;
 use crate::tools::backup::lineage::Lineage;
 use crate::tools::backup::refusals;
@@ -47,15 +47,15 @@ impl FileCatalog {
     /// The directory cannot be listed.
     pub(super) fn open(dir: &impl ArchiveFiles) -> Result<(Self, Archive), Refusal> {
         let (mut catalog, mut summary) = (Self::default(), Archive::default());
-        for name in dir.list().map_err(|cause| refusals::unreadable(dir.path(), &cause))? {
-            catalog.add(&name);
-            if parse_changes_name(&name).is_none() {
-                read_header(dir, &name, &mut summary);
-            }
-        }
-        for (count, &(last, after)) in catalog.changes.iter().rev().enumerate() {
-            if count < FILES_PER_STEP || !summary.extend_oldest_changes(after, last) {
-                read_header(dir, &changes_name(after, last), &mut summary);
+        let names = dir.list().map_err(|cause| refusals::unreadable(dir.path(), &cause))?;
+        names.iter().for_each(|name| catalog.add(name));
+        let others = names.into_iter().filter(|name| parse_changes_name(name).is_none());
+        let mut changes = catalog.changes.iter().rev();
+        let newest = changes.by_ref().take(FILES_PER_STEP).map(name_of);
+        read_headers(dir, others.chain(newest), &mut summary);
+        for file @ &(last, after) in changes {
+            if !summary.extend_oldest_changes(after, last) {
+                read_headers(dir, [name_of(file)], &mut summary);
             }
         }
         Ok((catalog, summary))
@@ -86,16 +86,10 @@ impl FileCatalog {
         self.changes = self.changes.split_off(&(index, 0));
     }
 
-    /// The names of the files that know the position at `index`.
-    pub(super) fn files_at(&self, index: u64) -> impl Iterator<Item = String> {
-        let files = self.changes.range((index, 0)..).filter(move |(_, after)| *after <= index);
-        files.map(|&(last, after)| changes_name(after, last))
-    }
-
     pub(super) fn begin_scan(&self, dir: &impl ArchiveFiles) -> SpanScan {
         let mut archive = Archive::default();
         let newest = self.bases.iter().rfind(|(_, name)| {
-            read_header(dir, name, &mut archive);
+            read_headers(dir, [name.clone()], &mut archive);
             archive.base(name).is_some()
         });
         let base_index = newest.map_or(u64::MAX, |(index, _)| *index);
@@ -104,17 +98,18 @@ impl FileCatalog {
 
     /// Takes one step of a scan. Returns whether the scan has reached the base, or a hole.
     pub(super) fn continue_scan(&self, dir: &impl ArchiveFiles, scan: &mut SpanScan) -> bool {
-        for (count, &(last, after)) in self.changes.range(..scan.cursor).rev().enumerate() {
-            if last < scan.base_index.max(scan.archive.first_index().unwrap_or(0)) {
-                break;
-            }
-            if count == FILES_PER_STEP {
-                return false;
-            }
-            read_header(dir, &changes_name(after, last), &mut scan.archive);
-            scan.cursor = (last, after);
+        let is_needed = |scan: &SpanScan, (last, _): &(u64, u64)| {
+            *last >= scan.base_index.max(scan.archive.first_index().unwrap_or(0))
+        };
+        let mut unread = self.changes.range(..scan.cursor).rev();
+        let step = unread.clone().take_while(|(last, _)| *last >= scan.base_index);
+        let step = Vec::from_iter(step.take(FILES_PER_STEP));
+        if !step.first().is_some_and(|file| is_needed(scan, file)) {
+            return true;
         }
-        true
+        read_headers(dir, step.iter().copied().map(name_of), &mut scan.archive);
+        scan.cursor = *step[step.len() - 1];
+        !unread.nth(step.len()).is_some_and(|file| is_needed(scan, file))
     }
 
     /// Removes and returns one step's share of the files that no state after `expiry` needs. Also
@@ -131,7 +126,7 @@ impl FileCatalog {
     ) -> Result<(Vec<String>, bool), Refusal> {
         let (mut archive, mut first_kept) = (Archive::default(), 0);
         for (index, name) in &self.bases {
-            read_header(dir, name, &mut archive);
+            read_headers(dir, [name.clone()], &mut archive);
             match archive.base(name) {
                 Some(base) if base.header.taken.unix_nanos() > expiry => break,
                 Some(_) => first_kept = *index,
@@ -140,11 +135,9 @@ impl FileCatalog {
         }
         let oldest = self.changes.iter().take_while(|(_, after)| *after < first_kept);
         let oldest: Vec<(u64, u64)> = oldest.take(FILES_PER_STEP).copied().collect();
-        for (last, after) in oldest {
-            read_header(dir, &changes_name(after, last), &mut archive);
-            if last < first_kept {
-                self.changes.remove(&(last, after));
-            }
+        read_headers(dir, oldest.iter().map(name_of), &mut archive);
+        for file in oldest.iter().filter(|(last, _)| *last < first_kept) {
+            self.changes.remove(file);
         }
         archive.check_lineage_is(lineage, dir.path())?;
         self.bases = self.bases.split_off(&(first_kept, String::new()));
@@ -153,6 +146,6 @@ impl FileCatalog {
     }
 }
 
-fn read_header(dir: &impl ArchiveFiles, name: &str, archive: &mut Archive) {
-    archive.add(name, || dir.read_start(name));
+fn name_of(&(last, after): &(u64, u64)) -> String {
+    changes_name(after, last)
 }

@@ -10,7 +10,7 @@ use alloc::vec::Vec;
 use bytes::Bytes;
 
 use super::archive::{Archive, POSITION_FILE};
-use super::batch::ChangeBatch;
+use super::batch::{ChangeBatch, Fingerprint};
 use crate::base::error::Refusal;
 use crate::config::host::DiskSpace;
 use crate::tools::backup::refusals;
@@ -18,7 +18,34 @@ use crate::tools::backup::refusals;
 /// The file of changes that is being written.
 const PARTIAL: &str = ".quorate-changes.partial";
 
-/// Reads the directory. Each error is the text of the operating system.
+/// How many files of changes a reader announces before it needs them.
+pub(super) const READ_AHEAD_FILES: usize = 8;
+
+/// What can be learnt from the start of a file.
+#[derive(Clone, Debug)]
+pub enum FileStart {
+    /// The header is in clear text, or in a [label](super::FileLabel).
+    Readable {
+        /// The clear text, as far as it has the header.
+        bytes: Vec<u8>,
+        /// The length of the whole clear text.
+        len: u64,
+        /// Whether the file is not encrypted as a new one would be.
+        has_other_keys: bool,
+    },
+    /// The file is encrypted, and has no label.
+    Opaque,
+}
+
+impl FileStart {
+    /// The start of a file with this content, in a backup without encryption.
+    pub fn of(content: &[u8]) -> Self {
+        let bytes = content.iter().copied().take(Archive::HEADER_BYTES).collect();
+        Self::Readable { bytes, len: content.len() as u64, has_other_keys: false }
+    }
+}
+
+/// Reads a directory, or a prefix in a bucket. Each error is a cause for the operator.
 pub trait ArchiveFiles {
     /// The path of the directory, for messages.
     fn path(&self) -> &str;
@@ -29,38 +56,77 @@ pub trait ArchiveFiles {
     /// Whether a file exists, or may exist.
     fn exists(&self, name: &str) -> bool;
 
-    /// The first [`Archive::HEADER_BYTES`] of a file, and its length.
-    fn read_start(&self, name: &str) -> Result<(Vec<u8>, u64), String>;
-
-    /// The content of a file.
+    /// The clear text of a file.
     fn read(&self, name: &str) -> Result<Bytes, String>;
+
+    /// The start of each file. A bucket reads several at once.
+    fn read_starts(&self, names: &[String]) -> Vec<Result<FileStart, String>> {
+        names.iter().map(|name| self.read(name).map(|content| FileStart::of(&content))).collect()
+    }
+
+    /// Announces the files that will probably be read next.
+    fn read_ahead(&self, _names: &[String]) {}
 }
 
-/// Changes the directory, and prints. Each error is the text of the operating system.
+/// Changes the directory, and prints. Each error is a cause for the operator.
 pub trait ArchiveDir: ArchiveFiles {
-    /// A base whose content is durable, but that has no name yet.
-    type Base;
+    /// Writes a file durably. It gets its name only once it is complete. Only the position is replaced.
+    fn write(&mut self, name: &str, content: &Bytes) -> Result<(), String>;
 
-    /// Creates a file that does not exist, and makes its content durable.
-    fn create(&mut self, name: &str, content: &Bytes) -> Result<(), String>;
-
-    /// Renames a file, and replaces the target.
-    fn rename(&mut self, from: &str, to: &str) -> Result<(), String>;
-
-    /// Gives a base its name.
-    fn name_base(&mut self, base: Self::Base, name: &str) -> Result<(), String>;
-
-    /// Removes a file, if it exists.
-    fn remove(&mut self, name: &str) -> Result<(), String>;
+    /// Removes those of the files that exist.
+    fn remove(&mut self, names: &[String]) -> Result<(), String>;
 
     /// Makes all names durable.
     fn sync(&mut self) -> Result<(), String>;
+
+    /// The fingerprint of a file of changes. An encrypted file has it in its label.
+    fn read_fingerprint(&self, name: &str) -> Option<Fingerprint> {
+        ChangeBatch::decode(&self.read(name).ok()?).ok()?.fingerprint()
+    }
 
     /// The space on the volume, if it is known.
     fn space(&self) -> Option<DiskSpace>;
 
     /// Prints a line for the operator.
     fn print(&mut self, line: &str);
+}
+
+/// The system calls with which a directory on a disk implements [`ArchiveDir::write`].
+pub trait DirSyscalls {
+    /// The cause of a failure.
+    type Error;
+
+    /// Creates a file that does not exist, and makes its content durable.
+    fn create(&mut self, name: &str, content: &Bytes) -> Result<(), Self::Error>;
+
+    /// Renames a file, and replaces the target.
+    fn rename(&mut self, from: &str, to: &str) -> Result<(), Self::Error>;
+
+    /// Removes a file, if it exists.
+    fn unlink(&mut self, name: &str) -> Result<(), Self::Error>;
+
+    /// Makes all names durable.
+    fn sync_names(&mut self) -> Result<(), Self::Error>;
+
+    /// Writes a file durably. It gets its name only once it is complete.
+    fn write_durably(&mut self, name: &str, content: &Bytes) -> Result<(), Self::Error> {
+        self.unlink(PARTIAL)?;
+        self.create(PARTIAL, content)?;
+        self.rename(PARTIAL, name)?;
+        self.sync_names()
+    }
+}
+
+/// Adds these files to `archive`, and reads the headers of those whose names are of interest.
+pub(super) fn read_headers(
+    dir: &impl ArchiveFiles,
+    names: impl IntoIterator<Item = String>,
+    archive: &mut Archive,
+) {
+    let names = Vec::from_iter(names.into_iter().filter(|name| archive.accepts(name)));
+    for (name, start) in names.iter().zip(dir.read_starts(&names)) {
+        archive.add(name, start);
+    }
 }
 
 /// Reads the headers of all files.
@@ -82,17 +148,13 @@ fn update(dir: &impl ArchiveFiles, archive: &mut Archive) -> Result<(), Refusal>
     let mut earlier_problems = Vec::new();
     loop {
         // This is written last, so all files that it knows of are listed after it.
-        let position = dir.exists(POSITION_FILE).then(|| dir.read_start(POSITION_FILE));
+        let position = dir.exists(POSITION_FILE).then(|| dir.read_starts(&[POSITION_FILE.into()]));
         let names = dir.list().map_err(|cause| refusals::unreadable(dir.path(), &cause))?;
         let mut unread = BTreeSet::from_iter(names);
         unread.remove(POSITION_FILE);
         archive.retain(|name| unread.remove(name));
-        if let Some(start) = position {
-            archive.add(POSITION_FILE, || start);
-        }
-        for name in unread {
-            archive.add(&name, || dir.read_start(&name));
-        }
+        position.into_iter().flatten().for_each(|start| archive.add(POSITION_FILE, start));
+        read_headers(dir, unread, archive);
         let problems = archive.problems();
         if problems.is_empty() || problems == earlier_problems {
             return Ok(());
@@ -141,15 +203,7 @@ pub(super) fn read_changes(dir: &impl ArchiveFiles, name: &str) -> Result<Change
     ChangeBatch::decode(&dir.read(name)?).map_err(|damage| damage.to_string())
 }
 
-/// Writes a file durably. It gets its name only once it is complete.
-pub(super) fn write(dir: &mut impl ArchiveDir, name: &str, content: &Bytes) -> Result<(), String> {
-    dir.remove(PARTIAL)?;
-    dir.create(PARTIAL, content)?;
-    dir.rename(PARTIAL, name)?;
-    dir.sync()
-}
-
 /// The path of `name` in `dir`.
-pub(crate) fn path_of(dir: &str, name: &str) -> String {
+pub fn path_of(dir: &str, name: &str) -> String {
     format!("{}/{name}", dir.strip_suffix('/').unwrap_or(dir))
 }

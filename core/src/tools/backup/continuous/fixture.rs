@@ -11,7 +11,7 @@ use prost::Message as _;
 
 use super::archive::POSITION_FILE;
 use super::batch::{BatchHeader, ChangeBatch};
-use super::directory::{ArchiveDir, ArchiveFiles};
+use super::directory::{ArchiveDir, ArchiveFiles, FileStart};
 use crate::base::applied::{AppliedEntry, Position};
 use crate::base::id::LogId;
 use crate::base::time::WallTime;
@@ -31,6 +31,8 @@ pub(super) struct MemoryDir {
     /// Another process replaces all files with these, once that many operations have ended.
     pub(super) change: RefCell<Option<(usize, Files)>>,
     pub(super) printed: RefCell<Vec<String>>,
+    /// The files that are encrypted for other keys, and whether each has a label.
+    pub(super) encrypted: BTreeMap<String, bool>,
 }
 
 impl MemoryDir {
@@ -62,8 +64,16 @@ impl ArchiveFiles for &MemoryDir {
         self.read(name).is_ok()
     }
 
-    fn read_start(&self, name: &str) -> Result<(Vec<u8>, u64), String> {
-        self.read(name).map(|content| (content.to_vec(), content.len() as u64))
+    fn read_starts(&self, names: &[String]) -> Vec<Result<FileStart, String>> {
+        let start = |name: &String| {
+            let (content, has_label) = (self.read(name)?, self.encrypted.get(name));
+            let (bytes, len) = (content.to_vec(), content.len() as u64);
+            Ok(match has_label {
+                Some(false) => FileStart::Opaque,
+                _ => FileStart::Readable { bytes, len, has_other_keys: has_label.is_some() },
+            })
+        };
+        names.iter().map(start).collect()
     }
 
     fn read(&self, name: &str) -> Result<Bytes, String> {
@@ -73,26 +83,17 @@ impl ArchiveFiles for &MemoryDir {
 }
 
 impl ArchiveDir for &MemoryDir {
-    type Base = Bytes;
-
-    fn create(&mut self, name: &str, content: &Bytes) -> Result<(), String> {
+    fn write(&mut self, name: &str, content: &Bytes) -> Result<(), String> {
         self.begin_operation();
         self.files.borrow_mut().insert(name.into(), content.clone());
         Ok(())
     }
 
-    fn rename(&mut self, from: &str, to: &str) -> Result<(), String> {
-        self.create(to, &self.read(from)?)?;
-        self.remove(from)
-    }
-
-    fn name_base(&mut self, base: Bytes, name: &str) -> Result<(), String> {
-        self.create(name, &base)
-    }
-
-    fn remove(&mut self, name: &str) -> Result<(), String> {
-        self.begin_operation();
-        self.files.borrow_mut().remove(name);
+    fn remove(&mut self, names: &[String]) -> Result<(), String> {
+        for name in names {
+            self.begin_operation();
+            self.files.borrow_mut().remove(name);
+        }
         Ok(())
     }
 

@@ -3,6 +3,7 @@
 //! Changes are fetched independently of bases, and begin before the first one. So a base may take
 //! any time, and the members need not keep the entries meanwhile.
 
+use alloc::collections::VecDeque;
 use alloc::format;
 use alloc::string::{String, ToString as _};
 use alloc::vec::Vec;
@@ -13,6 +14,7 @@ use super::archive::{Archive, POSITION_FILE};
 use super::batch::{BatchHeader, ChangeBatch, Fingerprint};
 use super::clocks::{ClockComparison, PollTimes};
 use super::feed::{BATCH_BYTES, CHANGES_PATH};
+use crate::base::applied::Position;
 use crate::base::error::Refusal;
 use crate::base::http::{Call, CallResponse};
 use crate::base::time::{Duration, WallTime};
@@ -25,6 +27,9 @@ use crate::tools::backup::lineage::Lineage;
 const IDLE_TIMEOUT: Duration = Duration::from_secs(3);
 const MAX_REVIEW_INTERVAL: Duration = Duration::from_secs(300);
 
+/// A base is announced seconds after its last entry. This many entries take 24 MiB to remember.
+const MAX_STORED_ENTRIES: usize = 1 << 20;
+
 /// When a follower merges files, and takes a base.
 #[derive(Clone, Copy, Debug)]
 pub struct FollowerLimits {
@@ -34,11 +39,25 @@ pub struct FollowerLimits {
     pub merged_bytes: usize,
     /// A new base is due once the changes after the last one exceed both this and its size.
     pub rebase_bytes: u64,
+    /// While no entry arrives, the position is written only this often.
+    pub idle_interval: Duration,
+}
+
+impl FollowerLimits {
+    /// The limits for a bucket, in which each write costs money.
+    pub fn for_bucket() -> Self {
+        Self { idle_interval: Duration::from_secs(30), ..Self::default() }
+    }
 }
 
 impl Default for FollowerLimits {
     fn default() -> Self {
-        Self { merged_files: 60, merged_bytes: BATCH_BYTES, rebase_bytes: 256 << 20 }
+        Self {
+            merged_files: 60,
+            merged_bytes: BATCH_BYTES,
+            rebase_bytes: 256 << 20,
+            idle_interval: Duration::ZERO,
+        }
     }
 }
 
@@ -71,6 +90,21 @@ struct PollRound {
     is_unauthorized: bool,
 }
 
+/// What the name of a base needs to know of its last entry. An encrypted file cannot be read again.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct StoredEntry {
+    index: u64,
+    pub(super) revision: i64,
+    /// In Unix nanoseconds. The minimum if it is unknown.
+    pub(super) time: i64,
+}
+
+impl StoredEntry {
+    const fn at(Position { index, revision, .. }: Position) -> Self {
+        Self { index, revision, time: i64::MIN }
+    }
+}
+
 /// The state of `quorate backup -follow`.
 #[derive(Debug)]
 pub struct BackupFollower {
@@ -85,6 +119,10 @@ pub struct BackupFollower {
     pub(super) successor: Option<Lineage>,
     /// The last stored batch.
     end: Option<BatchHeader>,
+    /// What this run has last written as the position.
+    position: Option<BatchHeader>,
+    /// The last stored entries, in order.
+    entries: VecDeque<StoredEntry>,
     clocks: ClockComparison,
     has_base: bool,
     /// The last files, which may yet be merged.
@@ -126,6 +164,8 @@ impl BackupFollower {
             has_successors: false,
             successor: None,
             end: archive.end(),
+            position: None,
+            entries: archive.end().map(|end| StoredEntry::at(end.last)).into_iter().collect(),
             clocks: ClockComparison::default(),
             has_base: archive.current_base().is_some(),
             recent: Vec::new(),
@@ -147,8 +187,9 @@ impl BackupFollower {
         let mut path = CHANGES_PATH.to_string();
         if let Some(end) = &self.end {
             path += &format!("?after={}", end.last.index);
-            if self.has_base && end.is_confirmed {
-                path += &format!("&stored={}", end.until / 1_000_000_000);
+            let stored = self.position.unwrap_or(*end);
+            if self.has_base && stored.is_confirmed {
+                path += &format!("&stored={}", stored.until / 1_000_000_000);
             }
         }
         if let Some(Fingerprint { index, hash }) = self.fingerprint {
@@ -290,12 +331,18 @@ impl BackupFollower {
         }));
         (self.has_base, self.is_span_stale) = (false, false);
         self.recent.clear();
+        self.entries = [StoredEntry::at(header.last)].into();
         step.write.push((header.file_name(), ChangeBatch { header, chunks: Vec::new() }.encode()));
         self.advance(header, step)
     }
 
     fn store(&mut self, batch: ChangeBatch) -> FollowerStep {
         self.fingerprint = batch.fingerprint().or(self.fingerprint);
+        for entry in batch.entries() {
+            self.forget_entries(MAX_STORED_ENTRIES - 1);
+            self.entries
+                .push_back(StoredEntry { time: entry.time, ..StoredEntry::at(entry.position()) });
+        }
         let header = batch.header;
         self.is_span_stale = false;
         let mut step = FollowerStep { is_urgent: header.has_more, ..FollowerStep::default() };
@@ -330,9 +377,27 @@ impl BackupFollower {
             step.notices.push(format!("the backup continues at revision {}", header.last.revision));
         }
         let header = BatchHeader { after: header.last, ..header };
-        step.write
-            .push((POSITION_FILE.into(), ChangeBatch { header, chunks: Vec::new() }.encode()));
+        let interval = i64::try_from(self.limits.idle_interval.as_nanos()).unwrap_or(i64::MAX);
+        let is_recent = |it: BatchHeader| {
+            it.is_current() && (0..interval).contains(&header.until.saturating_sub(it.until))
+        };
+        if !step.write.is_empty() || !self.position.is_some_and(is_recent) {
+            self.position = Some(header);
+            step.write
+                .push((POSITION_FILE.into(), ChangeBatch { header, chunks: Vec::new() }.encode()));
+        }
         step
+    }
+
+    /// The entry at `index`, if it is among the last stored ones.
+    pub(super) fn stored_entry(&self, index: u64) -> Option<StoredEntry> {
+        let at = self.entries.binary_search_by_key(&index, |entry| entry.index).ok()?;
+        Some(self.entries[at])
+    }
+
+    /// Forgets all stored entries but the last `count`.
+    pub(super) fn forget_entries(&mut self, count: usize) {
+        self.entries.drain(..self.entries.len().saturating_sub(count));
     }
 
     /// Whether the stored changes have caught up with a base, or never will.

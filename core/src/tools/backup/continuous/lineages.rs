@@ -37,6 +37,17 @@ impl LineageDir {
         Ok(all)
     }
 
+    /// The directory in which a follower begins: the last one, if it can compare the history in that with
+    /// the cluster's. Otherwise it might join two histories, so it gets a new one.
+    ///
+    /// # Errors
+    /// A directory cannot be listed.
+    pub fn current<D: ArchiveFiles>(root: &str, open: impl Fn(&str) -> D) -> Result<Self, Refusal> {
+        let last = Self::all(&open(root))?.pop().unwrap_or(Self::FIRST);
+        let (_, summary) = FileCatalog::open(&open(&last.path(root)))?;
+        Ok(Self(last.0 + u64::from(summary.has_opaque_file)))
+    }
+
     fn name(self) -> String {
         format!("{LINEAGE_STEM}{}", self.0)
     }
@@ -74,7 +85,7 @@ impl LineageDir {
         let new = Self(all.last().unwrap_or(&self).0 + 1);
         for dir in all.into_iter().rev() {
             let (_, summary) = FileCatalog::open(&open(&dir.path(root)))?;
-            if summary.lineage() == Some(lineage) {
+            if summary.lineage() == Some(lineage) && !summary.has_opaque_file {
                 // If this one has the same lineage, the history has forked.
                 return Ok(if dir == self { new } else { dir });
             }

@@ -6,7 +6,10 @@ use alloc::string::String;
 use alloc::vec::Vec;
 
 use super::archive::{Archive, RestorePoint};
-use super::directory::{ArchiveFiles, discard, read_changes, scan, update_if_vanished};
+use super::batch::parse_changes_name;
+use super::directory::{
+    ArchiveFiles, READ_AHEAD_FILES, discard, read_changes, scan, update_if_vanished,
+};
 use super::replay::ChangeReplay;
 use crate::base::applied::AppliedEntry;
 use crate::base::command_line::quote;
@@ -126,6 +129,8 @@ pub(super) fn apply_next_file(
     observe: &mut impl FnMut(&AppliedEntry, &KeyspaceImage),
 ) -> Result<bool, Refusal> {
     let Some(name) = replay.next_file(archive) else { return Ok(false) };
+    let after = parse_changes_name(&name).map_or(0, |(after, _)| after);
+    dir.read_ahead(&Vec::from_iter(archive.files_from(after).take(READ_AHEAD_FILES)));
     match read_changes(dir, &name).map(|batch| replay.apply_observed(&batch, observe)) {
         Ok(Ok(())) => {}
         Ok(Err(cause)) => {
@@ -186,8 +191,8 @@ fn refuse_undated(
     ))
 }
 
-/// Verifies all files that a [`scan`] has found, and those that replace them meanwhile. Returns the
-/// lines to print.
+/// Verifies all files that a [`scan`] has found, and those that replace them meanwhile. Returns
+/// their catalog.
 ///
 /// # Errors
 /// A file is damaged or missing.
@@ -195,18 +200,21 @@ pub fn check(
     dir: &impl ArchiveFiles,
     mut archive: Archive,
     mut load_base: impl FnMut(&str) -> LoadedBase,
-) -> Result<Vec<String>, Refusal> {
+) -> Result<Archive, Refusal> {
     let path = dir.path();
     archive.check_lineage(path)?;
     let mut verified = BTreeSet::new();
     'files: loop {
         // The newest come first, because the follower will soon merge them.
-        let changes = archive.change_files().into_iter().rev().map(|(name, _)| (name, false));
-        let bases = archive.base_names().into_iter().map(|name| (name, true));
-        for (name, is_base) in changes.chain(bases) {
-            if verified.contains(&name) {
-                continue;
-            }
+        let changes = archive.change_files().into_iter().rev().map(|(name, _)| name);
+        let changes = Vec::from_iter(changes.filter(|name| !verified.contains(name)));
+        let bases =
+            Vec::from_iter(archive.base_names().into_iter().filter(|it| !verified.contains(it)));
+        for (at, name) in changes.iter().cloned().chain(bases).enumerate() {
+            let is_base = at >= changes.len();
+            dir.read_ahead(&Vec::from_iter(
+                changes.iter().skip(at).take(READ_AHEAD_FILES).cloned(),
+            ));
             let begin = |state| ChangeReplay::new(&archive, &name, state, RestorePoint::Latest);
             let verdict = match is_base {
                 true => load_base(&name)?.and_then(begin).map(drop),
@@ -221,11 +229,10 @@ pub fn check(
         }
         break;
     }
-    let spans = archive.spans();
-    if spans.is_empty() || !archive.problems().is_empty() {
+    if archive.spans().is_empty() || !archive.problems().is_empty() {
         return Err(archive.refusal(format!("{path} is not an intact continuous backup")));
     }
-    Ok(archive.notices().chain(spans).chain(["it is intact".into()]).collect())
+    Ok(archive)
 }
 
 #[cfg(test)]
@@ -249,10 +256,6 @@ mod tests {
 
         fn exists(&self, name: &str) -> bool {
             name == self.0.header.file_name()
-        }
-
-        fn read_start(&self, name: &str) -> Result<(Vec<u8>, u64), String> {
-            self.read(name).map(|file| (file.to_vec(), file.len() as u64))
         }
 
         fn read(&self, _: &str) -> Result<Bytes, String> {

@@ -1,6 +1,7 @@
 //! One process of `quorate backup -follow`: when it polls, stores, deletes and takes a base.
 //!
 //! Its caller makes the requests. It polls in a loop, and downloads one base at a time beside that.
+//! A bucket cannot rename a file. So a download pauses after its header, until the run has named it.
 
 #[cfg(test)]
 mod tests;
@@ -14,7 +15,7 @@ use super::archive::base_name;
 use super::batch::MAX_TIME_ERROR;
 use super::catalog::{FileCatalog, SpanScan};
 use super::clocks::PollTimes;
-use super::directory::{ArchiveDir, path_of, read_changes, write};
+use super::directory::{ArchiveDir, path_of};
 use super::follower::{BackupFollower, FollowerLimits};
 use super::reserve::check_reserve;
 use crate::base::error::Refusal;
@@ -42,23 +43,28 @@ pub enum PollResponse {
 pub struct NextPoll {
     /// When to send the next request. It may be in the past.
     pub at: Instant,
-    /// If set, the members to ask for a base. The result goes to [`FollowRun::handle_download`].
+    /// If set, the members to ask for a base. Each header goes to [`FollowRun::handle_base_header`], and
+    /// the result to [`FollowRun::handle_download`].
     pub download: Option<BackupSources>,
+    /// If set, the name under which to store the announced base, or why to ask the next member instead.
+    pub base_name: Option<Result<String, String>>,
     /// If set, this run has ended, and the members have this history. It needs another directory.
     pub successor: Option<Lineage>,
 }
 
 #[derive(Debug)]
-enum NextBase<B> {
+enum NextBase {
     NotDue,
-    Downloading,
+    Requested,
     /// It waits for the changes up to its last entry.
-    Downloaded(BackupHeader, B),
+    Announced(BackupHeader),
+    /// It is being stored, with this index and name.
+    Named(u64, String),
 }
 
-/// A running continuous backup. `B` is a [base without a name](ArchiveDir::Base).
+/// A running continuous backup.
 #[derive(Debug)]
-pub struct FollowRun<B> {
+pub struct FollowRun {
     follower: BackupFollower,
     catalog: FileCatalog,
     last_poll: Instant,
@@ -67,20 +73,20 @@ pub struct FollowRun<B> {
     scan: Option<SpanScan>,
     /// Whether a review has more expired files to delete.
     is_deleting: bool,
-    base: NextBase<B>,
+    base: NextBase,
     /// When the last download began.
     base_requested: WallTime,
     /// The pause after a failed download.
     backoff: Duration,
 }
 
-impl<B> FollowRun<B> {
+impl FollowRun {
     /// Continues the backup in `dir`, which may be empty.
     ///
     /// # Errors
     /// The directory is unusable, or has files of several clusters.
     pub fn start(
-        dir: &mut impl ArchiveDir<Base = B>,
+        dir: &mut impl ArchiveDir,
         sources: BackupSources,
         keep_for: Duration,
         limits: FollowerLimits,
@@ -93,8 +99,8 @@ impl<B> FollowRun<B> {
         summary.check_lineage(dir.path())?;
         summary.problems().into_iter().chain(summary.spans()).for_each(|line| dir.print(&line));
         let mut follower = BackupFollower::new(sources, keep_for, &summary).for_run(limits);
-        let last = summary.last_changes().and_then(|it| read_changes(dir, &it.file_name()).ok());
-        follower.fingerprint = last.and_then(|batch| batch.fingerprint());
+        follower.fingerprint =
+            summary.last_changes().and_then(|it| dir.read_fingerprint(&it.file_name()));
         let mut run = Self {
             follower,
             catalog,
@@ -133,7 +139,7 @@ impl<B> FollowRun<B> {
     /// The command must exit.
     pub fn handle_response(
         &mut self,
-        dir: &mut impl ArchiveDir<Base = B>,
+        dir: &mut impl ArchiveDir,
         response: PollResponse,
         now: Now,
     ) -> Result<NextPoll, Refusal> {
@@ -147,7 +153,7 @@ impl<B> FollowRun<B> {
         }?;
         for (name, content) in &step.write {
             let has_room = check_reserve(dir.space(), content.len() as u64);
-            let written = has_room.and_then(|()| write(dir, name, content));
+            let written = has_room.and_then(|()| dir.write(name, content));
             written.map_err(|cause| with_deletable_files(dir, unwritable(dir.path(), &cause)))?;
             self.catalog.add(name);
         }
@@ -158,7 +164,7 @@ impl<B> FollowRun<B> {
             // A new span needs its base at once, even if a download for the previous one fails first.
             self.backoff = POLL_INTERVAL;
         }
-        self.name_base(dir, now)?;
+        let base_name = self.name_base(now.wall);
         let is_due = !step.write.is_empty() && now.mono >= self.next_review && self.scan.is_none();
         if is_due || step.needs_review {
             self.next_review = now.mono + self.follower.review_interval();
@@ -166,22 +172,44 @@ impl<B> FollowRun<B> {
         }
         let download = self.continue_review(dir, now)?;
         let at = if step.is_urgent { now.mono } else { self.last_poll + POLL_INTERVAL };
-        Ok(NextPoll { at, download, successor: self.follower.successor.take() })
+        Ok(NextPoll { at, download, base_name, successor: self.follower.successor.take() })
     }
 
-    /// Handles the result of the download that a [`NextPoll`] has asked for.
+    /// Handles the header of a base that a member has begun to send. A later [`NextPoll`] names it.
+    pub fn handle_base_header(&mut self, header: BackupHeader) {
+        self.base = NextBase::Announced(header);
+    }
+
+    /// Handles the end of a download. After a success, the base is durable under its name.
+    ///
+    /// # Errors
+    /// A file that the base replaces cannot be deleted.
     pub fn handle_download(
         &mut self,
-        dir: &mut impl ArchiveDir<Base = B>,
-        result: Result<(BackupHeader, B), Refusal>,
+        dir: &mut impl ArchiveDir,
+        result: Result<(), Refusal>,
         now: Instant,
-    ) {
-        match result {
-            Ok((header, base)) => self.base = NextBase::Downloaded(header, base),
-            Err(Refusal { message, hints, .. }) => {
-                self.retry_base(dir, &format!("{message}; {}", hints.join("; ")), now);
+    ) -> Result<(), Refusal> {
+        match (result, core::mem::replace(&mut self.base, NextBase::NotDue)) {
+            (Ok(()), NextBase::Named(index, name)) => {
+                dir.print(&format!("the base was saved to {}", path_of(dir.path(), &name)));
+                delete(dir, &self.catalog.replace_base(index, &name))?;
+                if self.follower.keeps_everything() {
+                    // No file expires, so the catalog would grow for ever.
+                    self.catalog.forget_before(index);
+                }
+                // A scan that began before this base would ask for another one.
+                (self.scan, self.next_review, self.backoff) = (None, now, POLL_INTERVAL);
+            }
+            (Ok(()), base) => unreachable!("a base was stored without a name: {base:?}"),
+            (Err(Refusal { message, hints, .. }), _) => {
+                let hints = hints.join("; ");
+                dir.print(&format!("the base has failed, and will be retried: {message}; {hints}"));
+                self.next_review = now + self.backoff;
+                self.backoff = self.follower.review_interval().min(self.backoff * 2);
             }
         }
+        Ok(())
     }
 
     /// Takes the next step of a review, if one is under way. Returns the members to ask for a base, if
@@ -205,7 +233,7 @@ impl<B> FollowRun<B> {
             return Ok(None);
         }
         dir.print("taking a new base");
-        (self.base, self.base_requested) = (NextBase::Downloading, now.wall);
+        (self.base, self.base_requested) = (NextBase::Requested, now.wall);
         Ok(sources)
     }
 
@@ -219,63 +247,35 @@ impl<B> FollowRun<B> {
         Ok(expired.len())
     }
 
-    /// Names a downloaded base, once the changes have reached it.
-    fn name_base(
-        &mut self,
-        dir: &mut impl ArchiveDir<Base = B>,
-        Now { mono: now, wall }: Now,
-    ) -> Result<(), Refusal> {
-        let (header, base) = match core::mem::replace(&mut self.base, NextBase::NotDue) {
-            NextBase::Downloaded(header, base) if self.follower.has_reached(&header) => {
-                (header, base)
+    /// Names an announced base, once the changes have reached it.
+    fn name_base(&mut self, now: WallTime) -> Option<Result<String, String>> {
+        let header = match self.base {
+            NextBase::Announced(header) if self.follower.has_reached(&header) => header,
+            NextBase::NotDue => {
+                self.follower.forget_entries(1);
+                return None;
             }
-            other => {
-                self.base = other;
-                return Ok(());
-            }
+            _ => return None,
         };
         let index = header.last.index;
-        let find = |name: String| {
-            let batch = read_changes(dir, &name).ok()?;
-            let time = batch.entries().find(|it| it.index == index).map(|it| it.time);
-            Some((batch.revision_at(index)?, time))
-        };
-        let found = self.catalog.files_at(index).find_map(find);
-        let Some((revision, last_time)) = found.filter(|_| self.follower.is_own(&header)) else {
-            let cause = format!("the stored changes cannot be applied on top of {header}");
-            self.retry_base(dir, &cause, now);
-            return Ok(());
+        let entry = self.follower.stored_entry(index).filter(|_| self.follower.is_own(&header));
+        let Some(entry) = entry else {
+            self.base = NextBase::Requested;
+            return Some(Err(format!("the stored changes cannot be applied on top of {header}")));
         };
         // By a member's clock that is behind, the base would pass for a state before its last changes.
         // Those may be much later than the request, if the first members did not respond.
-        let latest = self.base_requested.unix_nanos().max(last_time.unwrap_or(i64::MIN));
+        let latest = self.base_requested.unix_nanos().max(entry.time);
         let lag = latest.saturating_sub(header.taken.unix_nanos());
-        let name = base_name(index, revision, (lag > MAX_TIME_ERROR).then_some(wall));
-        let named = dir.name_base(base, &name).and_then(|()| dir.sync());
-        named.map_err(|cause| unwritable(dir.path(), &cause))?;
-        dir.print(&format!("the base was saved to {}", path_of(dir.path(), &name)));
-        delete(dir, &self.catalog.replace_base(index, &name))?;
-        if self.follower.keeps_everything() {
-            // No file expires, so the catalog would grow for ever.
-            self.catalog.forget_before(index);
-        }
-        // A scan that began before this base would ask for another one.
-        (self.scan, self.next_review, self.backoff) = (None, now, POLL_INTERVAL);
-        Ok(())
-    }
-
-    fn retry_base(&mut self, dir: &mut impl ArchiveDir, cause: &str, now: Instant) {
-        dir.print(&format!("the base has failed, and will be retried: {cause}"));
-        self.base = NextBase::NotDue;
-        self.next_review = now + self.backoff;
-        self.backoff = self.follower.review_interval().min(self.backoff * 2);
+        let name = base_name(index, entry.revision, (lag > MAX_TIME_ERROR).then_some(now));
+        self.base = NextBase::Named(index, name.clone());
+        Some(Ok(name))
     }
 }
 
 fn delete(dir: &mut impl ArchiveDir, names: &[String]) -> Result<(), Refusal> {
-    names.iter().try_for_each(|name| {
-        dir.remove(name).map_err(|cause| refusals::undeletable(&path_of(dir.path(), name), &cause))
-    })
+    let Some(first) = names.first() else { return Ok(()) };
+    dir.remove(names).map_err(|cause| refusals::undeletable(&path_of(dir.path(), first), &cause))
 }
 
 /// Names the files that can go. A shorter `-keep-for` may free none, because it first needs a base.

@@ -27,7 +27,7 @@ fn load_base(dir: &MemoryDir) -> impl Fn(&str) -> LoadedBase {
 }
 
 fn check_all(dir: &MemoryDir) -> Result<Vec<String>, Refusal> {
-    check(&dir, scan(&dir)?, load_base(dir))
+    check(&dir, scan(&dir)?, load_base(dir)).map(|archive| archive.spans())
 }
 
 /// Runs `read` once for each of its operations. During that operation, `before` becomes `after`.
@@ -59,7 +59,7 @@ fn during_merge_and_expiry(read: impl Fn(&MemoryDir)) {
 
 #[test]
 fn check_tolerates_merge_and_expiry() {
-    during_merge_and_expiry(|dir| assert_eq!(check_all(dir).unwrap()[1], "it is intact"));
+    during_merge_and_expiry(|dir| assert_eq!(check_all(dir).unwrap().len(), 1));
 }
 
 #[test]

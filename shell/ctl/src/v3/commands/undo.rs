@@ -15,18 +15,22 @@ const BROKEN_PIPE: (u8, &str) = (141, "The reader has closed the pipe.");
 
 const SEGMENT: Flag =
     flag(&["segment"], Text(""), "only keys with this part between slashes, such as a namespace");
-const HISTORY_FLAGS: [Flag; 5] = [
+const IDENTITY: Flag =
+    flag(&["identity"], Text(""), "decrypt the backup with the private key in this file");
+const HISTORY_FLAGS: [Flag; 6] = [
     PREFIX,
     SEGMENT,
     flag(&["rev"], Integer(""), "begin at this revision"),
-    flag(&["from"], Text(""), "read this backup or backup directory; a continuous one has times"),
+    flag(&["from"], Text(""), "read this backup, directory or bucket; a continuous one has times"),
+    IDENTITY,
     flag(&["deletions"], Integer(""), "list only the revisions that deleted at least so many keys"),
 ];
-const REVERT_FLAGS: [Flag; 10] = [
+const REVERT_FLAGS: [Flag; 11] = [
     PREFIX,
     SEGMENT,
     flag(&["rev"], Integer(""), "the revision to return to"),
-    flag(&["from"], Text(""), "read the keys from this backup, snapshot or backup directory"),
+    flag(&["from"], Text(""), "read the keys from this backup, snapshot, directory or bucket"),
+    IDENTITY,
     flag(&["time"], Text(""), "the time to return to, such as 2026-01-31T12:00:00Z; needs --from"),
     flag(&["deleted-only"], Switch, "only create missing keys; change and delete none"),
     flag(&["drop-leases"], Switch, "write a key whose lease is gone without one; it never expires"),

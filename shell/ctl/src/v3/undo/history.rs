@@ -69,7 +69,11 @@ pub(in crate::v3) fn of_backup(
         if printed.is_ok() { ControlFlow::Continue(()) } else { ControlFlow::Break(()) }
     };
     let reader = HistoryReader::new(line.flags.number("rev"), &mut sink);
-    let read = host.read_history(line.flags.value("from").unwrap_or_default(), reader);
+    let read = host.read_history(
+        line.flags.value("from").unwrap_or_default(),
+        line.flags.value("identity"),
+        reader,
+    );
     printed.and_then(|()| listing.flush())?;
     if gaps.is_empty() {
         return read.map_err(refused);

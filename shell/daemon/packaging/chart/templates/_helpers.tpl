@@ -21,7 +21,11 @@ http{{ if include "quorate.tlsSecret" . }}s{{ end }}
 
 {{/* The path to restore, if any. `--reuse-values` omits the values that an earlier chart lacked. */}}
 {{- define "quorate.restoreFrom" -}}
-{{- with (.Values.restore).from | default "" | trim }}{{ if not (isAbs .) }}/backups/{{ end }}{{ . }}{{ end }}
+{{- with (.Values.restore).from | default "" | trim }}{{ if not (or (isAbs .) (contains "://" .)) }}/backups/{{ end }}{{ . }}{{ end }}
+{{- end }}
+
+{{- define "quorate.backupUserSecret" -}}
+{{ .Values.backup.userSecretName | default (print (include "quorate.name" .) "-backup-user") }}
 {{- end }}
 
 {{/* Takes the context, a count, and a pattern with <name> and <url>. Fills it in for so many members, and joins with commas. */}}
@@ -70,22 +74,33 @@ securityContext:
   capabilities: {drop: [ALL]}
 {{- end }}
 
-{{/* The pod of a job or, with a claim, of a backup. It gets the CA, but not the members' key. */}}
+{{/* The pod of a job or, with `isBackup`, of a backup. It gets the CA, but not the members' key. */}}
 {{- define "quorate.clientPod" -}}
 {{- $tls := include "quorate.tlsSecret" .root }}
+{{- $claim := and .isBackup (not .root.Values.backup.to) .root.Values.backup.claimName }}
+{{- $s3 := and .isBackup .root.Values.backup.to .root.Values.s3 | default dict }}
 {{- include "quorate.pod" .root }}
+{{- with $s3.serviceAccountName }}
+serviceAccountName: {{ quote . }}
+{{- end }}
 containers:
 - name: quorate
   {{- include "quorate.container" .root | nindent 2 }}
   args:
   {{- toYaml .args | nindent 2 }}
   - --endpoints={{ include "quorate.members" (list .root (.endpoints | default .root.Values.replicas) "<url>:2379") }}
-  {{- if and $tls .claim }}
+  {{- if and $tls .isBackup }}
   - --trusted-ca-file=/tls/ca.crt
+  {{- end }}
+  {{- with $s3.secretName }}
+  envFrom: [{secretRef: {name: {{ quote . }}}}]
   {{- end }}
   env:
   - {name: TMPDIR, value: /tmp}
-  {{- if not .claim }}
+  {{- if $s3.caSecretName }}
+  - {name: AWS_CA_BUNDLE, value: /s3-ca/ca.crt}
+  {{- end }}
+  {{- if not .isBackup }}
   - {name: DEPLOYED, valueFrom: {configMapKeyRef: {name: {{ include "quorate.name" .root }}, key: POD_TEMPLATE, optional: true}}}
   {{- if $tls }}
   # Unlike --cacert, this file may be missing: Argo CD runs the hooks before cert-manager issues it.
@@ -93,16 +108,26 @@ containers:
   {{- end }}
   {{- end }}
   {{- with and (not .isAnonymous) .root.Values.auth.secretName }}
+  {{- if or $.isBackup $.addsBackupUser }}
+  - {name: BACKUP_PASSWORD, valueFrom: {secretKeyRef: {name: {{ include "quorate.backupUserSecret" $.root | quote }}, key: password}}}
+  {{- end }}
+  {{- if $.isBackup }}
+  - {name: QUORATE_BACKUP_USER, value: "backup:$(BACKUP_PASSWORD)"}
+  {{- else }}
   - {name: PASSWORD, valueFrom: {secretKeyRef: {name: {{ quote . }}, key: password}}}
-  - {name: {{ if $.claim }}QUORATE_BACKUP_USER{{ else }}ETCDCTL_USER{{ end }}, value: "root:$(PASSWORD)"}
+  - {name: ETCDCTL_USER, value: "root:$(PASSWORD)"}
+  {{- end }}
   {{- end }}
   volumeMounts:
   - {name: tmp, mountPath: /tmp}
   {{- if $tls }}
   - {name: tls, mountPath: /tls, readOnly: true}
   {{- end }}
-  {{- if .claim }}
+  {{- if $claim }}
   - {name: backups, mountPath: /backups}
+  {{- end }}
+  {{- if $s3.caSecretName }}
+  - {name: s3-ca, mountPath: /s3-ca, readOnly: true}
   {{- end }}
 volumes:
 - {name: tmp, emptyDir: {}}
@@ -115,7 +140,10 @@ volumes:
     optional: true
     {{- end }}
 {{- end }}
-{{- with .claim }}
+{{- with $claim }}
 - {name: backups, persistentVolumeClaim: {claimName: {{ quote . }}}}
+{{- end }}
+{{- with $s3.caSecretName }}
+- {name: s3-ca, secret: {secretName: {{ quote . }}, items: [{key: ca.crt, path: ca.crt}]}}
 {{- end }}
 {{- end }}

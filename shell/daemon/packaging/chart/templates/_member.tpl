@@ -51,7 +51,10 @@
 {{- $name := include "quorate.name" . }}
 {{- $labels := include "quorate.labels" . }}
 {{- $tls := include "quorate.tlsSecret" . }}
-{{- $restores := include "quorate.restoreFrom" . -}}
+{{- $restores := include "quorate.restoreFrom" . }}
+{{- $hasClaim := isAbs $restores }}
+{{- $s3 := and $restores (not $hasClaim) .Values.s3 | default dict }}
+{{- $identity := and $restores .Values.restore.identitySecretName -}}
 metadata: {{ include "quorate.podMetadata" (list . (fromYaml $labels)) }}
 spec:
   {{- include "quorate.pod" . | nindent 2 }}
@@ -66,6 +69,9 @@ spec:
       preferredDuringSchedulingIgnoredDuringExecution:
       - {weight: 100, podAffinityTerm: {topologyKey: kubernetes.io/hostname, labelSelector: {matchLabels: {{ $labels }}}}}
       {{- end }}
+  {{- with $s3.serviceAccountName }}
+  serviceAccountName: {{ quote . }}
+  {{- end }}
   {{- if $restores }}
   initContainers:
   - name: restore
@@ -79,15 +85,33 @@ spec:
     {{- if $tls }}
     {{- include "quorate.peerTlsFlags" . | nindent 4 }}
     {{- end }}
+    {{- if $identity }}
+    - -identity=/identity/identity
+    {{- end }}
     {{- range .Values.restore.extraArgs }}
     - {{ quote . }}
     {{- end }}
-    envFrom: [{configMapRef: {name: {{ $name }}}}]
+    envFrom:
+    - {configMapRef: {name: {{ $name }}}}
+    {{- with $s3.secretName }}
+    - {secretRef: {name: {{ quote . }}}}
+    {{- end }}
     env:
     - {name: ETCD_NAME, valueFrom: {fieldRef: {fieldPath: metadata.name}}}
+    {{- if $s3.caSecretName }}
+    - {name: AWS_CA_BUNDLE, value: /s3-ca/ca.crt}
+    {{- end }}
     volumeMounts:
     - {name: data, mountPath: /var/lib/quorate}
+    {{- if $hasClaim }}
     - {name: backups, mountPath: /backups, readOnly: true}
+    {{- end }}
+    {{- if $identity }}
+    - {name: identity, mountPath: /identity, readOnly: true}
+    {{- end }}
+    {{- if $s3.caSecretName }}
+    - {name: s3-ca, mountPath: /s3-ca, readOnly: true}
+    {{- end }}
     {{- if $tls }}
     - {name: tls, mountPath: /tls, readOnly: true}
     {{- end }}
@@ -119,7 +143,7 @@ spec:
     {{- if .Values.auth.secretName }}
     - {name: auth, mountPath: /auth, readOnly: true}
     {{- end }}
-  {{- if or $tls $restores }}
+  {{- if or $tls $hasClaim $identity $s3.caSecretName }}
   volumes:
   {{- end }}
   {{- if $tls }}
@@ -128,7 +152,13 @@ spec:
   {{- with .Values.auth.secretName }}
   - {name: auth, secret: {secretName: {{ quote . }}, items: [{key: password, path: password}]}}
   {{- end }}
-  {{- if $restores }}
+  {{- if $hasClaim }}
   - {name: backups, persistentVolumeClaim: {claimName: {{ quote .Values.backup.claimName }}}}
+  {{- end }}
+  {{- with $identity }}
+  - {name: identity, secret: {secretName: {{ quote . }}, items: [{key: identity, path: identity}]}}
+  {{- end }}
+  {{- with $s3.caSecretName }}
+  - {name: s3-ca, secret: {secretName: {{ quote . }}, items: [{key: ca.crt, path: ca.crt}]}}
   {{- end }}
 {{- end }}

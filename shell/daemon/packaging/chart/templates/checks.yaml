@@ -11,8 +11,12 @@
 {{- fail (printf "storage is %s, and Kubernetes cannot change that. Resize the claims, run 'kubectl delete statefulset %s --cascade=orphan', and upgrade again" $storage $name) }}
 {{- end }}
 
+{{- if and .Values.backup.to (not .Values.backup.recipients) (not (has "-unencrypted" .Values.backup.extraArgs)) }}
+{{- fail "backup.to needs backup.recipients: a public key from age-keygen. For clear text, put -unencrypted into backup.extraArgs" }}
+{{- end }}
+
 {{- with include "quorate.restoreFrom" . }}
-{{- if not $.Values.backup.claimName }}
+{{- if and (isAbs .) (not $.Values.backup.claimName) }}
 {{- fail "restore.from needs backup.claimName: the claim with the backups, which is mounted at /backups" }}
 {{- end }}
 {{- /* The value may stay, and a wrong one may be corrected until a member serves. */}}

@@ -10,9 +10,9 @@ use quorate_ctl::TlsFiles;
 use rustls::client::Resumption;
 use rustls::crypto::CryptoProvider;
 #[cfg(feature = "aws-lc-rs")]
-use rustls::crypto::aws_lc_rs::default_provider;
+pub(crate) use rustls::crypto::aws_lc_rs::default_provider;
 #[cfg(all(feature = "ring", not(feature = "aws-lc-rs")))]
-use rustls::crypto::ring::default_provider;
+pub(crate) use rustls::crypto::ring::default_provider;
 use rustls::pki_types::CertificateDer;
 use rustls::server::NoServerSessionStorage;
 use rustls::sign::{CertifiedKey, SingleCertAndKey};
@@ -22,7 +22,7 @@ use rustls::{ClientConfig, Error, ServerConfig, SupportedCipherSuite, SupportedP
 #[cfg(any(target_arch = "x86_64", target_arch = "aarch64"))]
 use rustls_graviola as _;
 #[cfg(not(any(feature = "aws-lc-rs", feature = "ring")))]
-use rustls_graviola::default_provider;
+pub(crate) use rustls_graviola::default_provider;
 
 use super::certificate::CertInfo;
 use super::crl::RevocationSet;

@@ -1,9 +1,11 @@
 use alloc::vec::Vec;
 
 use super::super::archive::RestorePoint;
+use super::super::batch::ChangeBatch;
 use super::super::catalog::FILES_PER_STEP;
-use super::super::directory::scan;
+use super::super::directory::{read_changes, scan};
 use super::super::fixture::{Files, MemoryDir, base, base_header, batch, changes, position};
+use super::super::lineages::LineageDir;
 use super::*;
 use crate::base::id::ClusterId;
 use crate::base::time::WallTime;
@@ -16,7 +18,7 @@ const KEEP_FOR: Duration = Duration::from_secs(40);
 const OTHER_OPERATIONS: usize = 20;
 
 struct Backup {
-    run: FollowRun<Bytes>,
+    run: FollowRun,
     dir: MemoryDir,
     now: Now,
 }
@@ -37,10 +39,13 @@ impl Backup {
     }
 
     fn resume(files: Files, keep_for: Duration) -> Self {
-        let dir = MemoryDir::new(files);
+        Self::resume_with(MemoryDir::new(files), keep_for, FollowerLimits::default())
+    }
+
+    fn resume_with(dir: MemoryDir, keep_for: Duration, limits: FollowerLimits) -> Self {
         let now = Now { mono: Instant::default(), wall: WallTime::from_unix_nanos(0) };
         let sources = BackupSources::parse("http://a:1", false).unwrap();
-        let run = FollowRun::start(&mut &dir, sources, keep_for, FollowerLimits::default(), now);
+        let run = FollowRun::start(&mut &dir, sources, keep_for, limits, now);
         Self { run: run.unwrap(), dir, now }
     }
 
@@ -64,9 +69,25 @@ impl Backup {
         self.now.wall = WallTime::from_unix_nanos(41_000_000_000);
     }
 
+    fn respond(&mut self, batch: &ChangeBatch) -> NextPoll {
+        let body = PollResponse::Body(batch.encode());
+        self.run.handle_response(&mut &self.dir, body, self.now).unwrap()
+    }
+
+    /// Completes the download, with a base at the end of the changes.
+    fn store_base(&mut self, index: u64) {
+        let header = base_header(index, 0);
+        self.run.handle_base_header(header);
+        let name = self.respond(&batch(index, index)).base_name.unwrap().unwrap();
+        (&self.dir).write(&name, &base(header).1).unwrap();
+        self.run.handle_download(&mut &self.dir, Ok(()), self.now.mono).unwrap();
+    }
+
     /// Fails the download, and counts the polls until the next one begins.
     fn fail_download(&mut self, index: u64) -> usize {
-        self.run.handle_download(&mut &self.dir, Err(Refusal::new("broken")), self.now.mono);
+        self.run
+            .handle_download(&mut &self.dir, Err(Refusal::new("broken")), self.now.mono)
+            .unwrap();
         (1..1000).find(|_| self.poll(index)).expect("the base is retried")
     }
 }
@@ -109,10 +130,67 @@ fn base_is_taken_once_a_needed_file_is_deleted() {
         assert!(!(0..10).any(|_| backup.poll(END)));
         backup.dir.files.borrow_mut().remove(&name);
         assert!((0..10).any(|_| backup.poll(END)), "{name}");
-        let header = base_header(END, 0);
-        backup.run.handle_download(&mut &backup.dir, Ok((header, base(header).1)), backup.now.mono);
+        backup.store_base(END);
         assert!(!(0..20).any(|_| backup.poll(END)), "{name}");
     }
+}
+
+#[test]
+fn base_is_taken_if_the_latest_state_needs_another_key() {
+    let bases = [(1, 0), (END - 3, 0)];
+    for (name, is_due) in [
+        (base(base_header(END - 3, 0)).0, true),
+        (changes(END - 2, END - 1).0, true),
+        (changes(END - 4, END - 3).0, false),
+        (base(base_header(1, 0)).0, false),
+    ] {
+        let dir =
+            MemoryDir { encrypted: [(name.clone(), true)].into(), ..MemoryDir::new(aged(&bases)) };
+        let mut backup = Backup::resume_with(dir, Duration::MAX, FollowerLimits::default());
+        assert_eq!(backup.poll(END), is_due, "{name}");
+    }
+}
+
+#[test]
+fn directory_with_a_file_without_a_label_is_not_continued() {
+    for has_label in [false, true] {
+        let encrypted = [(changes(END - 1, END).0, has_label)].into();
+        let dir = MemoryDir { encrypted, ..MemoryDir::new(aged(&[(1, 0)])) };
+        let current = LineageDir::current("backup", |_| &dir).unwrap();
+        assert_eq!(current == LineageDir::FIRST, has_label);
+    }
+}
+
+#[test]
+fn base_is_named_once_the_changes_have_reached_it_and_refused_after_a_gap() {
+    let mut backup = Backup::start();
+    backup.respond(&batch(1, 4));
+    backup.run.handle_base_header(base_header(6, 0));
+    assert_eq!(backup.respond(&batch(4, 5)).base_name, None);
+    assert_eq!(backup.respond(&batch(5, 9)).base_name, Some(Ok(base(base_header(6, 0)).0)));
+    // That member has failed, and the next one is behind the follower.
+    backup.run.handle_base_header(base_header(7, 0));
+    assert_eq!(backup.respond(&batch(9, 9)).base_name, Some(Ok(base(base_header(7, 0)).0)));
+    backup.run.handle_base_header(base_header(12, 0));
+    assert!(backup.respond(&batch(20, 20)).base_name.unwrap().is_err());
+}
+
+#[test]
+fn idle_backup_in_a_bucket_writes_twice_a_minute_and_reports_only_that() {
+    let dir = MemoryDir::new([changes(1, 1), base(base_header(1, 0)), position(1)]);
+    let mut backup = Backup::resume_with(dir, Duration::MAX, FollowerLimits::for_bucket());
+    for second in 0..70 {
+        backup.now.wall = WallTime::from_unix_nanos(second * 1_000_000_000);
+        let mut idle = batch(1, 1);
+        idle.header.until = backup.now.wall.unix_nanos();
+        backup.respond(&idle);
+        let [_, stored] = scan(&&backup.dir).unwrap().span_bounds()[0].times;
+        assert_eq!(stored.0 / 1_000_000_000, second / 30 * 30);
+        let url = backup.run.begin_poll(backup.now.mono).unwrap().url;
+        assert!(url.ends_with(&format!("stored={}", second / 30 * 30)), "{url}");
+    }
+    backup.respond(&batch(1, 2));
+    assert_eq!(backup.dir.files.borrow()["position"].slice(52..60), 2_u64.to_le_bytes()[..]);
 }
 
 #[test]
@@ -163,8 +241,7 @@ fn time_before_a_change_is_not_restored_with_it_if_the_members_clock_is_behind()
         backup.run.handle_response(&mut &backup.dir, body, backup.now).unwrap();
     };
     respond(&mut backup, 30, 1, 1);
-    let header = base_header(1, 0);
-    backup.run.handle_download(&mut &backup.dir, Ok((header, base(header).1)), backup.now.mono);
+    backup.store_base(1);
     respond(&mut backup, 31, 1, 1);
     respond(&mut backup, 40, 1, 2);
     let archive = scan(&&backup.dir).unwrap();

@@ -19,14 +19,14 @@ use tokio::signal::unix::{SignalKind, signal};
 use crate::threads;
 
 /// The signals by which a terminal, a service manager or a time limit ends a command.
-pub(super) const STOP_SIGNALS: [c_int; 3] = [libc::SIGHUP, libc::SIGINT, libc::SIGTERM];
+pub(crate) const STOP_SIGNALS: [c_int; 3] = [libc::SIGHUP, libc::SIGINT, libc::SIGTERM];
 
 /// A shell reports a process that a signal has killed with this plus the signal's number.
 const EXIT_SIGNAL_BASE: i32 = 128;
 
-/// Surround the random part of a unique name. Earlier releases neither use the suffix nor lock their
-/// file, so it is unknown whether a file without the suffix is still being written.
-const PREFIX: &str = ".quorate-backup-";
+/// Surround the random part of a name. Early releases neither use the suffix nor lock their file, so it is
+/// unknown whether a file without the suffix is still being written.
+const PREFIX: &str = ".quorate-backup";
 const SUFFIX: &str = ".partial";
 
 /// The file that a signal deletes. A process writes one backup at a time.
@@ -35,25 +35,11 @@ fn current() -> MutexGuard<'static, Option<PathBuf>> {
     CURRENT.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
-/// Creates the file that a signal deletes.
-pub(super) fn create(builder: &tempfile::Builder<'_, '_>, dir: &Path) -> io::Result<NamedTempFile> {
-    let mut current = current();
-    let file = builder.tempfile_in(dir)?;
-    *current = Some(file.path().to_owned());
-    Ok(file)
-}
-
-/// Lets no signal delete the file's name any more, because another process may use that name next.
-pub(super) fn release() {
-    *current() = None;
-}
-
-/// Creates a file with a unique name, in a directory to which other backups may write at the same time.
-/// First deletes the files that killed runs have left there.
+/// Deletes the files that killed runs have left.
 ///
 /// The writer locks its file, and the kernel releases that lock however the writer ends. So a file
 /// that can be locked is abandoned. On a file system without locks, no file is deleted.
-pub(super) fn create_unique(dir: &Path) -> io::Result<NamedTempFile> {
+pub(super) fn remove_abandoned(dir: &Path) {
     for entry in fs::read_dir(dir).into_iter().flatten().flatten() {
         let name = entry.file_name();
         let is_partial =
@@ -63,8 +49,18 @@ pub(super) fn create_unique(dir: &Path) -> io::Result<NamedTempFile> {
             let _ = remove_if_abandoned(&entry.path());
         }
     }
+}
+
+/// Creates the file that a signal deletes, in a directory to which other backups may write meanwhile.
+pub(super) fn create(dir: &Path) -> io::Result<NamedTempFile> {
+    remove_abandoned(dir);
+    let mut current = current();
     loop {
-        let file = create(tempfile::Builder::new().prefix(PREFIX).suffix(SUFFIX), dir)?;
+        let file = tempfile::Builder::new()
+            .prefix(&format!("{PREFIX}-"))
+            .suffix(SUFFIX)
+            .tempfile_in(dir)?;
+        *current = Some(file.path().to_owned());
         // Another run may have deleted the file before it was locked.
         if file.as_file().lock().is_err() || file.as_file().metadata()?.nlink() > 0 {
             return Ok(file);
@@ -84,7 +80,7 @@ fn remove_if_abandoned(path: &Path) -> io::Result<()> {
 ///
 /// A signal that is ignored stays ignored, as `nohup` requires. If `/proc` does not tell which those
 /// are, all signals keep their effect.
-pub(super) fn delete_on(signals: &[c_int]) -> Result<(), Refusal> {
+pub(crate) fn delete_on(signals: &[c_int]) -> Result<(), Refusal> {
     let ignored = Process::myself().and_then(|it| it.status()).map_or(u64::MAX, |it| it.sigign);
     let runtime = threads::build(Builder::new_multi_thread().worker_threads(1).enable_io())?;
     for &number in signals.iter().filter(|&number| ignored & (1 << (number - 1)) == 0) {
@@ -102,7 +98,7 @@ pub(super) fn delete_on(signals: &[c_int]) -> Result<(), Refusal> {
 }
 
 /// Deletes the file, and ends the process.
-pub(super) fn delete_and_exit(status: i32) -> ! {
+pub(crate) fn delete_and_exit(status: i32) -> ! {
     // The guard keeps other threads from creating another file meanwhile.
     let current = current();
     if let Some(path) = &*current {
