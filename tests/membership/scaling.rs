@@ -5,8 +5,9 @@ use std::process::{Command, Output};
 
 use serde_json::{Value, json};
 
+use crate::support::address::unique_address;
 use crate::support::binary;
-use crate::support::cluster::{Cluster, clean_command, name};
+use crate::support::cluster::{Cluster, clean_command, copy_dir, name};
 use crate::support::membership::{id_of, list_members};
 use crate::support::refusal::run_explain;
 use crate::support::wait::wait_until;
@@ -71,6 +72,39 @@ fn successors_with_a_new_and_the_old_name_take_the_places_of_dead_voters() {
     assert!(cluster.process(2).wait().success(), "a replaced member exits");
     cluster.mark_exited(2);
     await_voters(&mut cluster, [0, 3, 4]);
+}
+
+#[test]
+fn successor_that_has_made_way_for_its_predecessor_succeeds_it_later() {
+    let mut cluster = form(Cluster::new(4), &AUTO_JOIN);
+    let list = cluster.peer_list(&[0, 1, 3]);
+    cluster.kill(2);
+    // No peer reaches it, so it stays a learner.
+    let elsewhere = format!("http://{}:2380", unique_address());
+    cluster.start_with_args(3, &["-initial-cluster", &list, "-listen-peer-urls", &elsewhere]);
+    wait_until("it is a learner", || list_members(&cluster, 0).len() == 4);
+    cluster.start(2);
+    cluster.await_log(3, "has returned");
+    await_voters(&mut cluster, [0, 1, 2]);
+
+    cluster.kill(2);
+    cluster.kill(3);
+    cluster.start_with_args(3, &["-initial-cluster", &list]);
+    await_voters(&mut cluster, [0, 1, 3]);
+}
+
+#[test]
+fn old_copy_of_a_member_that_has_moved_is_refused() {
+    let mut cluster = form(Cluster::new(4), &AUTO_JOIN);
+    wait_until("it has recorded its peers", || cluster.member_file(2, "roster").exists());
+    move_disk(&mut cluster, 2, 3);
+    copy_dir(&cluster.data_dir(3), &cluster.data_dir(2));
+    cluster.start_with(3, in_place_of(&cluster, 3, 2, &[0, 1]));
+    await_voters(&mut cluster, [0, 1, 3]);
+    cluster.start(2);
+    assert_eq!(cluster.process(2).wait().code(), Some(1));
+    assert!(cluster.process(2).log().contains("is already running at"));
+    cluster.mark_exited(2);
 }
 
 #[test]

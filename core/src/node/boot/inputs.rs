@@ -96,6 +96,9 @@ impl BootSequence {
             BootStage::ReadingOldId(ticket) if ticket == done.ticket => {
                 self.handle_old_id(now, done, fx)?;
             }
+            BootStage::ReadingJoinList(ticket) if ticket == done.ticket => {
+                self.handle_join_list(now, done, fx)?;
+            }
             BootStage::ReadingOrigin(ticket, identity) if ticket == done.ticket => {
                 let origin = check_origin(&self.config, done.result)?;
                 self.is_origin_damaged = origin.is_none();

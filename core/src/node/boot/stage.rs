@@ -40,6 +40,8 @@ pub(super) enum BootStage {
     ReadingFlags(EarlierStartReader, DiskState),
     /// Reads the ID of a removed member, before it asks whether it was added again.
     ReadingOldId(Ticket),
+    /// Reads that ID from the list of its join, because a member that was never ready has no roster.
+    ReadingJoinList(Ticket),
     /// Reads the files that etcd has left in the data directory.
     ReadingEtcd(Box<SourceReader>),
     /// Looks up the member list in DNS.

@@ -64,13 +64,34 @@ impl BootSequence {
         fx: &mut Effects<'_>,
     ) -> Result<(), Failure> {
         let roster = optional_file(&self.config, done.result)?.and_then(|it| Roster::decode(&it));
+        let Some(roster) = roster else {
+            self.stage =
+                BootStage::ReadingJoinList(read_file(disk_state::JOIN_MEMBERS.into(), fx.ops));
+            return Ok(());
+        };
         self.begin_bootstrap(now, self.config.bootstrap()?, fx)?;
         if let Some(Role::Applicant(applicant, _)) = self.role_mut() {
-            let is_own_learner = |roster: &Roster| {
-                roster.members().iter().any(|it| it.id == roster.owner.member && it.learner)
-            };
-            applicant.was_learner = roster.as_ref().is_some_and(is_own_learner);
-            applicant.set_old_id(roster.map(|roster| roster.owner.member));
+            let id = roster.owner.member;
+            applicant.set_old_id(id, roster.members().iter().any(|it| it.id == id && it.learner));
+        }
+        Ok(())
+    }
+
+    /// Starts the search of a removed member without a roster. If it has joined, it is listed at its URLs.
+    pub(super) fn handle_join_list(
+        &mut self,
+        now: Instant,
+        done: OpResult,
+        fx: &mut Effects<'_>,
+    ) -> Result<(), Failure> {
+        let file = optional_file(&self.config, done.result)?;
+        let members = file.and_then(|it| join_members::decode(&it).ok()).unwrap_or_default();
+        self.begin_bootstrap(now, self.config.bootstrap()?, fx)?;
+        if let Some(Role::Applicant(applicant, _)) = self.role_mut()
+            && let Some(own) =
+                members.iter().find(|it| it.learner && it.has_any_peer_url(applicant.urls()))
+        {
+            applicant.set_old_id(own.id, true);
         }
         Ok(())
     }

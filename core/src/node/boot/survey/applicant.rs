@@ -46,7 +46,7 @@ pub(crate) struct Applicant {
     /// The ID of a removed member, if its files name it.
     pub(crate) old_id: Option<MemberId>,
     /// Whether that member was a learner. If it has only made way, it waits for a place again.
-    pub(crate) was_learner: bool,
+    was_learner: bool,
     /// The members in the list or in the SRV records.
     pub(super) founders: Vec<ListedFounder>,
     /// Whether some SRV records are still being resolved.
@@ -145,9 +145,9 @@ impl Applicant {
     }
 
     /// Records the ID that a removed member's files name.
-    pub(crate) fn set_old_id(&mut self, id: Option<MemberId>) {
-        self.old_id = id;
-        self.request.former.extend(id);
+    pub(crate) fn set_old_id(&mut self, id: MemberId, was_learner: bool) {
+        (self.old_id, self.was_learner) = (Some(id), was_learner);
+        self.request.former.insert(id);
     }
 
     /// The peer URLs of this process.

@@ -60,6 +60,10 @@ impl RosterFile {
         if !self.file.is_due(cx.now) {
             return;
         }
+        // The last record of a removed member says whether it may ask for a place again.
+        if !cluster.members.contains_key(&cx.owner.member) {
+            return self.file.mark_clean();
+        }
         if cx.other_members().next().is_none() {
             self.file.mark_clean();
             return ops.push(Op::Remove { path: PATH.into() });
