@@ -135,7 +135,7 @@ fn continuous_backup_survives_an_outage_and_a_second_job() {
     site.await_stored(put(&site.cluster, "k", "after it"));
 
     let mut second = site.follow("second.log", "");
-    second.await_log("can be restored");
+    second.await_log("this job has taken over");
     let last = put(&site.cluster, "k", "with two jobs");
     first.await_log("another job has taken over");
     site.await_stored(last);
@@ -149,6 +149,30 @@ fn continuous_backup_survives_an_outage_and_a_second_job() {
             &format!("restore {path} -check"),
             0,
             &format!("revisions 1 to {last} can"),
+        );
+    }
+}
+
+#[test]
+#[ignore = "needs age, MinIO"]
+fn idle_backup_gets_a_base_for_a_new_key_and_replaces_its_damaged_last_file() {
+    let mut site = Site::start();
+    let mut follower = site.follow("old.log", "");
+    follower.await_log("the base was saved");
+    let last = put(&site.cluster, "k", "v");
+    site.await_stored(last);
+    follower.kill();
+    let newest = site.server.names("p").into_iter().rfind(|name| name.ends_with(".changes"));
+    fs::write(site.cluster.dir().join("empty"), "").expect("a file is written");
+    site.rclone(&format!("copyto empty s3:backups/p/{}", newest.expect("it has changes")));
+    for log in ["new.log", "newer.log"] {
+        fs::remove_file(site.cluster.dir().join("key")).expect("the key is removed");
+        site.recipient = create_key(site.cluster.dir(), "key");
+        site.follow(log, "").await_log("the base was saved");
+        site.assert_prints(
+            &format!("restore s3://backups/p -check -rev {last}"),
+            0,
+            "can be restored",
         );
     }
 }

@@ -149,10 +149,18 @@ fn upload_is_refused_without_a_key_a_known_scheme_or_conditional_writes() {
     // With only a role, a lookup would come first, and fail.
     let mock = serve("404 Not Found", "");
     let role = [("AWS_ENDPOINT_URL", mock.clone()), ("AWS_EC2_METADATA_SERVICE_ENDPOINT", mock)];
+    let half_role = [&role[..], &[("AWS_ROLE_ARN", "arn".into())]].concat();
     let echo = "<Error><Code>SignatureDoesNotMatch</Code><CanonicalRequest>test-secret</CanonicalRequest></Error>";
     for (line, variables, cause) in [
         ("backup s3://b/a", &role[..], "an upload needs a key"),
         ("backup s3://b/a -unencrypted", &role, "cannot get credentials"),
+        ("backup s3://b/a -unencrypted", &half_role, "AWS_ROLE_ARN needs"),
+        (
+            "backup s3://b/p -follow -unencrypted",
+            &aws_variables(&serve("301 Moved", "")),
+            "another region",
+        ),
+        ("restore s3://b/p", &aws_variables(&serve("403 Forbidden", "")), "cannot list"),
         ("backup gs://b/a", &careless, "the scheme gs://"),
         ("restore az://b/a", &careless, "the scheme az://"),
         ("backup s3://b/a -unencrypted", &careless, "does not honour conditional writes"),

@@ -3,7 +3,6 @@
 //! `quorate_core::tools::backup` builds the requests and verifies the response. This module chooses the
 //! target, and reports the result.
 
-mod claim;
 mod directory;
 mod download;
 mod follow;

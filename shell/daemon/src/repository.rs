@@ -3,6 +3,7 @@
 //! The commands see only clear text and paths. `storage` has the operations that each place provides.
 
 mod bucket;
+mod claim;
 mod dir;
 mod disk;
 mod encryption;
@@ -20,10 +21,11 @@ use quorate_core::base::error::Refusal;
 use quorate_core::tools::backup::continuous::{Archive, FileLabel, FileStart};
 use quorate_core::tools::backup::{BackupHeader, Lineage, Location};
 
+pub(crate) use claim::Claim;
 pub(crate) use dir::RepositoryDir;
 pub(crate) use encryption::{Identities, Recipients};
-pub(crate) use fault::Fault;
 use fault::FirstFault;
+pub(crate) use fault::{Fault, FaultKind};
 use storage::{NewFile, START_BYTES, Storage, StoredStart};
 
 const BUFFER_BYTES: usize = 256 << 10;
@@ -196,7 +198,7 @@ impl Repository {
             Keys::None | Keys::Public(_) => Refusal::new(format!("{path} is encrypted"))
                 .hint("name the file with the private key: -identity FILE"),
         };
-        Err(self.fault.raise(Fault { refusal, is_transient: false }))
+        Err(self.fault.raise(Fault { refusal, kind: FaultKind::Permanent }))
     }
 
     /// Whether a file exists, and is encrypted.

@@ -11,6 +11,7 @@ use quorate_core::tools::backup::fetch::BackupSources;
 use quorate_core::tools::backup::{self, BackupError, BackupHeader, BackupReader};
 use quorate_ctl::progress::Progress;
 use quorate_shell::{FetchResult, fetch, fetch_with_head};
+use tokio::runtime::Builder;
 use tokio::sync::oneshot;
 
 use super::{Job, write_refusal};
@@ -18,7 +19,7 @@ use crate::console;
 use crate::new_dir::progress_bar;
 use crate::platform::TokioPlatform;
 use crate::repository::NewBackup;
-use crate::threads::runtime;
+use crate::threads;
 
 /// A backup that is durable.
 pub(super) struct SavedBackup {
@@ -72,7 +73,9 @@ impl<'a> Download<'a> {
         mut sources: BackupSources,
         name: impl Fn(&BackupHeader) -> Result<String, String>,
     ) -> Result<SavedBackup, Refusal> {
-        let (runtime, mut cancellation) = (runtime()?, self.cancellation.take());
+        // With one thread, no piece of the backup has to wake another.
+        let runtime = threads::build(Builder::new_current_thread().enable_all())?;
+        let mut cancellation = self.cancellation.take();
         let platform = TokioPlatform::new(runtime.handle().clone(), &self.job.config, None);
         loop {
             let call = sources.next_call()?;

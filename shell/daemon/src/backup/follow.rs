@@ -11,8 +11,8 @@ use std::time::Duration;
 use quorate_core::base::error::Refusal;
 use quorate_core::base::http::Call;
 use quorate_core::tools::backup::continuous::{
-    ArchiveDir as _, ArchiveFiles as _, ChangeBatch, FollowRun, FollowerLimits, LineageDir,
-    PollResponse, path_of,
+    ArchiveDir as _, ArchiveFiles as _, FollowRun, FollowerLimits, LineageDir, PollResponse,
+    path_of,
 };
 use quorate_core::tools::backup::fetch::BackupSources;
 use quorate_core::tools::backup::{BackupHeader, Lineage};
@@ -20,16 +20,15 @@ use quorate_shell::{FetchResult, Platform as _, fetch};
 use tokio::runtime::Runtime;
 use tokio::signal::unix::{SignalKind, signal};
 use tokio::sync::oneshot;
-use tokio::task::block_in_place;
 
-use super::claim::{Claim, stand_by};
 use super::download::Download;
 use super::{Job, write_refusal};
 use crate::console;
 use crate::platform::TokioPlatform;
-use crate::repository::{Fault, RepositoryDir, partial};
+use crate::repository::{Claim, Fault, FaultKind, RepositoryDir, partial};
 use crate::threads::runtime;
 
+/// After a takeover, this also lets the earlier job end the write that it has begun.
 const RESTART_PAUSE: Duration = Duration::from_secs(1);
 
 /// Follows the cluster until a signal arrives.
@@ -45,22 +44,33 @@ pub(super) fn run(job: &Job, to: &str, keep_for: Duration) -> Result<Infallible,
         keep_for,
         runtime,
         platform,
-        claim,
+        claim: claim.as_ref(),
         lineage: None,
         interruption: None,
     };
     loop {
         let Err(refusal) = command.follow_lineages();
-        match job.repository.take_fault() {
-            None => return Err(refusal),
-            Some(Fault { refusal, is_transient: false }) => return Err(refusal),
-            Some(Fault { refusal: Refusal { message, hints, .. }, .. }) => {
-                if command.interruption.replace(message.clone()).is_none() {
+        let Some(Fault { refusal, kind }) = job.repository.take_fault() else {
+            return Err(refusal);
+        };
+        let (Some(claim), Refusal { message, hints, .. }) = (&claim, &refusal) else {
+            return Err(refusal);
+        };
+        match kind {
+            FaultKind::Permanent => return Err(refusal),
+            FaultKind::Unexpected if !claim.was_held.get() => return Err(refusal),
+            FaultKind::Unexpected | FaultKind::Transient => {
+                if command.interruption.replace(message.clone()).as_ref() != Some(message) {
                     console::message(&format!("{message}; retrying. {}", hints.join("; ")));
                 }
-                thread::sleep(RESTART_PAUSE);
+            }
+            FaultKind::TookOver => console::message(message),
+            FaultKind::Displaced => {
+                console::message(&format!("{message}; waiting until it stops"));
+                claim.stand_by(&job.repository);
             }
         }
+        thread::sleep(RESTART_PAUSE);
     }
 }
 
@@ -71,19 +81,11 @@ struct Follow<'a> {
     runtime: Runtime,
     platform: TokioPlatform,
     /// Set in a bucket.
-    claim: Option<Claim>,
+    claim: Option<&'a Claim>,
     /// The directory, once it is known, and the cluster for which it was created.
     lineage: Option<(LineageDir, Option<Lineage>)>,
     /// The fault that has ended the last run, until another has begun.
     interruption: Option<String>,
-}
-
-/// Why a run has ended without an error.
-enum RunEnd {
-    /// The members have this other history.
-    Replaced(Lineage),
-    /// Another job has taken over.
-    Displaced,
 }
 
 /// What the thread of a download sends.
@@ -112,25 +114,16 @@ impl<'a> Follow<'a> {
             let path = current.path(root);
             let _lock = (current != LineageDir::FIRST).then(|| prepare(&path)).transpose()?;
             // The thread of a download ends once the run has dropped its channels.
-            match thread::scope(|scope| self.follow(open(&path), expected, scope))? {
-                RunEnd::Displaced => {
-                    console::message(&format!(
-                        "another job has taken over {path}; waiting until it stops"
-                    ));
-                    stand_by(&open(&path));
-                }
-                RunEnd::Replaced(lineage) => {
-                    let next = current.successor(root, lineage, open)?;
-                    self.check_fault()?;
-                    console::message(&format!(
-                        "the cluster was restored, forced or formed again, so its backup continues in \
-                         {}. The earlier files stay, and can be restored as {}",
-                        next.path(root),
-                        current.name_in(root)
-                    ));
-                    self.lineage = Some((next, Some(lineage)));
-                }
-            }
+            let lineage = thread::scope(|scope| self.follow(open(&path), expected, scope))?;
+            let next = current.successor(root, lineage, open)?;
+            self.check_fault()?;
+            console::message(&format!(
+                "the cluster was restored, forced or formed again, so its backup continues in {}. The \
+                 earlier files stay, and can be restored as {}",
+                next.path(root),
+                current.name_in(root)
+            ));
+            self.lineage = Some((next, Some(lineage)));
         }
     }
 
@@ -143,18 +136,18 @@ impl<'a> Follow<'a> {
         }
     }
 
-    /// Follows one lineage into `dir`.
+    /// Follows one lineage into `dir`. Returns the one that has replaced it.
     fn follow<'scope>(
         &mut self,
-        mut dir: RepositoryDir<'_>,
+        mut dir: RepositoryDir<'a>,
         expected: Option<Lineage>,
         scope: &'scope Scope<'scope, '_>,
-    ) -> Result<RunEnd, Refusal>
+    ) -> Result<Lineage, Refusal>
     where
         'a: 'scope,
     {
         let Self { job, keep_for, platform, claim, .. } = &*self;
-        claim.iter().for_each(|claim| claim.take(&dir));
+        dir.claim = *claim;
         let limits =
             if claim.is_some() { FollowerLimits::for_bucket() } else { FollowerLimits::default() };
         let mut run =
@@ -164,21 +157,13 @@ impl<'a> Follow<'a> {
         if self.interruption.take().is_some() {
             console::message("the bucket responds again");
         }
-        let Self { job, platform, runtime, claim, .. } = &*self;
+        let Self { job, platform, runtime, .. } = &*self;
         let (sender, events) = mpsc::channel();
-        let (mut naming, mut _cancellation, mut checked_at) = (None, None, platform.mono());
+        let (mut naming, mut _cancellation) = (None, None);
         loop {
             let call = run.begin_poll(platform.mono())?;
             let response = runtime.block_on(poll(platform, &call));
             let received = platform.now();
-            let has_entries =
-                matches!(&response, PollResponse::Body(body) if ChangeBatch::has_entries(body));
-            if has_entries || received.mono.since(checked_at) >= limits.idle_interval / 2 {
-                checked_at = received.mono;
-                if claim.as_ref().is_some_and(|claim| claim.is_lost(&dir)) {
-                    return Ok(RunEnd::Displaced);
-                }
-            }
             self.check_fault()?;
             for event in events.try_iter() {
                 match event {
@@ -193,7 +178,7 @@ impl<'a> Follow<'a> {
             }
             let next = run.handle_response(&mut dir, response, received)?;
             if let Some(lineage) = next.successor {
-                return Ok(RunEnd::Replaced(lineage));
+                return Ok(lineage);
             }
             if let Some((name, reply)) = next.base_name.zip(naming.clone()) {
                 let _ = reply.send(name);
@@ -232,8 +217,7 @@ fn begin_download<'scope>(
         let saved = download.run(sources, |header| {
             let (reply, name) = mpsc::channel();
             let _ = events.send(BaseEvent::Header(*header, reply));
-            let name =
-                block_in_place(|| name.recv()).map_err(|_| "the run has ended".to_owned())??;
+            let name = name.recv().map_err(|_| "the run has ended".to_owned())??;
             Ok(path_of(&to, &name))
         });
         let _ = events.send(BaseEvent::Ended(saved.map(drop)));

@@ -10,18 +10,20 @@ mod upload;
 use std::collections::BTreeMap;
 use std::io::{self, ErrorKind, Read};
 use std::sync::{Arc, Mutex, PoisonError};
+use std::time::{Duration, Instant};
 
 use bytes::{Buf as _, Bytes};
 use futures_util::stream::{self, BoxStream, StreamExt as _, TryStreamExt as _};
 use object_store::path::Path;
-use object_store::{Error, GetOptions, ObjectStore as _, ObjectStoreExt as _, PutMode};
+use object_store::{Error, GetOptions, ObjectStore as _, ObjectStoreExt as _, PutMode, PutResult};
 use quorate_core::base::error::Refusal;
-use quorate_core::tools::backup::Location;
-use quorate_core::tools::backup::continuous::path_of;
+use quorate_core::tools::backup::continuous::{POSITION_FILE, path_of};
+use quorate_core::tools::backup::{self, Location};
 use tokio::runtime::Runtime;
-use tokio::task::{JoinHandle, block_in_place};
+use tokio::task::JoinHandle;
+use tokio::task::coop::unconstrained;
 
-use super::fault::{Fault, FirstFault};
+use super::fault::{Fault, FaultKind, FirstFault};
 use super::storage::{NewFile, START_BYTES, Storage, StoredStart};
 use crate::threads;
 use client::Clients;
@@ -29,6 +31,9 @@ use upload::Upload;
 
 /// An empty object that a second write must not replace. It stays, so a job need not delete.
 const PROBE: &str = ".quorate-probe";
+
+/// Shorter than the time between two positions of an idle cluster.
+const VERSION_INTERVAL: Duration = Duration::from_secs(25);
 
 const CONCURRENT_HEADERS: usize = 32;
 
@@ -40,6 +45,8 @@ pub(super) struct Bucket {
     runtime: Arc<Runtime>,
     fault: FirstFault,
     read_ahead: Arc<Mutex<BTreeMap<String, PendingRead>>>,
+    /// The path and the time of the last position, if that has got a version.
+    versioned_position: Arc<Mutex<Option<(String, Instant)>>>,
 }
 
 impl Bucket {
@@ -61,6 +68,7 @@ impl Bucket {
             runtime: runtime.into(),
             fault,
             read_ahead: Arc::default(),
+            versioned_position: Arc::default(),
         })
     }
 
@@ -71,16 +79,17 @@ impl Bucket {
         Path::parse(key).map_err(|_| {
             let refusal = Refusal::new(format!("{path:?} is not a valid path in a bucket"))
                 .hint("remove control characters, doubled slashes, and the parts . and ..");
-            self.fault.raise(Fault { refusal, is_transient: false })
+            self.fault.raise(Fault { refusal, kind: FaultKind::Permanent })
         })
     }
 
-    /// The caller may be receiving a backup, on another runtime.
+    /// Blocks the thread, even if that runs the task which receives a backup. The bucket's own threads do the I/O.
     fn wait<T>(&self, work: impl Future<Output = T>) -> T {
-        block_in_place(|| self.runtime.handle().block_on(work))
+        let _context = self.runtime.enter();
+        futures_executor::block_on(unconstrained(work))
     }
 
-    /// Runs one operation. All errors but a missing object are faults.
+    /// Runs one operation. All errors but those of one object are faults.
     fn run<T>(
         &self,
         verb: &str,
@@ -92,22 +101,62 @@ impl Bucket {
     }
 
     fn explain(&self, verb: &str, path: &str, error: &Error) -> io::Error {
-        if errors::is_absent(error) {
-            return io::Error::new(ErrorKind::NotFound, "the bucket has no such object");
-        }
-        let mut fault = errors::fault(&format!("{verb} {path}"), error);
-        if matches!(error, Error::AlreadyExists { .. } | Error::Precondition { .. })
-            && verb == "write"
-        {
-            fault.refusal = quorate_core::tools::backup::exists(path);
-        }
-        self.fault.raise(fault)
+        let raise = || self.fault.raise(errors::fault(&format!("{verb} {path}"), error));
+        errors::of_object(error).unwrap_or_else(raise)
     }
 
-    fn put(&self, path: &str, content: Bytes, mode: PutMode) -> io::Result<()> {
+    /// Runs the conditional request that creates an object, whose `start` and length are given.
+    ///
+    /// If a response was lost, the retry meets this job's own object. Headers differ between any two files.
+    fn finish_creation(
+        &self,
+        path: &str,
+        start: &StoredStart,
+        request: impl Future<Output = object_store::Result<PutResult>>,
+    ) -> io::Result<()> {
         let key = self.key(path)?;
-        self.run("write", path, self.clients.store.put_opts(&key, content.into(), mode.into()))
-            .map(drop)
+        let is_stored = self.run("write", path, async {
+            match request.await {
+                Err(error) if errors::is_conflict(&error) => {
+                    Ok(self.fetch_start(&key).await? == *start)
+                }
+                written => written.map(|_| true),
+            }
+        })?;
+        if !is_stored {
+            return Err(self
+                .fault
+                .raise(Fault { refusal: backup::exists(path), kind: FaultKind::Transient }));
+        }
+        Ok(())
+    }
+
+    fn create_small(&self, path: &str, content: Bytes) -> io::Result<()> {
+        let (key, len) = (self.key(path)?, content.len() as u64);
+        let start = (content.slice(..len.min(START_BYTES) as usize), len);
+        self.finish_creation(
+            path,
+            &start,
+            self.clients.store.put_opts(&key, content.into(), PutMode::Create.into()),
+        )
+    }
+
+    /// A bucket with versions keeps each position, and S3 throttles a key that has millions. The position
+    /// only reveals the loss of the newest files, whose versions such a bucket keeps too. So it may lag there.
+    fn replace(&self, path: &str, content: Bytes) -> io::Result<()> {
+        let mut versioned = self.versioned_position.lock().unwrap_or_else(PoisonError::into_inner);
+        if versioned
+            .as_ref()
+            .is_some_and(|(last, at)| last == path && at.elapsed() < VERSION_INTERVAL)
+        {
+            return self.fault.check();
+        }
+        let written =
+            self.run("write", path, self.clients.store.put(&self.key(path)?, content.into()))?;
+        let is_versioned = written.version.is_some_and(|version| version != "null");
+        *versioned = (is_versioned && path.ends_with(POSITION_FILE))
+            .then(|| (path.to_owned(), Instant::now()));
+        Ok(())
     }
 
     /// Refuses a server that ignores the condition of a write.
@@ -138,7 +187,7 @@ impl Bucket {
         ))
         .hint("two jobs could overwrite each other's backups there, so nothing was uploaded")
         .hint("use a release of the server that supports If-None-Match, or copy a local directory");
-        Err(self.fault.raise(Fault { refusal, is_transient: false }))
+        Err(self.fault.raise(Fault { refusal, kind: FaultKind::Permanent }))
     }
 
     fn fetch(&self, path: &str) -> io::Result<PendingRead> {
@@ -163,11 +212,24 @@ impl Bucket {
 }
 
 impl Storage for Bucket {
-    /// Credentials that may not list can still read one object. Any other error is then met again.
     fn is_dir(&self, path: &str) -> bool {
         let Ok(key) = self.key(path) else { return false };
-        let first = || self.wait(self.clients.store.list(Some(&key)).next());
-        key.is_root() || path.ends_with('/') || matches!(first(), Some(Ok(_)))
+        if key.is_root() || path.ends_with('/') {
+            return true;
+        }
+        match self.wait(self.clients.store.list(Some(&key)).next()) {
+            None => false,
+            Some(Ok(_)) => true,
+            Some(Err(error)) => {
+                // Credentials that may not list can still read one object.
+                let is_refused =
+                    errors::response_of(&error).is_some_and(|(status, _)| status == 403);
+                if !is_refused || self.wait(self.fetch_start(&key)).is_err() {
+                    self.explain("list", path, &error);
+                }
+                false
+            }
+        }
     }
 
     /// A response to `HEAD` would not tell a missing bucket from a missing object.
@@ -186,7 +248,7 @@ impl Storage for Bucket {
     }
 
     fn open(&self, path: &str) -> io::Result<(Box<dyn Read>, u64)> {
-        let result = self.run("read", path, self.clients.store.get(&self.key(path)?))?;
+        let result = self.run("read", path, self.clients.bulk.get(&self.key(path)?))?;
         let (len, chunks) = (result.meta.size, result.into_stream());
         let download =
             Download { bucket: self.clone(), path: path.to_owned(), chunks, chunk: Bytes::new() };
@@ -234,15 +296,25 @@ impl Storage for Bucket {
     }
 
     fn write(&self, dir: &str, name: &str, content: &Bytes, replaces: bool) -> io::Result<()> {
-        let mode = if replaces { PutMode::Overwrite } else { PutMode::Create };
-        self.put(&path_of(dir, name), content.clone(), mode)
+        let (path, content) = (path_of(dir, name), content.clone());
+        if replaces { self.replace(&path, content) } else { self.create_small(&path, content) }
     }
 
     fn remove(&self, paths: &[String]) -> io::Result<()> {
         let Some(first) = paths.first() else { return Ok(()) };
         let keys: Vec<Path> = paths.iter().map(|path| self.key(path)).collect::<io::Result<_>>()?;
         let deleted = self.clients.store.delete_stream(stream::iter(keys).map(Ok).boxed());
-        self.run("delete", first, deleted.try_for_each(async |_| Ok(())))
+        self.fault.check()?;
+        // The response refuses each key by itself, so it has no status.
+        self.wait(deleted.try_for_each(async |_| Ok(()))).map_err(|error| {
+            match errors::fault(&format!("delete {first}"), &error) {
+                fault @ Fault { kind: FaultKind::Transient, .. } => self.fault.raise(fault),
+                _ => io::Error::other(format!(
+                    "the bucket refuses a deletion: {}",
+                    errors::root_cause(&error)
+                )),
+            }
+        })
     }
 }
 

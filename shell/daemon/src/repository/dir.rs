@@ -11,7 +11,7 @@ use quorate_core::tools::backup::continuous::{
 };
 use quorate_ctl::progress::Progress;
 
-use super::{Keys, Repository, encryption};
+use super::{Claim, Keys, Repository, encryption};
 use crate::console;
 use crate::host::LocalHost;
 use crate::new_dir::progress_bar;
@@ -19,6 +19,9 @@ use crate::new_dir::progress_bar;
 pub(crate) struct RepositoryDir<'a> {
     pub(crate) repository: &'a Repository,
     path: String,
+    /// Set for a continuous backup in a bucket.
+    pub(crate) claim: Option<&'a Claim>,
+    has_failed_to_delete: bool,
     /// The label of the progress bar for reading changes, and their bytes if those are known.
     pub(crate) progress: Option<(&'static str, Option<u64>)>,
     /// It appears with the first changes, because a base has a bar of its own.
@@ -27,7 +30,14 @@ pub(crate) struct RepositoryDir<'a> {
 
 impl<'a> RepositoryDir<'a> {
     pub(super) fn new(repository: &'a Repository, path: &str) -> Self {
-        Self { repository, path: path.to_owned(), progress: None, bar: OnceCell::new() }
+        Self {
+            repository,
+            path: path.to_owned(),
+            claim: None,
+            has_failed_to_delete: false,
+            progress: None,
+            bar: OnceCell::new(),
+        }
     }
 
     pub(crate) fn file(&self, name: &str) -> String {
@@ -42,16 +52,6 @@ impl<'a> RepositoryDir<'a> {
         if let Some(bar) = self.bar.get() {
             bar.finish_and_clear();
         }
-    }
-
-    /// The stored bytes of a small file, which are not decrypted.
-    pub(crate) fn read_stored(&self, name: &str) -> io::Result<Bytes> {
-        self.repository.storage.read(&self.file(name))
-    }
-
-    /// Writes or replaces a small file, which is not encrypted.
-    pub(crate) fn write_stored(&self, name: &str, content: &Bytes) -> io::Result<()> {
-        self.repository.storage.write(&self.path, name, content, true)
     }
 
     fn encrypt(&self, content: &Bytes) -> io::Result<Bytes> {
@@ -101,14 +101,27 @@ impl ArchiveFiles for RepositoryDir<'_> {
 impl ArchiveDir for RepositoryDir<'_> {
     fn write(&mut self, name: &str, content: &Bytes) -> Result<(), String> {
         let storage = &self.repository.storage;
-        let stored = self.encrypt(content);
+        let claimed = self.claim.map_or(Ok(()), |claim| claim.confirm(self.repository, &self.path));
+        let stored = claimed.and_then(|()| self.encrypt(content));
         let written =
             stored.and_then(|it| storage.write(&self.path, name, &it, name == POSITION_FILE));
         written.map_err(|error| error.to_string())
     }
 
     fn remove(&mut self, names: &[String]) -> Result<(), String> {
-        self.repository.remove(&self.files(names)).map_err(|error| error.to_string())
+        match self.repository.remove(&self.files(names)) {
+            // A policy may forbid it. A bucket does not run full, so the backup must go on.
+            Err(error) if self.repository.is_bucket && !self.repository.has_fault() => {
+                if !std::mem::replace(&mut self.has_failed_to_delete, true) {
+                    self.print(&format!(
+                        "old files stay in {}, so it keeps growing: {error}",
+                        self.path
+                    ));
+                }
+                Ok(())
+            }
+            removed => removed.map_err(|error| error.to_string()),
+        }
     }
 
     fn sync(&mut self) -> Result<(), String> {
@@ -116,7 +129,7 @@ impl ArchiveDir for RepositoryDir<'_> {
     }
 
     fn read_fingerprint(&self, name: &str) -> Option<Fingerprint> {
-        let stored = self.read_stored(name).ok()?;
+        let stored = self.repository.storage.read(&self.file(name)).ok()?;
         if stored.starts_with(encryption::MAGIC) {
             return encryption::read_label(&stored[..], stored.len() as u64).ok()?.0?.fingerprint;
         }

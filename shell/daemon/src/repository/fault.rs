@@ -11,8 +11,21 @@ use quorate_core::base::error::Refusal;
 #[derive(Clone, Debug)]
 pub(crate) struct Fault {
     pub(crate) refusal: Refusal,
-    /// Whether it may end without an operator.
-    pub(crate) is_transient: bool,
+    pub(crate) kind: FaultKind,
+}
+
+/// What a continuous backup does about a fault. Any other command exits.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum FaultKind {
+    /// Only an operator can end it.
+    Permanent,
+    /// It is a wrong setting at the start, and probably transient later.
+    Unexpected,
+    Transient,
+    /// This job has taken over from another, so its listing may be outdated.
+    TookOver,
+    /// Another job has taken over from this one.
+    Displaced,
 }
 
 /// The first fault, shared by the threads of a command.

@@ -484,7 +484,7 @@ impl Archive {
 pub(super) struct BaseName {
     pub(super) index: u64,
     revision: i64,
-    /// Replaces the time in the header, if the member's clock was behind.
+    /// Replaces the time in the header, if the member's clock was behind, or the plain name was taken.
     taken: Option<WallTime>,
 }
 

@@ -127,11 +127,6 @@ impl ChangeBatch {
         Ok(Self { header, chunks: [body].into() })
     }
 
-    /// Whether an encoded batch is longer than its header.
-    pub const fn has_entries(encoded: &[u8]) -> bool {
-        encoded.len() > HEADER_LEN
-    }
-
     /// Encodes the batch.
     pub fn encode(&self) -> Bytes {
         let mut crc = crc32fast::Hasher::new();

@@ -66,6 +66,13 @@ impl FileCatalog {
         self.changes.extend(parse_changes_name(name).map(|(after, last)| (last, after)));
     }
 
+    /// Whether a base or a file of changes has this name, even if it is damaged.
+    pub(super) fn has(&self, name: &str) -> bool {
+        parse_base_name(name).is_some_and(|base| self.bases.contains(&(base.index, name.into())))
+            || parse_changes_name(name)
+                .is_some_and(|(after, last)| self.changes.contains(&(last, after)))
+    }
+
     /// Adds a base. Returns the names of other bases at its index, because only one can count.
     pub(super) fn replace_base(&mut self, index: u64, name: &str) -> Vec<String> {
         let others = self.bases.extract_if(.., |it| it.0 == index && it.1 != name);

@@ -152,6 +152,10 @@ impl FollowRun {
             PollResponse::Broken(cause) => self.follower.handle_failure(&cause),
         }?;
         for (name, content) in &step.write {
+            // The follower has gone back behind this file, so it is damaged.
+            if self.catalog.has(name) {
+                delete(dir, core::slice::from_ref(name))?;
+            }
             let has_room = check_reserve(dir.space(), content.len() as u64);
             let written = has_room.and_then(|()| dir.write(name, content));
             written.map_err(|cause| with_deletable_files(dir, unwritable(dir.path(), &cause)))?;
@@ -267,7 +271,10 @@ impl FollowRun {
         // Those may be much later than the request, if the first members did not respond.
         let latest = self.base_requested.unix_nanos().max(entry.time);
         let lag = latest.saturating_sub(header.taken.unix_nanos());
-        let name = base_name(index, entry.revision, (lag > MAX_TIME_ERROR).then_some(now));
+        // In an idle cluster, a base may replace one that is damaged, or has other recipients.
+        let is_taken = self.catalog.has(&base_name(index, entry.revision, None));
+        let name =
+            base_name(index, entry.revision, (lag > MAX_TIME_ERROR || is_taken).then_some(now));
         self.base = NextBase::Named(index, name.clone());
         Some(Ok(name))
     }

@@ -14,9 +14,10 @@ use super::errors::root_cause;
 use crate::environment::read_variable;
 use crate::platform::default_provider;
 
-/// The default limits a whole request to 30 s, which is too short for a large backup. This one limits the
-/// time from a request to its response, and between two pieces of that.
-const READ_TIMEOUT: Duration = Duration::from_secs(120);
+/// The default limits a whole request to 30 s, which is too short for a large backup. These limit the time
+/// from a request to its response, and between two pieces of that. Parts need an uplink of 1 Mbit/s.
+const READ_TIMEOUT: Duration = Duration::from_secs(60);
+const BULK_READ_TIMEOUT: Duration = Duration::from_secs(300);
 
 /// About ten seconds of refused connections. A signature is valid for longer than the timeout.
 const RETRIES: RetryConfig = RetryConfig {
@@ -29,18 +30,22 @@ const RETRIES: RetryConfig = RetryConfig {
     retry_timeout: Duration::from_secs(300),
 };
 
-/// A value in one of these means that the credentials do not come from a machine's metadata service.
-const CREDENTIAL_SOURCES: [Key; 5] = [
-    Key::AccessKeyId,
-    Key::SecretAccessKey,
-    Key::WebIdentityTokenFile,
-    Key::ContainerCredentialsRelativeUri,
-    Key::ContainerCredentialsFullUri,
+/// All interruptions of one download share these. Each continuation is signed anew.
+const BULK_RETRIES: RetryConfig =
+    RetryConfig { max_retries: 100, retry_timeout: Duration::from_secs(24 * 3600), ..RETRIES };
+
+/// The variables of a role that need another one. The library would use the machine's role instead.
+const ROLE_VARIABLES: [[&str; 2]; 3] = [
+    ["AWS_WEB_IDENTITY_TOKEN_FILE", "AWS_ROLE_ARN"],
+    ["AWS_ROLE_ARN", "AWS_WEB_IDENTITY_TOKEN_FILE"],
+    ["AWS_CONTAINER_CREDENTIALS_FULL_URI", "AWS_CONTAINER_AUTHORIZATION_TOKEN_FILE"],
 ];
 
 /// The clients of one bucket.
 pub(super) struct Clients {
     pub(super) store: AmazonS3,
+    /// Is more patient, for the parts of an upload and for long downloads.
+    pub(super) bulk: AmazonS3,
     /// Adds `If-None-Match` to each request, because the library cannot complete an upload conditionally.
     pub(super) creating: AmazonS3,
 }
@@ -53,15 +58,27 @@ pub(super) fn build(bucket: &str) -> Result<Clients, Refusal> {
     // The server verifies each part by the hash in its signature.
     let builder = builder.with_bucket_name(bucket).with_retry(RETRIES).with_unsigned_payload(false);
     let invalid = |error: object_store::Error| {
-        Refusal::new(format!("the AWS_ variables are invalid: {}", root_cause(&error)))
+        Refusal::new(format!(
+            "cannot prepare requests with these AWS_ variables: {}",
+            root_cause(&error)
+        ))
     };
     let store = builder.clone().with_client_options(options.clone()).build().map_err(invalid)?;
+    let builder = builder.with_credentials(store.credentials().clone());
+    let patient = match read_variable("AWS_READ_TIMEOUT") {
+        Some(_) => options.clone(),
+        None => options.clone().with_read_timeout(BULK_READ_TIMEOUT),
+    };
+    let bulk = builder.clone().with_client_options(patient.clone()).with_retry(BULK_RETRIES);
     let condition =
         ("if-none-match".parse().expect("the name is valid"), HeaderValue::from_static("*"));
-    let options = options.with_default_headers(HeaderMap::from_iter([condition]));
-    let creating =
-        builder.with_client_options(options).with_credentials(store.credentials().clone());
-    Ok(Clients { store, creating: creating.build().map_err(invalid)? })
+    let creating = builder
+        .with_client_options(patient.with_default_headers(HeaderMap::from_iter([condition])));
+    Ok(Clients {
+        store,
+        bulk: bulk.build().map_err(invalid)?,
+        creating: creating.build().map_err(invalid)?,
+    })
 }
 
 /// Like [`AmazonS3Builder::from_env`], but cleans the values, ignores empty ones, and knows more of them.
@@ -87,8 +104,8 @@ fn read_settings() -> Result<(AmazonS3Builder, ClientOptions), Refusal> {
             _ => builder = builder.with_config(key, value),
         }
     }
-    if !CREDENTIAL_SOURCES.iter().any(|key| builder.get_config_value(key).is_some()) {
-        check_machine_role_is_meant()?;
+    if builder.get_config_value(&Key::AccessKeyId).is_none() {
+        check_role()?;
     }
     if let Some(path) = read_variable("AWS_CA_BUNDLE") {
         options = read_certificates(&path)?
@@ -109,10 +126,21 @@ fn check_endpoint(variable: &str, value: &str) -> Result<String, Refusal> {
     }
 }
 
-/// The machine's role may belong to another account than a profile does.
-fn check_machine_role_is_meant() -> Result<(), Refusal> {
+/// Refuses settings with which the library would fall back to the machine's role, although another is meant.
+fn check_role() -> Result<(), Refusal> {
+    let has = |name| read_variable(name).is_some();
+    if ROLE_VARIABLES.iter().any(|pair| pair.iter().all(|it| has(it)))
+        || has("AWS_CONTAINER_CREDENTIALS_RELATIVE_URI")
+    {
+        return Ok(());
+    }
+    if let Some([one, other]) = ROLE_VARIABLES.iter().find(|[one, _]| has(one)) {
+        return Err(
+            Refusal::new(format!("{one} needs {other}")).hint(super::errors::CREDENTIALS_HINT)
+        );
+    }
     let is_disabled = read_variable("AWS_EC2_METADATA_DISABLED");
-    let cause = if read_variable("AWS_PROFILE").is_some() {
+    let cause = if has("AWS_PROFILE") {
         "AWS_PROFILE is set, but profiles are not read"
     } else if is_disabled.is_some_and(|it| it.eq_ignore_ascii_case("true")) {
         "no variable has credentials for the bucket, and AWS_EC2_METADATA_DISABLED is set"

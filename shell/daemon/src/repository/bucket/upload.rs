@@ -5,11 +5,11 @@ use std::mem;
 
 use object_store::multipart::{MultipartStore as _, PartId};
 use object_store::path::Path;
-use object_store::{MultipartId, PutMode, PutPayload};
+use object_store::{MultipartId, PutPayload};
 use tokio::task::JoinHandle;
 
 use super::Bucket;
-use crate::repository::storage::NewFile;
+use crate::repository::storage::{NewFile, START_BYTES};
 
 /// S3 takes up to 10,000 parts. All but the last need 5 MiB, and some servers need them equal.
 const MIN_PART_BYTES: u64 = 8 << 20;
@@ -23,6 +23,9 @@ pub(super) struct Upload {
     key: Path,
     part_bytes: usize,
     buffer: Vec<u8>,
+    /// The first bytes, and the number of all.
+    start: Vec<u8>,
+    len: u64,
     /// Set from the first full part until the object is complete. A smaller object needs one request.
     id: Option<MultipartId>,
     stored: Vec<PartId>,
@@ -38,6 +41,8 @@ impl Upload {
             path: path.to_owned(),
             part_bytes: usize::try_from(part_bytes).map_err(io::Error::other)?,
             buffer: Vec::new(),
+            start: Vec::new(),
+            len: 0,
             id: None,
             stored: Vec::new(),
             in_flight: Vec::new(),
@@ -46,10 +51,14 @@ impl Upload {
 
     fn send_part(&mut self) -> io::Result<()> {
         self.await_parts(CONCURRENT_PARTS - 1)?;
-        let (store, key) = (self.bucket.clients.store.clone(), self.key.clone());
+        let (store, key) = (self.bucket.clients.bulk.clone(), self.key.clone());
         let id = match &self.id {
             Some(id) => id.clone(),
-            None => self.bucket.run("write", &self.path, store.create_multipart(&key))?,
+            None => self.bucket.run(
+                "write",
+                &self.path,
+                self.bucket.clients.store.create_multipart(&key),
+            )?,
         };
         self.id = Some(id.clone());
         let index = self.stored.len() + self.in_flight.len();
@@ -77,6 +86,8 @@ impl Write for Upload {
         }
         let len = bytes.len().min(self.part_bytes - self.buffer.len());
         self.buffer.extend_from_slice(&bytes[..len]);
+        self.start.extend(bytes[..len].iter().take(START_BYTES as usize - self.start.len()));
+        self.len += len as u64;
         Ok(len)
     }
 
@@ -89,13 +100,14 @@ impl NewFile for Upload {
     fn commit(mut self: Box<Self>) -> io::Result<()> {
         let Some(id) = self.id.clone() else {
             let content = mem::take(&mut self.buffer);
-            return self.bucket.put(&self.path, content.into(), PutMode::Create);
+            return self.bucket.create_small(&self.path, content.into());
         };
         self.send_part()?;
         self.await_parts(0)?;
         let parts = mem::take(&mut self.stored);
+        let start = (mem::take(&mut self.start).into(), self.len);
         let completing = self.bucket.clients.creating.complete_multipart(&self.key, &id, parts);
-        self.bucket.run("write", &self.path, completing)?;
+        self.bucket.finish_creation(&self.path, &start, completing)?;
         self.id = None;
         Ok(())
     }

@@ -152,6 +152,18 @@ fn base_is_taken_if_the_latest_state_needs_another_key() {
 }
 
 #[test]
+fn base_of_an_idle_cluster_replaces_one_with_other_keys_under_another_name() {
+    let old = base(base_header(END, 0)).0;
+    let dir =
+        MemoryDir { encrypted: [(old.clone(), true)].into(), ..MemoryDir::new(aged(&[(END, 0)])) };
+    let mut backup = Backup::resume_with(dir, Duration::MAX, FollowerLimits::default());
+    assert!(backup.poll(END));
+    backup.store_base(END);
+    assert!(!backup.dir.files.borrow().contains_key(&old));
+    assert!(!(0..20).any(|_| backup.poll(END)));
+}
+
+#[test]
 fn directory_with_a_file_without_a_label_is_not_continued() {
     for has_label in [false, true] {
         let encrypted = [(changes(END - 1, END).0, has_label)].into();
