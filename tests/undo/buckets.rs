@@ -82,6 +82,10 @@ fn scheduled_backups_are_kept_restored_and_refused_with_their_cause() {
 
     site.assert_prints("backup s3://backups/one", 0, "encrypted, and saved");
     site.assert_prints("backup s3://backups/one", 1, "already exists");
+    site.assert_prints("backup s3://backups/daily", 1, "is a prefix");
+    for line in ["backup s3://backups/one -follow", "backup s3://backups/one/a/b"] {
+        site.assert_prints(line, 1, "one is an object");
+    }
     site.rclone("copy s3:backups/one .");
     run(&site.cluster, "restore one -check -identity key", 0);
     let stored = fs::read(site.cluster.dir().join("one")).expect("the copy is read");

@@ -30,6 +30,10 @@ fn backup_role_takes_each_kind_of_backup_and_nothing_else() {
     run(&cluster, "user add-backup job:pw --user root:pw", 0);
     assert_prints(&cluster, "user add-backup root:new --user root:pw", 128, "has the role root");
 
+    run(&cluster, "role grant-permission quorate-backup write k --user root:pw", 0);
+    assert_prints(&cluster, "user add-backup new:pw --user root:pw", 128, "has permissions");
+    run(&cluster, "role revoke-permission quorate-backup k --user root:pw", 0);
+
     for user in ["other:pw", "job:old"] {
         assert_prints(&cluster, &format!("backup a --user {user}"), 1, "role quorate-backup");
     }

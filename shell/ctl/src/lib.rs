@@ -83,14 +83,14 @@ pub trait Host {
     fn map(&self, file: &File) -> io::Result<Bytes>;
 
     /// Returns the header of a backup, and its v3 keys with a history that includes `point`.
-    /// `identity` is the file with the private keys.
+    /// `identities` are the files with the private keys.
     ///
     /// # Errors
     /// The backup cannot be read, or cannot be restored to that point.
     fn read_backup(
         &self,
         path: &str,
-        identity: Option<&str>,
+        identities: &[&str],
         point: RestorePoint,
     ) -> Result<(BackupHeader, KeyspaceImage), Refusal>;
 
@@ -101,7 +101,7 @@ pub trait Host {
     fn read_history(
         &self,
         path: &str,
-        identity: Option<&str>,
+        identities: &[&str],
         reader: HistoryReader<'_>,
     ) -> Result<(), Refusal>;
 

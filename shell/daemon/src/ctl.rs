@@ -88,19 +88,19 @@ impl Host for Binary {
     fn read_backup(
         &self,
         path: &str,
-        identity: Option<&str>,
+        identities: &[&str],
         point: RestorePoint,
     ) -> Result<(BackupHeader, KeyspaceImage), Refusal> {
-        Repository::read_from(path, identity, |it| restore::keys::read(it, path, point))
+        Repository::read_from(path, identities, |it| restore::keys::read(it, path, point))
     }
 
     fn read_history(
         &self,
         path: &str,
-        identity: Option<&str>,
+        identities: &[&str],
         reader: HistoryReader<'_>,
     ) -> Result<(), Refusal> {
-        Repository::read_from(path, identity, |it| restore::keys::read_history(it, path, reader))
+        Repository::read_from(path, identities, |it| restore::keys::read_history(it, path, reader))
     }
 
     fn temp_dir(&self) -> PathBuf {

@@ -343,10 +343,17 @@ fn parse_subcommand(
     let mut parsed = CommandLine::new(command(operands));
     parsed.subcommand = Some(name);
     for (flag, mut text) in last_values(subcommand.flags(), &given) {
-        if subcommand.has_start && flag.name == "endpoints" || flag.name == "recipient" {
-            // As in etcd and in age, these flags add to their earlier values.
+        // As in etcd and in age, these flags add to their earlier values.
+        let separator = match flag.name {
+            "endpoints" if subcommand.has_start => Some(","),
+            "recipient" => Some(","),
+            "identity" => Some("\n"),
+            _ => None,
+        };
+        if let Some(separator) = separator {
             let lists = given.iter().filter(|(name, _)| *name == flag.name);
-            text = Vec::from_iter(lists.map(|(_, list)| sanitize_value(flag, list))).join(",");
+            text =
+                Vec::from_iter(lists.map(|(_, list)| sanitize_value(flag, list))).join(separator);
         }
         if subcommand.non_member_flags().any(|own_flag| own_flag.name == flag.name) {
             let value = sanitize_value(flag, &text);

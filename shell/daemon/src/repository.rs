@@ -74,18 +74,18 @@ impl Repository {
         Ok(Self { storage, keys, fault, is_bucket, is_pipe: location == Location::Pipe })
     }
 
-    /// Runs `read` on the repository of `path`, with the keys in the file `identity`.
+    /// Runs `read` on the repository of `path`, with the private keys in `identities`, which are files.
     ///
     /// # Errors
     /// Those of `read`, unless a fault explains them.
     pub(crate) fn read_from<T>(
         path: &str,
-        identity: Option<&str>,
+        identities: &[&str],
         read: impl FnOnce(&Self) -> Result<T, Refusal>,
     ) -> Result<T, Refusal> {
         let location = Location::of_source("-from", path)?;
-        let identities =
-            identity.filter(|file| !file.is_empty()).map(Identities::read).transpose()?;
+        let files = Vec::from_iter(identities.iter().copied().filter(|file| !file.is_empty()));
+        let identities = (!files.is_empty()).then(|| Identities::read(&files)).transpose()?;
         // The client calls this on its runtime, and a bucket has one of its own.
         tokio::task::block_in_place(|| {
             let repository = Self::new(location, identities.map_or(Keys::None, Keys::Private))?;
@@ -191,8 +191,8 @@ impl Repository {
             Keys::Private(keys) => match keys.decrypt(stored)? {
                 Some(clear) => return Ok(clear),
                 None => {
-                    Refusal::new(format!("{path} is not encrypted for any key in {}", keys.file))
-                        .hint("add the private key of one of its recipients to that file")
+                    Refusal::new(format!("{path} is not encrypted for any key in {}", keys.files))
+                        .hint("add -identity FILE with the private key of one of its recipients; if you have, its header is damaged")
                 }
             },
             Keys::None | Keys::Public(_) => Refusal::new(format!("{path} is encrypted"))

@@ -51,10 +51,10 @@ fn report(cli: &CommandLine) -> Result<Report, Refusal> {
     let revisions = cli.subcommand_flag("bump-revision");
     let bump = RevisionBump::parse(revisions, cli.is_subcommand_flag_set("mark-compacted"))?;
     let point = RestorePoint::parse(cli.subcommand_flag("rev"), cli.subcommand_flag("time"))?;
-    let (skips_hash, identity) =
-        (cli.is_subcommand_flag_set("skip-hash-check"), cli.subcommand_flag("identity"));
+    let skips_hash = cli.is_subcommand_flag_set("skip-hash-check");
+    let identities = Vec::from_iter(cli.subcommand_flag("identity").unwrap_or_default().lines());
     if cli.is_subcommand_flag_set("check") {
-        return Repository::read_from(from, identity, |repository| {
+        return Repository::read_from(from, &identities, |repository| {
             source::with_backup(repository, from, point, |it| {
                 check(repository, it, point, skips_hash)
             })
@@ -71,7 +71,7 @@ fn report(cli: &CommandLine) -> Result<Report, Refusal> {
             }
         }
     }
-    Repository::read_from(from, identity, |repository| {
+    Repository::read_from(from, &identities, |repository| {
         source::with_backup(repository, from, point, |source| {
             restore_from(repository, source, point, bump, settings.clone(), cli)
         })

@@ -89,7 +89,7 @@ impl DirContents {
             let file = path_of(path, &name);
             if let Some((header, lineage)) = identify(&file) {
                 scheduled.insert(lineage, (file.clone(), header));
-            } else if !dir.exists(&name) {
+            } else if dir.list().is_ok_and(|names| !names.contains(&name)) {
                 // `-keep` deletes a backup after it has written a newer one, which the listing may lack.
                 return Self::read(path, open, identify);
             }

@@ -6,9 +6,9 @@ use bytes::Bytes;
 use quorate_core::api::v3::{RpcError, RpcRequest};
 use quorate_core::config::root_password::trim_password;
 use quorate_core::proto::auth::{
-    EmptyRequest, Permission, PermissionType, RoleAddRequest, RoleGrantPermissionRequest,
-    RoleRequest, RoleRevokePermissionRequest, UserAddOptions, UserAddRequest,
-    UserChangePasswordRequest, UserGetResponse, UserGrantRoleRequest, UserRequest,
+    EmptyRequest, Permission, PermissionType, RoleAddRequest, RoleGetResponse,
+    RoleGrantPermissionRequest, RoleRequest, RoleRevokePermissionRequest, UserAddOptions,
+    UserAddRequest, UserChangePasswordRequest, UserGetResponse, UserGrantRoleRequest, UserRequest,
     UserRevokeRoleRequest,
 };
 use quorate_core::proto::maintenance::HeaderResponse;
@@ -93,6 +93,12 @@ async fn prepare_backup_user<P: Platform>(
     Context { client, .. }: &Context<'_, P>,
     mut request: UserAddRequest,
 ) -> Result<String, CliError> {
+    let role = RpcRequest::RoleGet(RoleRequest { role: BACKUP_ROLE.into() });
+    if client.call::<RoleGetResponse>(role).await.is_ok_and(|role| !role.perm.is_empty()) {
+        return Err(bad_arguments(format!(
+            "the role {BACKUP_ROLE} has permissions for keys, so revoke those first"
+        )));
+    }
     // As a backup does with the same password from a file.
     request.password = trim_password(&request.password).to_owned();
     let (name, password) = (request.name.clone(), request.password.clone());

@@ -177,6 +177,7 @@ pub(super) fn restore(
     let default_dir = format!("{}.etcd", given("name").unwrap_or("default"));
     let mut words = vec![format!("-data-dir={}", given("data-dir").unwrap_or(&default_dir))];
     words.extend(RESTORE_FLAGS.iter().filter_map(|flag| Some(format!("-{flag}={}", given(flag)?))));
+    words.extend(flags.values("identity").map(|file| format!("-identity={file}")));
     words.extend(given("bump-revision").map(|_| format!("-bump-revision={bump}")));
     words.extend((bump != 0).then(|| "-mark-compacted".to_owned()));
     let words = words.into_iter().map(OsString::from).chain(["-from".into(), path.into()]);

@@ -84,7 +84,7 @@ struct Follow<'a> {
     claim: Option<&'a Claim>,
     /// The directory, once it is known, and the cluster for which it was created.
     lineage: Option<(LineageDir, Option<Lineage>)>,
-    /// The fault that has ended the last run, until another has begun.
+    /// The fault that has ended the last run, until another has stored a file.
     interruption: Option<String>,
 }
 
@@ -116,7 +116,7 @@ impl<'a> Follow<'a> {
             // The thread of a download ends once the run has dropped its channels.
             let lineage = thread::scope(|scope| self.follow(open(&path), expected, scope))?;
             let next = current.successor(root, lineage, open)?;
-            self.check_fault()?;
+            check_fault(self.job)?;
             console::message(&format!(
                 "the cluster was restored, forced or formed again, so its backup continues in {}. The \
                  earlier files stay, and can be restored as {}",
@@ -124,15 +124,6 @@ impl<'a> Follow<'a> {
                 current.name_in(root)
             ));
             self.lineage = Some((next, Some(lineage)));
-        }
-    }
-
-    /// After a fault, no conclusion from the files holds. The caller reports the fault itself.
-    fn check_fault(&self) -> Result<(), Refusal> {
-        if self.job.repository.has_fault() {
-            Err(Refusal::new("the run has met a fault"))
-        } else {
-            Ok(())
         }
     }
 
@@ -153,18 +144,15 @@ impl<'a> Follow<'a> {
         let mut run =
             FollowRun::start(&mut dir, job.sources.clone(), *keep_for, limits, platform.now())?;
         run.expect(expected);
-        self.check_fault()?;
-        if self.interruption.take().is_some() {
-            console::message("the bucket responds again");
-        }
-        let Self { job, platform, runtime, .. } = &*self;
+        check_fault(self.job)?;
+        let Self { job, platform, runtime, interruption, .. } = self;
         let (sender, events) = mpsc::channel();
         let (mut naming, mut _cancellation) = (None, None);
         loop {
             let call = run.begin_poll(platform.mono())?;
             let response = runtime.block_on(poll(platform, &call));
             let received = platform.now();
-            self.check_fault()?;
+            check_fault(job)?;
             for event in events.try_iter() {
                 match event {
                     BaseEvent::Header(header, reply) => {
@@ -177,6 +165,9 @@ impl<'a> Follow<'a> {
                 }
             }
             let next = run.handle_response(&mut dir, response, received)?;
+            if dir.has_written && interruption.take().is_some() {
+                console::message("the bucket responds again");
+            }
             if let Some(lineage) = next.successor {
                 return Ok(lineage);
             }
@@ -189,6 +180,11 @@ impl<'a> Follow<'a> {
             thread::sleep(next.at.since(platform.mono()));
         }
     }
+}
+
+/// After a fault, no conclusion from the files holds. The caller reports the fault itself.
+fn check_fault(job: &Job) -> Result<(), Refusal> {
+    if job.repository.has_fault() { Err(Refusal::new("the run has met a fault")) } else { Ok(()) }
 }
 
 async fn poll(platform: &TokioPlatform, call: &Call) -> PollResponse {

@@ -179,7 +179,7 @@ static RESTORE_FLAGS: [Flag; 10] = [
         "FILE",
         Grammar::Text,
         "",
-        "File with the private key of age, or with several, for an encrypted backup.",
+        "File with private keys of age, for an encrypted backup. It may be repeated.",
     ),
     Flag::new(
         "seed",

@@ -159,6 +159,21 @@ impl Bucket {
         Ok(())
     }
 
+    /// Refuses a prefix at or below an object. MinIO would list only one of the two, and a restore would
+    /// choose one silently.
+    fn check_prefix(&self, dir: &str) -> io::Result<()> {
+        let mut key = Path::ROOT;
+        for part in self.key(dir)?.parts() {
+            key = key.join(part);
+            if self.wait(self.fetch_start(&key)).is_ok() {
+                let refusal = Refusal::new(format!("cannot write to {dir}: {key} is an object"))
+                    .hint("choose another prefix, or move that object");
+                return Err(self.fault.raise(Fault { refusal, kind: FaultKind::Permanent }));
+            }
+        }
+        Ok(())
+    }
+
     /// Refuses a server that ignores the condition of a write.
     fn probe(&self, dir: &str) -> io::Result<()> {
         let key = self.key(&path_of(dir, PROBE))?;
@@ -280,13 +295,28 @@ impl Storage for Bucket {
     }
 
     fn prepare_file(&self, path: &str) -> io::Result<()> {
+        let key = self.key(path)?;
+        // Credentials that may not list can still write one object.
+        let has_objects =
+            || matches!(self.wait(self.clients.store.list(Some(&key)).next()), Some(Ok(_)));
         match path.rsplit_once('/') {
-            Some((dir, name)) if !name.is_empty() && !self.key(path)?.is_root() => self.probe(dir),
-            _ => Err(io::Error::other("it is a prefix, so name it with -to-dir")),
+            Some((dir, name)) if !name.is_empty() && !key.is_root() && !has_objects() => {
+                self.prepare_dir(dir).map(drop)
+            }
+            _ => {
+                let refusal = Refusal::new(format!(
+                    "{path} is a prefix, not the name of a new object"
+                ))
+                .hint(
+                    "add a name after a slash, or name a prefix of scheduled backups with -to-dir",
+                );
+                Err(self.fault.raise(Fault { refusal, kind: FaultKind::Permanent }))
+            }
         }
     }
 
     fn prepare_dir(&self, dir: &str) -> io::Result<Box<dyn Send>> {
+        self.check_prefix(dir)?;
         self.probe(dir)?;
         Ok(Box::new(()))
     }

@@ -21,6 +21,8 @@ pub(crate) struct RepositoryDir<'a> {
     path: String,
     /// Set for a continuous backup in a bucket.
     pub(crate) claim: Option<&'a Claim>,
+    /// Whether it has stored a file.
+    pub(crate) has_written: bool,
     has_failed_to_delete: bool,
     /// The label of the progress bar for reading changes, and their bytes if those are known.
     pub(crate) progress: Option<(&'static str, Option<u64>)>,
@@ -34,6 +36,7 @@ impl<'a> RepositoryDir<'a> {
             repository,
             path: path.to_owned(),
             claim: None,
+            has_written: false,
             has_failed_to_delete: false,
             progress: None,
             bar: OnceCell::new(),
@@ -105,6 +108,7 @@ impl ArchiveDir for RepositoryDir<'_> {
         let stored = claimed.and_then(|()| self.encrypt(content));
         let written =
             stored.and_then(|it| storage.write(&self.path, name, &it, name == POSITION_FILE));
+        self.has_written |= written.is_ok();
         written.map_err(|error| error.to_string())
     }
 

@@ -37,7 +37,7 @@ pub(crate) struct Recipients {
 }
 
 impl Recipients {
-    /// Parses the values of `-recipient`, which are joined with commas.
+    /// Parses the values of `-recipient`, which are joined with commas. Each may have several lines.
     ///
     /// # Errors
     /// One is no public key. It is not repeated, because it may be a private one.
@@ -47,7 +47,8 @@ impl Recipients {
                 .hint("specify a public key, age1...; 'age-keygen -y FILE' prints that of a private key")
                 .into_syntax_error()
         };
-        let texts = Vec::from_iter(list.split(',').map(|key| key.trim().to_ascii_lowercase()));
+        let texts = list.split(',').flat_map(|value| value.trim().split('\n'));
+        let texts = Vec::from_iter(texts.map(|key| key.trim().to_ascii_lowercase()));
         let mut keys = Vec::<Box<dyn age::Recipient + Send + Sync>>::new();
         for text in &texts {
             keys.push(match (text.parse::<x25519::Recipient>(), text.parse::<pq::Recipient>()) {
@@ -134,16 +135,25 @@ fn payload_error(error: io::Error) -> io::Error {
 
 /// The private keys with which a restore decrypts.
 pub(crate) struct Identities {
-    pub(super) file: String,
+    /// The names of their files.
+    pub(super) files: String,
     keys: Vec<Box<dyn age::Identity + Send + Sync>>,
 }
 
 impl Identities {
-    /// Reads the file of `-identity`.
+    /// Reads the files of `-identity`.
     ///
     /// # Errors
-    /// It cannot be read, or has other text than private keys and comments.
-    pub(crate) fn read(file: &str) -> Result<Self, Refusal> {
+    /// One cannot be read, or has other text than private keys and comments.
+    pub(crate) fn read(files: &[&str]) -> Result<Self, Refusal> {
+        let mut keys = Vec::new();
+        for file in files {
+            keys.extend(Self::read_file(file)?);
+        }
+        Ok(Self { files: files.join(", "), keys })
+    }
+
+    fn read_file(file: &str) -> Result<Vec<Box<dyn age::Identity + Send + Sync>>, Refusal> {
         if is_private_key(file) {
             return Err(Refusal::new("-identity needs the name of a file, but has a private key")
                 .hint("put the key into a file that only you can read"));
@@ -159,7 +169,7 @@ impl Identities {
         let parsed =
             IdentityFile::from_buffer(lines.as_bytes()).map_err(|it| unusable(it.to_string()))?;
         match parsed.into_identities() {
-            Ok(keys) if !keys.is_empty() => Ok(Self { file: file.to_owned(), keys }),
+            Ok(keys) if !keys.is_empty() => Ok(keys),
             _ => Err(unusable("it has no private key".to_owned())),
         }
     }
@@ -226,7 +236,7 @@ mod tests {
             assert!(!format!("{refusal:?}").to_uppercase().contains(&private[20..]));
         }
         assert!(
-            !format!("{:?}", Identities::read(&private).err().unwrap()).contains(&private[20..])
+            !format!("{:?}", Identities::read(&[&private]).err().unwrap()).contains(&private[20..])
         );
     }
 
@@ -239,7 +249,7 @@ mod tests {
             [text.clone().into_bytes(), text.encode_utf16().flat_map(u16::to_le_bytes).collect()]
         {
             fs::write(&file, bytes).unwrap();
-            assert_eq!(Identities::read(file.path().to_str().unwrap()).unwrap().keys.len(), 1);
+            assert_eq!(Identities::read(&[file.path().to_str().unwrap()]).unwrap().keys.len(), 1);
         }
     }
 }

@@ -62,12 +62,22 @@ pub(super) fn check(
     let checked = continuous::check(&dir, archive, |name| load_base(&dir, name, spool));
     dir.clear_bar();
     let archive = checked?;
-    let spans = archive.span_bounds().into_iter().map(|SpanBounds { revisions, times }| {
-        let ([first, last], [from, to]) = (revisions, times.map(|time| time.to_string()));
-        json!({ "first_revision": first, "last_revision": last, "from": from, "to": to })
-    });
+    let bounds = archive.span_bounds();
+    let end = bounds.last().map(|it| format!("the last change has log index {}", it.last_index));
+    let spans =
+        bounds.into_iter().map(|SpanBounds { revisions: [first, last], times, last_index }| {
+            let [from, to] = times.map(|time| time.to_string());
+            json!({
+                "first_revision": first,
+                "last_revision": last,
+                "last_log_index": last_index,
+                "from": from,
+                "to": to,
+            })
+        });
+    let lines = archive.notices().chain(archive.spans()).chain(end);
     Ok(Report {
-        lines: archive.notices().chain(archive.spans()).chain(["it is intact".into()]).collect(),
+        lines: lines.chain(["it is intact".into()]).collect(),
         fields: json!({ "restored": false, "path": path, "spans": Vec::from_iter(spans) }),
     })
 }

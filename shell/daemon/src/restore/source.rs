@@ -57,7 +57,7 @@ mod tests {
         };
         let read_from = |from: &Path| {
             let from = from.to_str().unwrap();
-            Repository::read_from(from, None, |it| {
+            Repository::read_from(from, &[], |it| {
                 with_backup(it, from, RestorePoint::Latest, read_file)
             })
         };

@@ -1,5 +1,7 @@
 //! The leader's side of a [move](super::move_request): it publishes a member's new peer URLs once it has
-//! reached that member at one of them, and at none of the listed ones.
+//! reached that member at one of them, and then at none of the listed ones.
+//!
+//! The order matters: a member that is still starting responds nowhere, not even at a listed URL that works.
 
 use alloc::collections::BTreeMap;
 use alloc::format;
@@ -39,8 +41,9 @@ struct MoveCheck {
     term: u64,
     listed: Vec<Url>,
     claimed: Vec<Url>,
-    /// The calls in flight. `None` until they are sent.
+    /// The calls in flight. `None` until those of this stage are sent.
     calls: Option<BTreeMap<CallId, Url>>,
+    /// Whether the member has responded at a claimed URL, so that the listed ones are tried.
     is_reached: bool,
 }
 
@@ -86,15 +89,16 @@ impl MoveChecks {
             else {
                 return false;
             };
+            plant!(PublishUnreachedUrl, check.is_reached = true);
+            let urls = if check.is_reached { &check.listed } else { &check.claimed };
             let calls = check.calls.get_or_insert_with(|| {
                 let ask = |url: &Url| {
                     let call = Call::get(format!("{url}/members"), TlsRole::Peer, CALL_TIMEOUT);
                     (fx.http_for(Owner::MoveChecks, call), url.clone())
                 };
-                check.claimed.iter().chain(&check.listed).map(ask).collect()
+                urls.iter().map(ask).collect()
             });
             let is_done = calls.is_empty();
-            plant!(PublishUnreachedUrl, check.is_reached = true);
             // After another change, the member asks again.
             if is_done && check.is_reached && !cx.raft.change_is_pending() {
                 let moved = Member { peer_urls: check.claimed.clone(), ..member.clone() };
@@ -119,21 +123,20 @@ impl MoveChecks {
         let is_member = report.running().is_some_and(|info| {
             info.responder == Some(id) && info.compare(cx.cluster_key()) == ClusterMatch::Same
         });
-        let is_listed = check.listed.contains(&url);
-        plant!(PublishUnreachedUrl if !is_listed, return);
-        plant!(MoveReachedMember if is_listed, return);
-        check.is_reached |= is_member;
-        let may_reach = check.is_reached
-            || check.calls.iter().flatten().any(|(_, url)| !check.listed.contains(url));
-        let obstacle = match (is_listed, is_member) {
-            (false, false) if may_reach => return,
-            (true, true) => format!("member {id} still responds at {url}"),
-            (false, false) => format!(
+        plant!(MoveReachedMember if check.is_reached, return);
+        let may_reach = check.calls.as_ref().is_some_and(|calls| !calls.is_empty());
+        let obstacle = match (check.is_reached, is_member) {
+            (false, true) => {
+                (check.is_reached, check.calls) = (true, None);
+                return;
+            }
+            (false, false) if !may_reach => format!(
                 "the leader does not reach this member at {url} ({}): check -listen-peer-urls, DNS, \
                  firewalls and its peer certificate",
                 report.describe()
             ),
-            (true, false) | (false, true) => return,
+            (true, true) => format!("member {id} still responds at {url}"),
+            (_, false) => return,
         };
         self.checks.remove(&id);
         self.obstacles.insert(id, obstacle);

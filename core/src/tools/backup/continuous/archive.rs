@@ -130,6 +130,8 @@ pub struct SpanBounds {
     pub revisions: [i64; 2],
     /// The first and the last moment.
     pub times: [Rfc3339; 2],
+    /// The log index of the last change. Unlike a revision, it also counts changes of v2 keys, users and leases.
+    pub last_index: u64,
 }
 
 impl Archive {
@@ -358,16 +360,17 @@ impl Archive {
             self.bases.values().map(|base| self.span(base)).collect();
         spans.dedup_by_key(|span| span.index);
         let bounds =
-            |RestorableSpan { base, revision, until, .. }: RestorableSpan<'_>| SpanBounds {
+            |RestorableSpan { base, revision, until, index, .. }: RestorableSpan<'_>| SpanBounds {
                 revisions: [base.revision, revision],
                 times: [base.header.taken.unix_nanos(), until].map(Rfc3339),
+                last_index: index,
             };
         spans.into_iter().map(bounds).collect()
     }
 
     /// Describes each span that can be restored.
     pub fn spans(&self) -> Vec<String> {
-        let describe = |SpanBounds { revisions: [first, last], times: [since, until] }| {
+        let describe = |SpanBounds { revisions: [first, last], times: [since, until], .. }| {
             format!("revisions {first} to {last} can be restored, from {since} to {until}")
         };
         self.span_bounds().into_iter().map(describe).collect()

@@ -152,7 +152,9 @@ pub(super) const DEFRAG: [Flag; 2] =
 
 pub(super) const SAVE: [Flag; 1] =
     [flag(&["local"], Switch, "accept a member without a leader, which may lack the last writes")];
-pub(super) const RESTORE: [Flag; 10] = [
+pub(super) const IDENTITY: Flag =
+    flag(&["identity"], Text(""), "decrypt the backup with the private key in this file");
+pub(super) const RESTORE: [Flag; 11] = [
     flag(&["data-dir"], Text(""), "the directory to create (default: NAME.etcd)"),
     flag(&["wal-dir"], Text(""), "a separate directory for the write-ahead log"),
     flag(&["name"], Text("default"), "the name of this member"),
@@ -163,6 +165,7 @@ pub(super) const RESTORE: [Flag; 10] = [
         Text("http://localhost:2380"),
         "this member's peer URLs",
     ),
+    IDENTITY,
     flag(&["skip-hash-check"], Switch, "accept a copy of member/snap/db, which has no checksum"),
     flag(
         &["bump-revision"],

@@ -1,6 +1,6 @@
 //! The commands `history` and `revert`, which `etcdctl` lacks.
 
-use super::flags::PREFIX;
+use super::flags::{IDENTITY, PREFIX};
 use crate::args::ArgKind::Key;
 use crate::args::FlagKind::{Integer, Switch, Text};
 use crate::args::{Command, Flag};
@@ -15,8 +15,6 @@ const BROKEN_PIPE: (u8, &str) = (141, "The reader has closed the pipe.");
 
 const SEGMENT: Flag =
     flag(&["segment"], Text(""), "only keys with this part between slashes, such as a namespace");
-const IDENTITY: Flag =
-    flag(&["identity"], Text(""), "decrypt the backup with the private key in this file");
 const HISTORY_FLAGS: [Flag; 6] = [
     PREFIX,
     SEGMENT,

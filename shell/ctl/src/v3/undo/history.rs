@@ -71,7 +71,7 @@ pub(in crate::v3) fn of_backup(
     let reader = HistoryReader::new(line.flags.number("rev"), &mut sink);
     let read = host.read_history(
         line.flags.value("from").unwrap_or_default(),
-        line.flags.value("identity"),
+        &Vec::from_iter(line.flags.values("identity")),
         reader,
     );
     printed.and_then(|()| listing.flush())?;

@@ -173,8 +173,9 @@ pub(in crate::v3) async fn run<P: Platform>(
         Some(path) => {
             // Loading may take minutes, so a wrong endpoint or password must fail first.
             current_header(context, &keys).await?;
-            let backup =
-                host.read_backup(path, line.flags.value("identity"), point).map_err(refused)?;
+            let backup = host
+                .read_backup(path, &Vec::from_iter(line.flags.values("identity")), point)
+                .map_err(refused)?;
             let cluster = current_header(context, &keys).await?;
             foreign = origin::difference(client, cluster, &keys, &backup).await;
             let (header, image) = backup;

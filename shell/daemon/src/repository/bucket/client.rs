@@ -104,8 +104,13 @@ fn read_settings() -> Result<(AmazonS3Builder, ClientOptions), Refusal> {
             _ => builder = builder.with_config(key, value),
         }
     }
+    let endpoint =
+        [Key::S3Endpoint, Key::Endpoint].iter().find_map(|it| builder.get_config_value(it));
     if builder.get_config_value(&Key::AccessKeyId).is_none() {
         check_role()?;
+    } else if endpoint.is_some_and(|url| url.starts_with("http:")) {
+        // The library would refuse a machine without CAs, although nothing needs one.
+        options = options.with_no_system_certificates(true);
     }
     if let Some(path) = read_variable("AWS_CA_BUNDLE") {
         options = read_certificates(&path)?

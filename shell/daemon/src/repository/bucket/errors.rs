@@ -96,6 +96,9 @@ pub(super) fn fault(action: &str, error: &Error) -> Fault {
             "an object has too many versions",
             "add a lifecycle rule that expires noncurrent versions",
         ),
+        _ if status == 507 || code.ends_with("QuotaExceeded") => {
+            (Transient, "the bucket is full", "free some space, or raise its quota")
+        }
         (401 | 403, _) => (
             Permanent,
             "the credentials lack a permission",
