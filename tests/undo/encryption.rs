@@ -44,8 +44,9 @@ fn each_recipient_decrypts_and_each_mistake_is_named() {
     run(&cluster, "restore -check daily -identity one -identity other", 0);
     run(&cluster, "revert k --from daily --identity two --identity other --dry-run", 0);
     run(&cluster, "snapshot restore daily --identity two --data-dir restored", 0);
-    let mut lines = command(&cluster, "backup lines -recipient");
-    assert!(lines.arg(format!("{one}\r\n{two}")).status().expect("it runs").success());
+    let mut lines = command(&cluster, "backup lines");
+    lines.args(["-recipient", &format!("{one}\r\n{two}")]);
+    assert!(lines.status().expect("it runs").success());
     run(&cluster, "restore -check lines -identity two", 0);
 
     let mut altered = stored.clone();
