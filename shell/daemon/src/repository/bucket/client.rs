@@ -66,8 +66,8 @@ pub(super) fn build(bucket: &str) -> Result<Clients, Refusal> {
     let store = builder.clone().with_client_options(options.clone()).build().map_err(invalid)?;
     let builder = builder.with_credentials(store.credentials().clone());
     let patient = match read_variable("AWS_READ_TIMEOUT") {
-        Some(_) => options.clone(),
-        None => options.clone().with_read_timeout(BULK_READ_TIMEOUT),
+        Some(_) => options,
+        None => options.with_read_timeout(BULK_READ_TIMEOUT),
     };
     let bulk = builder.clone().with_client_options(patient.clone()).with_retry(BULK_RETRIES);
     let condition =
