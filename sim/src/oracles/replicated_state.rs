@@ -44,6 +44,8 @@ pub(super) struct ReplicatedState {
     loads: Vec<usize>,
     /// For each such number, the index from which a full comparison is due.
     due: Vec<u64>,
+    /// For each such number, the last index of a snapshot at which its v2 store was compared.
+    compared: BTreeMap<usize, u64>,
     /// The v2 store index of each process; `None` until it has applied an entry.
     reached: Vec<Option<u64>>,
     /// By index: the v2 store index.
@@ -165,7 +167,8 @@ impl ReplicatedState {
         let are_ready = view.ready && first.view.ready;
         self.excused += u64::from(are_ready && members.any(|(one, other)| one.name != other.name));
         let mut verdict = compare_views(view, &first.view, is_due);
-        if self.snapshots.contains(&index) {
+        // An idle member publishes many views at one index.
+        if self.snapshots.contains(&index) && self.compared.insert(load, index) != Some(index) {
             verdict = verdict.and_then(|()| compare_v2(&view.store, &first.view.store));
         }
         self.report(node, index, verdict.map_err(at_node(first.node)))

@@ -188,11 +188,19 @@ fn check_founder(world: &mut impl Hosts, host: usize, output: &Output) -> Result
 }
 
 fn check_forced(world: &mut impl Hosts, host: usize, output: &Output) -> Result<(), &'static str> {
-    let WorldParts { host_states, in_liveness, .. } = world.parts();
-    let HostState { has_force_flag: true, split: watch, .. } = &mut host_states[host] else {
+    if !world.parts().host_states[host].has_force_flag {
         return Ok(());
-    };
+    }
+    let is_forcing = matches!(output, Output::Note(Note::Forced { .. } | Note::ForceDeclined { .. }));
+    // An ordinary restart with `-auto-join` asks its peers too, but a repair only for confirmed lists.
+    let is_asking = matches!(output, Output::Http { request, .. } if request.url.ends_with("/members"));
+    let is_left = (is_forcing || is_asking) && is_flag_left(world.files(host));
+    let WorldParts { host_states, in_liveness, .. } = world.parts();
+    let watch = &mut host_states[host].split;
     match output {
+        _ if is_forcing && is_left => {
+            return Err("a -force-new-cluster that was left in place takes effect again");
+        }
         Output::Note(Note::BootDecided { .. }) => {
             (watch.has_decided, watch.is_asking) = (true, false);
         }
@@ -202,14 +210,8 @@ fn check_forced(world: &mut impl Hosts, host: usize, output: &Output) -> Result<
         Output::Http { .. } if watch.has_seen_quorum && watch.is_asking => {
             return Err("-force-new-cluster continues, although a peer has reported a quorum");
         }
-        // A repair asks only for confirmed lists.
-        Output::Http { request, .. }
-            if request.url.ends_with("/members") && !watch.has_decided && !watch.is_asking =>
-        {
+        _ if is_asking && !is_left && !watch.has_decided && !watch.is_asking => {
             watch.is_asking = true;
-            if is_flag_left(world.files(host)) {
-                return Err("a -force-new-cluster that was left in place takes effect again");
-            }
             world.schedule_fault(FORCE_PATIENCE_US, FaultEvent::CheckForce(host));
         }
         _ => {}
