@@ -114,6 +114,7 @@ mod network {
     mod proxy;
     mod proxy_v3;
     mod sites;
+    mod store_memory;
 }
 
 /// Planned operations, packages, installers, embedding, logs, metrics and status.

@@ -304,7 +304,7 @@ fn backup_requires_root_and_restore_keeps_users() {
     for user in ["", "bob:pw@", "root:wrong@"] {
         let output = backup(&as_user(user), &file, &[]);
         let stderr = String::from_utf8_lossy(&output.stderr);
-        assert!(stderr.contains("only root may take a backup"), "{output:?}");
+        assert!(stderr.contains("a backup needs a user with the role"), "{output:?}");
     }
     let output = backup(&as_user("root:pw@"), &file, &[]);
     assert!(output.status.success(), "{output:?}");

@@ -255,7 +255,12 @@ fn time_selects_a_state_and_tokens_are_not_stored() {
     let login = call(&cluster, "auth/authenticate", &json!({"name": "root", "password": "secret"}));
     run(&cluster, &format!("revert k --from archive --time {time} --yes --user root:secret"), 0);
     assert_eq!(run(&cluster, "get k --user root:secret", 0), "k\nwanted\n");
-    assert_prints(&cluster, "backup -to-dir other -follow", 1, "only root may take a backup");
+    assert_prints(
+        &cluster,
+        "backup -to-dir other -follow",
+        1,
+        "a backup needs a user with the role",
+    );
     await_stored(&cluster);
     let token = &login["token"].as_str().expect("a token")[..16];
     for name in files(&archive(&cluster), ".changes") {

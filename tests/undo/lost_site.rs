@@ -79,7 +79,7 @@ fn every_revision_is_restored_from_the_bucket_despite_kills() {
         thread::sleep(Duration::from_millis(rng.below(500) as u64));
         victim.start_again();
     }
-    drop(writer);
+    writer.stop();
     let writes = Vec::from_iter(acknowledged.try_iter());
     let last = writes.last().expect("a write is acknowledged").0;
     let from_bucket = |mut command: Command| {
@@ -94,7 +94,7 @@ fn every_revision_is_restored_from_the_bucket_despite_kills() {
     job.kill();
     cluster.kill_all();
     (0..3).for_each(|member| {
-        fs::remove_dir_all(cluster.data_dir(member)).expect("a disk is destroyed")
+        fs::remove_dir_all(cluster.data_dir(member)).expect("a disk is destroyed");
     });
 
     let points = Vec::from_iter((0..RESTORES).map(|_| Some(writes[rng.below(writes.len())].0)));

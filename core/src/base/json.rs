@@ -87,6 +87,17 @@ impl JsonWriter {
         self.write_string(bytes);
     }
 
+    /// Returns the text of a string without its quotation marks.
+    pub(crate) fn escape(bytes: Bytes) -> Bytes {
+        if go::is_plain(&bytes) {
+            return bytes;
+        }
+        let mut writer = Self::with_buffer(Vec::new(), bytes.len() * 2);
+        go::write_string(&mut writer, &bytes).expect("writes to memory succeed");
+        let end = writer.len() - 1;
+        writer.finish().slice(1..end)
+    }
+
     /// Writes a string. If it is not UTF-8, also writes a field `hex_name` with the exact bytes.
     pub(crate) fn lossless_string(&mut self, bytes: &[u8], hex_name: &str) {
         if !self.write_string(bytes) && str::from_utf8(bytes).is_err() {

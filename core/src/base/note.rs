@@ -498,18 +498,20 @@ pub enum Note {
     },
     /// A decision, for `explain` and the simulator. Other notes describe it for the log.
     Decision(DecisionEvent),
-    /// Only a start can repair this member. The driver should end the process as a kill would, and
-    /// start it again. Otherwise the node continues as it is.
+    /// This member needs a start. The driver should end the process as a kill would, and start it again.
+    /// Otherwise the node continues as it is.
     Restart(RestartCause),
 }
 
-/// Why only a start can repair a member.
+/// Why a member needs a start.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum RestartCause {
     /// Its state has diverged or its log is gone, and the other members have a quorum without it.
     PeersCanRestore,
     /// The member cannot continue without this value, and has not been able to repair it.
     DamagedValue(DamagedValue),
+    /// The leader's snapshot at this index is durable, but may not fit into the memory beside the old store.
+    LargeSnapshot(u64),
 }
 
 /// A restarted member's flags have other peer URLs than its record in the cluster.

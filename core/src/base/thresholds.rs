@@ -170,6 +170,9 @@ thresholds! {
     /// The bytes of applied entries that stay in memory for slightly lagging followers. A small host
     /// has a lower value.
     CatchUpBytes = 32 << 20,
+    /// A follower with a larger store restarts to load a checkpoint from the leader, as it does if its
+    /// memory has no room for two stores.
+    ReplacedStoreBytes = usize::MAX,
 
     // Queues and timers of the node.
     /// The bytes of entries that one iteration applies. Their clients then get their responses, and

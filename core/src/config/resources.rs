@@ -61,9 +61,12 @@ const V2_ROOM_SIXTEENTHS: u64 = 5;
 /// gRPC raises shorter intervals between pings to this.
 const MIN_PING_INTERVAL: Duration = Duration::from_secs(1);
 
-/// The share of the usable memory that the store may take on the heap. A member that installs a
-/// snapshot holds two indexes, and the rest is for the log and for clients.
+/// The share of the usable memory that the store may take on the heap. The allocator adds up to a quarter
+/// to that, and the rest is for the log and for clients.
 const HEAP_PERCENT: u64 = 40;
+
+/// The share of the usable memory that is left beside a full store, the log and the clients.
+const SPARE_PERCENT: u64 = 10;
 
 /// The bytes that the store may take on the heap, if the process may use `memory` bytes.
 pub(crate) const fn store_memory_limit(memory: u64) -> u64 {
@@ -74,6 +77,11 @@ impl HostFacts {
     /// The bytes that the store may take on the heap, if the memory is known.
     pub(crate) fn heap_limit(&self) -> Option<u64> {
         self.memory.map(store_memory_limit)
+    }
+
+    /// Whether a second store of any allowed size fits beside one that takes `heap_bytes`.
+    pub(crate) fn has_room_beside(&self, heap_bytes: u64) -> bool {
+        self.memory.is_none_or(|memory| heap_bytes <= memory / 100 * SPARE_PERCENT)
     }
 }
 

@@ -4,12 +4,12 @@
 #![allow(unsafe_code)]
 
 use std::ffi::{CStr, c_char};
-use std::ptr;
 use std::sync::atomic::{AtomicPtr, Ordering};
+use std::{fs, ptr};
 
 use quorate::memory_limit;
 use rustix::process::{Resource, getrlimit};
-use tikv_jemalloc_sys::mallctl;
+use tikv_jemalloc_sys::{extent_hooks_t, mallctl};
 use tikv_jemallocator::Jemalloc;
 
 #[global_allocator]
@@ -67,6 +67,7 @@ const PURGE_DELAY_MS: isize = 1000;
 pub(crate) fn configure() {
     share_c_arena();
     delay_purging();
+    keep_mappings_whole();
 }
 
 /// C code still allocates a little with glibc, which would reserve 64 MiB of address space for each thread.
@@ -89,6 +90,25 @@ fn delay_purging() {
             set(c"arena.0.dirty_decay_ms", PURGE_DELAY_MS);
             // The arena for very large blocks does not exist yet.
             set(c"arenas.dirty_decay_ms", PURGE_DELAY_MS);
+        }
+    }
+}
+
+/// With `vm.overcommit_memory = 2`, jemalloc protects free pages, so that the kernel stops counting them. Each gap
+/// in the heap then costs two mappings, and a large heap exceeds `vm.max_map_count`. Without the hook `decommit`,
+/// jemalloc only releases the pages, as it does in the other modes.
+fn keep_mappings_whole() {
+    const HOOKS: &CStr = c"arena.0.extent_hooks";
+    if !fs::read_to_string("/proc/sys/vm/overcommit_memory").is_ok_and(|mode| mode.trim() == "2") {
+        return;
+    }
+    let mut hooks: *mut extent_hooks_t = ptr::null_mut();
+    let mut len = size_of_val(&hooks);
+    // SAFETY: jemalloc's manual gives this setting the type of `hooks`. The default hooks are static, and the
+    // new ones are leaked, because they must outlive the arena.
+    unsafe {
+        if mallctl(HOOKS.as_ptr(), (&raw mut hooks).cast(), &raw mut len, ptr::null_mut(), 0) == 0 {
+            set(HOOKS, Box::into_raw(Box::new(extent_hooks_t { decommit: None, ..*hooks })));
         }
     }
 }

@@ -2,7 +2,7 @@
 //! rlimits.
 
 use std::fs;
-use std::path::{Path, PathBuf};
+use std::path::Path;
 
 use procfs::process::{LimitValue, Process};
 use procfs::{Current as _, Meminfo};
@@ -67,7 +67,7 @@ fn cgroup_limit(cgroups: &str, mount: &Path) -> Option<u64> {
         let (mount, names): (_, &[&str]) = match controllers {
             "" => (mount.to_owned(), &["memory.max", "memory.high"]),
             _ if controllers.split(',').any(|name| name == "memory") => {
-                (mount.join("memory"), &["memory.limit_in_bytes"])
+                (mount.join("memory"), &["memory.limit_in_bytes", "memory.stat"])
             }
             _ => return Vec::new(),
         };
@@ -75,9 +75,14 @@ fn cgroup_limit(cgroups: &str, mount: &Path) -> Option<u64> {
         let groups = path.ancestors().map(|group| mount.join(group));
         groups.flat_map(|group| names.iter().map(move |name| group.join(name))).collect()
     });
-    // The text `max` and absent files mean no limit.
-    let number = |file: PathBuf| fs::read_to_string(file).ok()?.trim().parse().ok();
-    files.filter_map(number).min()
+    files.filter_map(|file| parse_limit(&fs::read_to_string(file).ok()?)).min()
+}
+
+/// Reads a number, or the line of `memory.stat` that has the limit of an ancestor outside the container.
+/// The text `max` means no limit.
+fn parse_limit(text: &str) -> Option<u64> {
+    let inherited = text.lines().find_map(|line| line.strip_prefix("hierarchical_memory_limit "));
+    inherited.unwrap_or(text).trim().parse().ok()
 }
 
 #[cfg(test)]
@@ -104,6 +109,8 @@ mod tests {
         assert_eq!(limit_of("0::/a/b\n"), Some(2500));
         write("memory/c/memory.limit_in_bytes", "2000\n");
         assert_eq!(limit_of("3:cpu:/c\n7:hugetlb,memory:/c\n0::/a\n"), Some(2000));
+        write("memory/memory.stat", "rss 7\nhierarchical_memory_limit 1500\ntotal_rss 7\n");
+        assert_eq!(limit_of("7:memory:/task/container\n"), Some(1500));
         assert_eq!(limit_of(""), None);
     }
 

@@ -64,12 +64,26 @@ pub(crate) fn restart_for(cause: RestartCause) {
             restart("the other members can restore this member's data")
         }
         RestartCause::DamagedValue(value) => restart(&value.to_string()),
+        RestartCause::LargeSnapshot(index) => {
+            tracing::warn!(
+                event = "snapshot_restart",
+                index,
+                "installed a snapshot from the leader up to index {index}; restarting to load it, \
+                 because it may not fit into the memory beside the old store"
+            );
+            execute_again("the leader's snapshot needs a restart")
+        }
     }
 }
 
-/// Replaces the process by a new one with the same arguments. For the files, that is like a kill.
+/// Restarts the process for a repair.
 pub(crate) fn restart(cause: &str) -> ! {
     tracing::error!(event = "repair_restart", "restarting for a repair: {cause}");
+    execute_again(cause)
+}
+
+/// Replaces the process by a new one with the same arguments. For the files, that is like a kill.
+fn execute_again(cause: &str) -> ! {
     // An upgrade may have replaced the file. Its path is preferred, because it names the process.
     let binary = env::current_exe().ok().filter(|path| path.exists());
     let mut command = Command::new(binary.unwrap_or_else(|| "/proc/self/exe".into()));

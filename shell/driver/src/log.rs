@@ -14,7 +14,7 @@ mod waiting;
 
 use quorate_core::base::id::MemberId;
 use quorate_core::base::member::display_name;
-use quorate_core::base::note::{Note, PeerUrlMismatch};
+use quorate_core::base::note::{Note, PeerUrlMismatch, RestartCause};
 use quorate_core::base::secret::redact;
 use quorate_core::base::transfer::{TransferDirection, TransferStatus};
 use quorate_core::base::units::format_bytes;
@@ -492,6 +492,8 @@ pub(crate) fn note_with_names(note: &Note, names: MemberNames<'_>) {
             "the way back to etcd is open, and etcd cannot apply a raise, so this forced start has \
              raised no revision. New writes may reuse the revisions of lost ones: restart all clients"
         ),
+        // Only a member that does restart logs that.
+        Note::Restart(RestartCause::LargeSnapshot(_)) => {}
         Note::Restart(_) => repair::log_restart_request(),
         // Other notes describe each decision.
         Note::Decision(_) => {}

@@ -87,6 +87,7 @@ const fn low_values(threshold: Threshold, options: &Options) -> &'static [usize]
         Threshold::PeerChunkBytes => &[1, 200],
         Threshold::RecordPageBytes => &[1, 600, 2000],
         Threshold::FetchedValueBytes => &[1, 600],
+        Threshold::ReplacedStoreBytes => &[0],
         Threshold::UnsavedSegments | Threshold::RepairedSegments => &[1],
         // The limit is never below the log of two checkpoints, so only a small log reaches it.
         Threshold::UnsavedBytes => &[0],

@@ -45,6 +45,7 @@ pub const RARE_PATHS: &[Threshold] = &[
     Threshold::UnsavedBytes,
     Threshold::UnsavedSegments,
     Threshold::RepairedSegments,
+    Threshold::ReplacedStoreBytes,
     Threshold::WriteReadKeys,
 ];
 

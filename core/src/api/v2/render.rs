@@ -1,5 +1,7 @@
 //! Renders a member's responses to `/v2/keys` requests as HTTP replies.
 
+mod chunked;
+
 use alloc::borrow::ToOwned as _;
 use alloc::vec::Vec;
 
@@ -14,6 +16,7 @@ use crate::base::time::rfc3339::Rfc3339;
 use crate::interface::response::failure_message;
 use crate::interface::{IndexStamp, Response};
 use crate::state::v2::store::{Action, KEYS_DIR, NodeView, StoreEvent};
+pub use chunked::{ChunkedBody, OmittedValue};
 
 pub(super) const NANOS_PER_SECOND: i128 = 1_000_000_000;
 
@@ -49,8 +52,10 @@ pub struct KeysReply {
     pub status: u16,
     /// The values of the HTTP headers.
     pub marks: KeysHeaders,
-    /// The body.
+    /// The body, without the `omitted` values.
     pub body: Vec<u8>,
+    /// The long values of a write. [`ChunkedBody`] inserts them.
+    pub omitted: Vec<OmittedValue>,
 }
 
 /// The header values of a [`KeysReply`].
@@ -79,7 +84,10 @@ impl KeysHeaders {
 }
 
 impl From<KeysReply> for Reply {
-    fn from(KeysReply { status, marks, body }: KeysReply) -> Self {
+    fn from(KeysReply { status, marks, mut body, omitted }: KeysReply) -> Self {
+        if !omitted.is_empty() {
+            body = Vec::from_iter(ChunkedBody::new(body, omitted)).concat();
+        }
         let mut headers = Vec::with_capacity(5);
         marks.each(|name, value| headers.push((name, value.to_owned())));
         Self { status, headers, body: body.into() }
@@ -98,11 +106,13 @@ pub fn render(response: &Response, context: RenderContext) -> Rendered {
         Response::Watching { stamp } => {
             let marks =
                 KeysHeaders { index: stamp.store_index, stamp: *stamp, cluster: context.cluster };
-            Rendered::Head(KeysReply { status: 200, marks, body: Vec::new() }.into())
+            Rendered::Head(
+                KeysReply { status: 200, marks, body: Vec::new(), omitted: Vec::new() }.into(),
+            )
         }
         Response::Event(event) => {
             let context = RenderContext { no_value_on_success: false, ..context };
-            Rendered::Part(event_json(event, context, Vec::new()).into())
+            Rendered::Part(event_json(event, context, Vec::new(), None).into())
         }
         Response::WatchEnded => Rendered::End,
         Response::Failed(failure) => {
@@ -148,42 +158,64 @@ fn render_event(
     };
     // Use the event's index, because the store may have advanced since.
     let marks = KeysHeaders { index: event.index, stamp, cluster: context.cluster };
-    KeysReply { status, marks, body: event_json(event, context, buffer) }
+    // A read has reserved the memory for its response. A write could not, because a refusal would keep a
+    // client from deleting the value.
+    let mut omitted = Vec::new();
+    let body =
+        event_json(event, context, buffer, (event.action != Action::Get).then_some(&mut omitted));
+    KeysReply { status, marks, body, omitted }
 }
 
 pub(super) const fn is_write(event: &StoreEvent) -> bool {
     matches!(event.action, Action::Set | Action::Create | Action::Update | Action::CompareAndSwap)
 }
 
-/// Renders an event as one line of JSON.
-fn event_json(event: &StoreEvent, context: RenderContext, buffer: Vec<u8>) -> Vec<u8> {
+/// Renders an event as one line of JSON. With `omitted`, long values go there instead.
+fn event_json(
+    event: &StoreEvent,
+    context: RenderContext,
+    buffer: Vec<u8>,
+    mut omitted: Option<&mut Vec<OmittedValue>>,
+) -> Vec<u8> {
     const BYTES_PER_NODE: usize = 160;
     let has_nodes = !(context.no_value_on_success && is_write(event));
     let values = [Some(&event.node), event.prev.as_ref()];
     let values = values.into_iter().flatten().filter_map(|node| node.value.as_ref());
+    let values = values.filter(|value| omitted.is_none() || !OmittedValue::is_long(value));
     let capacity =
         BYTES_PER_NODE * (2 + event.node.nodes.len()) + values.map(Bytes::len).sum::<usize>();
     let mut writer = JsonWriter::with_buffer(buffer, if has_nodes { capacity } else { 0 });
     writer.object(|fields| {
         fields.string("action", event.action.name().as_bytes());
         if has_nodes {
-            fields.value("node", |writer| write_node(writer, &event.node, context.now));
+            fields.value("node", |it| {
+                write_node(it, &event.node, context.now, omitted.as_deref_mut());
+            });
             if let Some(prev) = &event.prev {
-                fields.value("prevNode", |writer| write_node(writer, prev, context.now));
+                fields.value("prevNode", |it| write_node(it, prev, context.now, omitted));
             }
         }
     });
     writer.finish_buffer()
 }
 
-fn write_node(writer: &mut JsonWriter, view: &NodeView, now: WallTime) {
+fn write_node(
+    writer: &mut JsonWriter,
+    view: &NodeView,
+    now: WallTime,
+    omitted: Option<&mut Vec<OmittedValue>>,
+) {
     writer.object(|fields| {
         let key = view.path.strip_prefix(KEYS_DIR).unwrap_or(&view.path);
         if !key.is_empty() {
             fields.string("key", key.as_bytes());
         }
-        if let Some(value) = &view.value {
-            fields.string("value", value);
+        match (&view.value, omitted) {
+            (Some(value), Some(omitted)) if OmittedValue::is_long(value) => {
+                fields.value("value", |writer| omitted.push(OmittedValue::write(writer, value)));
+            }
+            (Some(value), _) => fields.string("value", value),
+            (None, _) => {}
         }
         if view.dir {
             fields.set_true("dir");
@@ -196,7 +228,9 @@ fn write_node(writer: &mut JsonWriter, view: &NodeView, now: WallTime) {
             }
         }
         if !view.nodes.is_empty() {
-            fields.value("nodes", |w| w.array(&view.nodes, |w, child| write_node(w, child, now)));
+            fields.value("nodes", |w| {
+                w.array(&view.nodes, |w, child| write_node(w, child, now, None));
+            });
         }
         if view.modified_index != 0 {
             fields.uint("modifiedIndex", view.modified_index);

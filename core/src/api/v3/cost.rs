@@ -11,14 +11,16 @@ use crate::interface::v3::NodeRequest;
 use crate::proto::kv::{Operation, RequestOp};
 use crate::proto::log::Proposal;
 use crate::proto::watch::WatchCreateRequest;
+use crate::state::v2::store::StoreImage;
 use crate::state::v3::keyspace::KeyspaceImage;
 
 /// The cost of a list element, which may take only two bytes on the wire. A transaction operation
 /// is the worst case: it is decoded into a growing vector, checked, and gets a response.
 const ELEMENT_BYTES: usize = 640;
 
-/// The estimated cost of a watch besides its keys: its entries in the stream and in two indexes.
-const WATCH_BYTES: usize = 600;
+/// The measured cost of a watch besides its keys: its entries in the stream and in two indexes, whose nodes
+/// are half full, as the allocator rounds them up.
+const WATCH_BYTES: usize = 850;
 
 /// The decoder refuses messages that are nested deeper.
 const MAX_DEPTH: u32 = 100;
@@ -151,9 +153,16 @@ fn fields(mut message: &[u8]) -> impl Iterator<Item = (u32, &[u8])> {
     })
 }
 
-/// Tracks the memory that a reader of an old keyspace version prevents from being freed.
+/// Tracks the memory that a reader of old versions of the stores prevents from being freed.
 #[derive(Clone, Copy, Debug)]
 pub struct PinnedHistory {
+    keys: PinnedVersion,
+    v2: PinnedVersion,
+}
+
+/// The version of one store that a reader holds.
+#[derive(Clone, Copy, Debug, Default)]
+struct PinnedVersion {
     freed_before: u64,
     size: u64,
 }
@@ -161,13 +170,33 @@ pub struct PinnedHistory {
 impl PinnedHistory {
     /// Starts tracking a reader of `keys`.
     pub fn of(keys: &KeyspaceImage) -> Self {
-        Self { freed_before: keys.freed_bytes(), size: keys.bytes() }
+        let keys = PinnedVersion { freed_before: keys.freed_bytes(), size: keys.bytes() };
+        Self { keys, v2: PinnedVersion::default() }
     }
 
-    /// Returns an upper bound of the pinned bytes, given the `current` keyspace.
-    pub fn bytes(&self, current: &KeyspaceImage) -> usize {
-        // The count starts over when a snapshot replaces the keyspace.
-        let freed = current.freed_bytes().checked_sub(self.freed_before).unwrap_or(self.size);
+    /// Starts tracking a reader of both stores.
+    pub fn of_both(keys: &KeyspaceImage, store: &StoreImage) -> Self {
+        let v2 = PinnedVersion { freed_before: store.freed_bytes(), size: store.bytes() };
+        Self { v2, ..Self::of(keys) }
+    }
+
+    /// Returns an upper bound of the pinned bytes of v3 keys, given the `current` keyspace.
+    pub fn key_bytes(&self, current: &KeyspaceImage) -> usize {
+        self.keys.bytes(current.freed_bytes())
+    }
+
+    /// Returns an upper bound of all pinned bytes, given the `current` view.
+    pub fn bytes(&self, current: &View) -> usize {
+        // The allocator rounds a value up by as much as a quarter, which the v2 store does not count.
+        let v2 = self.v2.bytes(current.store.freed_bytes());
+        self.key_bytes(&current.keys).saturating_add(v2).saturating_add(v2 / 4)
+    }
+}
+
+impl PinnedVersion {
+    fn bytes(self, freed_now: u64) -> usize {
+        // The count starts over when a snapshot replaces the store.
+        let freed = freed_now.checked_sub(self.freed_before).unwrap_or(self.size);
         usize::try_from(freed.min(self.size)).unwrap_or(usize::MAX)
     }
 }
@@ -224,10 +253,10 @@ mod tests {
         for _ in 0..10 {
             keys.put(&put).unwrap();
         }
-        assert_eq!(pinned.bytes(keys.as_image()), 0);
+        assert_eq!(pinned.key_bytes(keys.as_image()), 0);
         keys.compact(&CompactionRequest { revision: 12, physical: false }).unwrap();
         while keys.sweep(100) {}
-        assert!((10_000..11_000).contains(&pinned.bytes(keys.as_image())));
-        assert_eq!(PinnedHistory::of(keys.as_image()).bytes(keys.as_image()), 0);
+        assert!((10_000..11_000).contains(&pinned.key_bytes(keys.as_image())));
+        assert_eq!(PinnedHistory::of(keys.as_image()).key_bytes(keys.as_image()), 0);
     }
 }

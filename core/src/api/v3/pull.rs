@@ -185,7 +185,7 @@ impl PulledResponse {
             _ => self.encoder.park(self.image.as_ref().unwrap_or(current)),
         };
         self.parked = Some((freed, missing));
-        missing + self.image.as_ref().map_or(0, |image| PinnedHistory::of(image).bytes(current))
+        missing + self.image.as_ref().map_or(0, |image| PinnedHistory::of(image).key_bytes(current))
     }
 
     /// Returns whether the rest are events that the `current` store has too, and are now read from it.

@@ -40,8 +40,8 @@ fn write_escaped(out: &mut impl Write, text: &str) -> fmt::Result {
         let Some((escape, len)) = escape(&bytes[at..], byte) else { continue };
         out.write_str(&text[written..at])?;
         match escape {
-            Escape::Short(letter) => write!(out, "\\{}", char::from(letter))?,
-            Escape::Code(code) => write!(out, "\\u{code:04x}")?,
+            Escape::Text(text) => out.write_str(text)?,
+            Escape::Control(code) => write!(out, "\\u{code:04x}")?,
         }
         written = at + len;
     }
@@ -49,26 +49,30 @@ fn write_escaped(out: &mut impl Write, text: &str) -> fmt::Result {
 }
 
 enum Escape {
-    /// A backslash and a letter.
-    Short(u8),
-    /// A UTF-16 code unit in hexadecimal.
-    Code(u16),
+    /// Documents have many of these, and formatting each would take most of the time.
+    Text(&'static str),
+    /// A control character without a short form.
+    Control(u8),
 }
 
 /// The escape of the character at the beginning of `rest`, whose first byte is `byte`, and the
 /// length of that character in UTF-8. `None` if it needs no escape.
 fn escape(rest: &[u8], byte: u8) -> Option<(Escape, usize)> {
-    let escape = match byte {
-        b'"' | b'\\' => Escape::Short(byte),
-        b'\n' => Escape::Short(b'n'),
-        b'\r' => Escape::Short(b'r'),
-        b'\t' => Escape::Short(b't'),
-        0..0x20 | b'<' | b'>' | b'&' => Escape::Code(byte.into()),
-        0xe2 if rest.starts_with("\u{2028}".as_bytes()) => return Some((Escape::Code(0x2028), 3)),
-        0xe2 if rest.starts_with("\u{2029}".as_bytes()) => return Some((Escape::Code(0x2029), 3)),
+    let (text, len) = match byte {
+        b'"' => (r#"\""#, 1),
+        b'\\' => (r"\\", 1),
+        b'\n' => (r"\n", 1),
+        b'\r' => (r"\r", 1),
+        b'\t' => (r"\t", 1),
+        b'<' => (r"\u003c", 1),
+        b'>' => (r"\u003e", 1),
+        b'&' => (r"\u0026", 1),
+        0..0x20 => return Some((Escape::Control(byte), 1)),
+        0xe2 if rest.starts_with("\u{2028}".as_bytes()) => (r"\u2028", 3),
+        0xe2 if rest.starts_with("\u{2029}".as_bytes()) => (r"\u2029", 3),
         _ => return None,
     };
-    Some((escape, 1))
+    Some((Escape::Text(text), len))
 }
 
 #[cfg(test)]

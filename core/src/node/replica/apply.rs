@@ -277,6 +277,10 @@ impl Replica {
             self.enforce_fitness();
         }
         let cx = &mut self.cx;
+        if let Some(last) = self.snapshots.unloaded_download() {
+            self.corruption.origin.record_snapshot(last.index, fx.ops);
+            self.snapshots.mark_download(cx, &mut self.log, fx);
+        }
         let Some((last, snapshot)) = installed else { return };
         let notified_index = cx.state.store.as_image().index();
         cx.load_state(snapshot, last.term);

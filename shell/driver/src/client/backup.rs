@@ -148,8 +148,8 @@ impl<P: Platform> ClientPort<P> {
         }
         // The entries that were applied meanwhile may have revoked the role.
         let view = self.authorize_backup(head, caller, admit).await?;
-        let pinned =
-            HistoryPin::new(&self.shared.published, PinnedHistory::of(&view.keys), account);
+        let history = PinnedHistory::of_both(&view.keys, &view.store);
+        let pinned = HistoryPin::new(&self.shared.published, history, account);
         let state = backup::state(&view);
         let taken_at = self.platform.wall();
         let header = BackupHeader::of(&view, 0, self.platform.entropy(), taken_at);

@@ -4,6 +4,7 @@ use std::pin::pin;
 
 use bytes::Bytes;
 use hyper::body::Body as _;
+use quorate_core::api::budget::Account;
 use quorate_core::api::exposure::v2_keys_closed;
 use quorate_core::api::readiness::CallNeeds;
 use quorate_core::api::usage::{RequestOutcome, RequestRecord};
@@ -139,7 +140,13 @@ impl<P: Platform> ClientPort<P> {
                     None => read_from(&*self.await_v2(needs, head).await?),
                 }?;
                 let no_value_on_success = false;
-                Ok(self.keys_response(&found, cluster, no_value_on_success, Expiry::Never))
+                Ok(self.keys_response(
+                    &found,
+                    cluster,
+                    no_value_on_success,
+                    Expiry::Never,
+                    body.reservation.account(),
+                ))
             }
             KeyAction::Command { command, no_value_on_success } => {
                 let expiry = command.expiry;
@@ -170,7 +177,13 @@ impl<P: Platform> ClientPort<P> {
                     ));
                     self.while_client_waits(body, write).await
                 };
-                Ok(self.keys_response(&response, self.cluster_id(), no_value_on_success, expiry))
+                Ok(self.keys_response(
+                    &response,
+                    self.cluster_id(),
+                    no_value_on_success,
+                    expiry,
+                    body.reservation.account(),
+                ))
             }
             KeyAction::Watch(options) => {
                 self.shared.metrics.registry.watch_requests.inc();
@@ -187,10 +200,11 @@ impl<P: Platform> ClientPort<P> {
         cluster: Option<ClusterId>,
         no_value_on_success: bool,
         expiry: Expiry,
+        account: &Account,
     ) -> ServerResponse {
         let now = || time_after_write(response, expiry, self.cluster_time());
         match render::success(response, cluster, no_value_on_success, now, buffers::acquire) {
-            Some(success) => success.into(),
+            Some(success) => ServerResponse::keys(success, account),
             None => {
                 let context = RenderContext { cluster, now: now(), no_value_on_success };
                 into_reply(render::render(response, context)).into()

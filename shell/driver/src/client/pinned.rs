@@ -1,4 +1,4 @@
-//! Charges a slow reader for the compacted history that it keeps in memory.
+//! Charges a slow reader for the compacted history and the replaced v2 keys that it keeps in memory.
 
 use std::sync::Arc;
 
@@ -28,7 +28,7 @@ impl HistoryPin {
     /// # Errors
     /// The client's budget is exhausted. The reader must then be dropped.
     pub(super) fn check_budget(&mut self) -> Result<(), BudgetExhausted> {
-        let bytes = self.published.with_view(|view| self.history.bytes(&view.keys));
+        let bytes = self.published.with_view(|view| self.history.bytes(view));
         self.reservation.resize(bytes.unwrap_or(0))
     }
 }

@@ -7,7 +7,8 @@ use std::time::{Duration, UNIX_EPOCH};
 use bytes::Bytes;
 use httpdate::HttpDate;
 use hyper::{HeaderMap, StatusCode};
-use quorate_core::api::v2::render::{KeysHeaders, KeysReply};
+use quorate_core::api::budget::{Account, Reservation};
+use quorate_core::api::v2::render::{ChunkedBody, KeysHeaders, KeysReply};
 use quorate_core::base::http::Reply;
 use quorate_core::base::time::WallTime;
 
@@ -95,14 +96,38 @@ impl From<Reply> for ServerResponse {
     }
 }
 
-impl From<KeysReply> for ServerResponse {
-    fn from(KeysReply { status, marks, body }: KeysReply) -> Self {
-        let reply = Reply { status, headers: Vec::new(), body: Bytes::new() };
-        Self { v2_keys: Some((marks, body)), ..reply.into() }
+/// The response to a v2 write with long values, and the charge for keeping those alive.
+struct LongKeysBody {
+    chunks: ChunkedBody,
+    _values: Reservation,
+}
+
+impl BodyStream for LongKeysBody {
+    fn poll_chunk(
+        &mut self,
+        _: &mut Context<'_>,
+        _: usize,
+    ) -> Poll<Option<Result<Bytes, BodyError>>> {
+        Poll::Ready(self.chunks.next().map(Ok))
     }
 }
 
 impl ServerResponse {
+    /// Creates the response to a successful request of `/v2/keys`, for the client with this `account`.
+    pub(crate) fn keys(reply: KeysReply, account: &Account) -> Self {
+        let KeysReply { status, marks, body, omitted } = reply;
+        if omitted.is_empty() {
+            let reply = Reply { status, headers: Vec::new(), body: Bytes::new() };
+            return Self { v2_keys: Some((marks, body)), ..reply.into() };
+        }
+        let chunks = ChunkedBody::new(body, omitted);
+        let body = LongKeysBody { _values: account.pins().charge(chunks.unescaped_len()), chunks };
+        Self::streaming(
+            KeysReply { status, marks, body: Vec::new(), omitted: Vec::new() }.into(),
+            body,
+        )
+    }
+
     /// Creates a response with a streamed body of unknown length.
     pub(crate) fn streaming(head: Reply, chunks: impl BodyStream + 'static) -> Self {
         let streamed = StreamedBody { chunks: Box::new(chunks), length: None, long_poll: false };

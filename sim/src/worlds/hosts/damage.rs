@@ -440,7 +440,7 @@ pub(super) fn end_faults(world: &mut impl Hosts) {
             host_states[host].permanent_loss = Some(DataLoss::Corrupted);
             stats.outdated_rosters += 1;
         } else {
-            host_states.awaits_repair |= has_damage || state.unrepaired.is_some();
+            host_states.awaits_repair |= has_damage || may_be_misled || state.unrepaired.is_some();
         }
     }
 }

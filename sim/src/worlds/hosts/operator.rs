@@ -120,13 +120,18 @@ pub(crate) fn time_out(world: &mut impl Liveness, healthy: &[usize], why: &str) 
     let is_intact = is_linked && (has_leader || !host_states.shares_damage);
     let configs = oracles.committed_log().configurations();
     let mut remaining = healthy.to_vec();
-    remaining.retain(|host| !host_states.is_locked_out(*host, configs));
+    remaining.retain(|host| {
+        !host_states.is_locked_out(*host, configs)
+            && !host_states.awaits_voter(*host, healthy, configs)
+    });
     if is_intact && remaining.len() < healthy.len() {
         stats.late_removals += 1;
         liveness::begin(world, &remaining);
         return true;
     }
-    let is_quorum = host_states.is_current_quorum(healthy, oracles);
+    // A member may have found damage only after the faults. It then needs a quorum of the others.
+    remaining.retain(|host| !host_states[*host].data_lost || host_states[*host].recovered);
+    let is_quorum = host_states.is_current_quorum(&remaining, oracles);
     if is_intact && is_quorum || host_states.was_forced() || stats.recoveries >= MAX_RECOVERIES {
         let detail = format!("healthy members {healthy:?}: {why}");
         world.check(Err(Violation::liveness("liveness", detail)));

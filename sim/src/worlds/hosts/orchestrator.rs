@@ -102,6 +102,20 @@ impl HostStates {
         self.is_pod(host) && needs_place && !self.can_rejoin(host)
     }
 
+    /// Whether a pod is no member, and must wait because a voter is not among the `healthy` hosts.
+    pub(super) fn awaits_voter(
+        &self,
+        host: usize,
+        healthy: &[usize],
+        configs: &ConfigHistory,
+    ) -> bool {
+        let is_healthy = |id| healthy.iter().any(|it| self[*it].assigned == Some(id));
+        let is_member = |id| configs.members().any(|(it, _)| it == id);
+        self.is_pod(host)
+            && !self[host].assigned.is_some_and(is_member)
+            && configs.members().any(|(id, _)| configs.is_voter(id) && !is_healthy(id))
+    }
+
     /// Whether the host has a voter that takes part with its own data.
     fn has_intact_voter(&self, host: usize, configs: &ConfigHistory) -> bool {
         let state = &self[host];

@@ -137,8 +137,9 @@ pub(super) fn on_output(world: &mut impl Hosts, host: usize, output: &Output) {
             Ok(())
         }
         Output::Note(Note::BootDecided { restart: true, .. }) => on_loaded(world, host),
+        Output::Note(Note::Restart(RestartCause::LargeSnapshot(_))) => Ok(()),
         Output::Note(Note::Restart(cause)) => {
-            check_cause(world, host, cause).and_then(|()| on_restart(world, host, *cause))
+            check_cause(world, host, cause).and_then(|()| on_restart(world, host))
         }
         _ => Ok(()),
     };
@@ -287,16 +288,12 @@ fn on_loaded(world: &mut impl Hosts, host: usize) -> Result<(), Violation> {
     Ok(())
 }
 
-fn on_restart(world: &mut impl Hosts, host: usize, cause: RestartCause) -> Result<(), Violation> {
+fn on_restart(world: &mut impl Hosts, host: usize) -> Result<(), Violation> {
     let WorldParts { host_states, stats, .. } = world.parts();
-    match cause {
-        _ if !host_states[host].repair.has_seen_quorum => {
-            return violation(host, "gives up its memory, although no quorum has confirmed it");
-        }
-        RestartCause::DamagedValue(_) | RestartCause::PeersCanRestore => {
-            stats.restarts_for_peers += 1;
-        }
+    if !host_states[host].repair.has_seen_quorum {
+        return violation(host, "gives up its memory, although no quorum has confirmed it");
     }
+    stats.restarts_for_peers += 1;
     Ok(())
 }
 

@@ -191,9 +191,11 @@ fn check_forced(world: &mut impl Hosts, host: usize, output: &Output) -> Result<
     if !world.parts().host_states[host].has_force_flag {
         return Ok(());
     }
-    let is_forcing = matches!(output, Output::Note(Note::Forced { .. } | Note::ForceDeclined { .. }));
+    let is_forcing =
+        matches!(output, Output::Note(Note::Forced { .. } | Note::ForceDeclined { .. }));
     // An ordinary restart with `-auto-join` asks its peers too, but a repair only for confirmed lists.
-    let is_asking = matches!(output, Output::Http { request, .. } if request.url.ends_with("/members"));
+    let is_asking =
+        matches!(output, Output::Http { request, .. } if request.url.ends_with("/members"));
     let is_left = (is_forcing || is_asking) && is_flag_left(world.files(host));
     let WorldParts { host_states, in_liveness, .. } = world.parts();
     let watch = &mut host_states[host].split;

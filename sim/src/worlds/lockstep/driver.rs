@@ -270,6 +270,9 @@ impl World {
             {
                 self.restart_during_divergence(process.host);
             }
+            // Once the faults have ended, members load a snapshot as an embedded one does.
+            Output::Note(Note::Restart(RestartCause::LargeSnapshot(_)))
+                if self.healthy.is_some() => {}
             Output::Note(Note::Restart(_)) => self.restart_for_repair(process),
             Output::Note(note) => self.handle_note(process, &note),
             Output::Halt(exit) => self.halt(process, &exit),

@@ -185,9 +185,13 @@ impl Platform for SimPlatform {
         })
     }
 
-    fn restart(&self, _: RestartCause) {
-        // The driver is in the middle of its outputs, so the process ends after this poll.
-        self.world.lock().schedule(0, Event::Restart(self.process));
+    fn restart(&self, cause: RestartCause) {
+        let mut world = self.world.lock();
+        // Once the faults have ended, members load a snapshot as an embedded one does.
+        if world.healthy.is_none() || !matches!(cause, RestartCause::LargeSnapshot(_)) {
+            // The driver is in the middle of its outputs, so the process ends after this poll.
+            world.schedule(0, Event::Restart(self.process));
+        }
     }
 
     fn run_blocking<T: Send + 'static>(

@@ -464,6 +464,9 @@ impl Snapshots {
 
     /// Finishes a snapshot if its mark is durable. The log is durable up to `ticket`.
     pub(crate) fn finish(&mut self, log: &mut DurableLog, ticket: Ticket, fx: &mut Effects<'_>) {
+        if let SnapshotJob::Downloading(download) = &mut self.job {
+            download.restart_if_marked(ticket, fx);
+        }
         let SnapshotJob::Marking { ticket: mark_ticket, last } = self.job else { return };
         if ticket < mark_ticket {
             return;

@@ -204,6 +204,11 @@ impl StoreImage {
         self.0.tree.bytes()
     }
 
+    /// Returns the bytes of all nodes that this process has replaced or removed since it loaded the store.
+    pub(crate) fn freed_bytes(&self) -> u64 {
+        self.0.tree.freed_bytes()
+    }
+
     /// Visits the path and the approximate memory of each file.
     pub(crate) fn visit_files(&self, mut visit: impl FnMut(&str, u64)) {
         self.0.tree.for_each_node(|path, node| {

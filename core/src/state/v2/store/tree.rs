@@ -38,6 +38,8 @@ pub(crate) struct NodeTree {
     next_id: u64,
     expiring: RedBlackTreeSet<(i64, Arc<str>), ArcTK>,
     bytes: u64,
+    /// The bytes of all nodes that were replaced or removed. A clone keeps those alive.
+    freed_bytes: u64,
 }
 
 /// The process-local ID of a directory. Two trees with equal content may have different IDs.
@@ -134,6 +136,7 @@ impl NodeTree {
             next_id: 1,
             expiring: RedBlackTreeSet::new_with_ptr_kind(),
             bytes: 0,
+            freed_bytes: 0,
         }
     }
 
@@ -179,7 +182,7 @@ impl NodeTree {
             return Err(LookupError::IsDirectory);
         }
         self.bytes += node_bytes(&node);
-        self.bytes -= replaced.as_ref().map_or(0, node_bytes);
+        replaced.iter().for_each(|replaced| self.discount(replaced));
         self.update_expiry_index(
             path,
             replaced.as_ref().and_then(|replaced| replaced.expires),
@@ -204,7 +207,8 @@ impl NodeTree {
             None => (index, NodeContent::File(value.into())),
         };
         let node = NodeDraft { created: before.created, modified, expires, content }.build(name);
-        self.bytes = self.bytes - node_bytes(&before) + node_bytes(&node);
+        self.bytes += node_bytes(&node);
+        self.discount(&before);
         self.children_mut(parent).insert(node.clone());
         self.update_expiry_index(path, before.expires, expires);
         node
@@ -226,6 +230,7 @@ impl NodeTree {
             };
         }
         for (directory, copy) in copies {
+            self.freed_bytes += node_bytes(&copy);
             self.children_mut(directory).insert(copy);
         }
     }
@@ -235,7 +240,7 @@ impl NodeTree {
     pub(crate) fn remove(&mut self, path: &str) -> Option<Subtree> {
         let (parent, name) = self.parent_and_name(path);
         let node = self.children_mut(parent).remove(name).expect("a removed node exists");
-        self.bytes -= node_bytes(&node);
+        self.discount(&node);
         self.update_expiry_index(path, node.expires, None);
         node.directory().map(|id| self.remove_subtree(path, id))
     }
@@ -265,6 +270,15 @@ impl NodeTree {
     /// Returns the approximate memory of all nodes below the root.
     pub(crate) fn bytes(&self) -> u64 {
         self.bytes
+    }
+
+    pub(crate) const fn freed_bytes(&self) -> u64 {
+        self.freed_bytes
+    }
+
+    fn discount(&mut self, removed: &TreeNode) {
+        self.bytes -= node_bytes(removed);
+        self.freed_bytes += node_bytes(removed);
     }
 
     pub(crate) fn has_expiring(&self) -> bool {
@@ -333,7 +347,7 @@ impl NodeTree {
             let children = self.children(id).clone();
             self.directories.remove_mut(&id);
             for node in children.iter() {
-                self.bytes -= node_bytes(node);
+                self.discount(node);
                 if node.expires.is_none() && !node.is_directory() {
                     continue;
                 }

@@ -62,7 +62,7 @@ impl<P: Platform> ClientPort<P> {
         })?;
         let (database, store) = self.with_view(|view| (view.database(), view.store.clone()))?;
         let revision = database.keys.revision();
-        let history = PinnedHistory::of(&database.keys);
+        let history = PinnedHistory::of_both(&database.keys, &store);
         // `LayOut` computes the page layout of the bbolt file.
         let Some(TaskResult::LaidOut(file)) =
             self.compute_with_permit(Task::LayOut(database, store)).await

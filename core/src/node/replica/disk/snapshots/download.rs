@@ -3,6 +3,9 @@
 //! One chunk is in flight while the previous one is written, so the slower of network and disk sets
 //! the pace. Failed requests are retried. Each segment is verified as soon as it is on disk. One that
 //! replaces a file of the follower's own checkpoint is verified before it gets that file's name.
+//!
+//! The new store is built beside the old one, which serves meanwhile. If both may not fit, the follower
+//! makes the checkpoint the base of its log first, and restarts: a start loads only the new store.
 
 use alloc::collections::VecDeque;
 use alloc::format;
@@ -15,8 +18,8 @@ use super::pacer::Pacer;
 use crate::base::disk::{DiskError, Op, OpOutput, OpResult, Ticket};
 use crate::base::http::CallResponse;
 use crate::base::http::call_error::CallError;
-use crate::base::id::{CallId, LogOwner, MemberId};
-use crate::base::note::Note;
+use crate::base::id::{CallId, LogId, LogOwner, MemberId};
+use crate::base::note::{Note, RestartCause};
 use crate::base::time::{Duration, Instant};
 use crate::base::transfer::{TransferDirection, TransferStatus};
 use crate::base::url_choice::UrlChoice;
@@ -46,6 +49,8 @@ pub(super) struct DownloadSource {
     pub(super) timeout: Duration,
     /// Bytes of the smallest chunk.
     pub(super) min_chunk: u64,
+    /// Whether the new store fits into the memory beside the old one.
+    pub(super) has_room: bool,
 }
 
 /// Why a download has failed.
@@ -102,7 +107,15 @@ enum DownloadStage {
     Reading(Ticket),
     /// The snapshot file waits until all segments are verified.
     Verifying(Bytes),
-    Loading(CallId),
+    /// Without room for two stores, the snapshot file is verified without being loaded.
+    VerifyingFile(CallId, Bytes),
+    /// It is intact, and waits for its mark in the log.
+    Verified(Bytes),
+    Marking(Ticket, Bytes),
+    Loading {
+        call: CallId,
+        is_marked: bool,
+    },
 }
 
 impl Download {
@@ -252,8 +265,17 @@ impl Download {
                     }
                 };
             }
+            (DownloadStage::VerifyingFile(expected, file), Completion::Work(call, result))
+                if *expected == call =>
+            {
+                match result {
+                    ResultKind::Intact(true) => self.stage = DownloadStage::Verified(file.clone()),
+                    // The load fails before it builds anything, and names the cause.
+                    _ => self.load(file.clone(), false, fx),
+                }
+            }
             (
-                DownloadStage::Loading(expected),
+                DownloadStage::Loading { call: expected, .. },
                 Completion::Work(call, ResultKind::Loaded(loaded)),
             ) if *expected == call => {
                 let loaded = loaded.clone().map_err(DownloadError::Unreadable)?;
@@ -264,11 +286,51 @@ impl Download {
         if let DownloadStage::Verifying(file) = &self.stage
             && self.verifier.is_done()
         {
-            let load =
-                TaskKind::Load { file: file.clone(), segments: self.verifier.take_segments() };
-            self.stage = DownloadStage::Loading(fx.compute(load));
+            let file = file.clone();
+            if self.source.has_room {
+                self.load(file, false, fx);
+            } else {
+                let call = fx.compute(TaskKind::VerifySnapshot(file.clone()));
+                self.stage = DownloadStage::VerifyingFile(call, file);
+            }
         }
         Ok(None)
+    }
+
+    fn load(&mut self, file: Bytes, is_marked: bool, fx: &mut Effects<'_>) {
+        let call = fx.compute(TaskKind::Load { file, segments: self.verifier.take_segments() });
+        self.stage = DownloadStage::Loading { call, is_marked };
+    }
+
+    /// The last entry of the checkpoint, if that must be marked in the log before it is loaded.
+    pub(super) fn awaits_mark(&self) -> Option<LogId> {
+        matches!(self.stage, DownloadStage::Verified(_)).then_some(self.snapshot.last)
+    }
+
+    /// Records that the write with this ticket has the mark.
+    pub(super) fn record_mark(&mut self, ticket: Ticket) {
+        if let DownloadStage::Verified(file) = &self.stage {
+            self.stage = DownloadStage::Marking(ticket, file.clone());
+        }
+    }
+
+    /// Whether the log on the disk may already begin at the checkpoint.
+    pub(super) const fn is_marked(&self) -> bool {
+        matches!(
+            self.stage,
+            DownloadStage::Marking(..) | DownloadStage::Loading { is_marked: true, .. }
+        )
+    }
+
+    /// Asks for the restart once the mark is durable. The log is durable up to `durable`.
+    pub(super) fn restart_if_marked(&mut self, durable: Ticket, fx: &mut Effects<'_>) {
+        if let DownloadStage::Marking(ticket, file) = &self.stage
+            && *ticket <= durable
+        {
+            fx.log(Note::Restart(RestartCause::LargeSnapshot(self.snapshot.last.index)));
+            // A member that is embedded in another program cannot restart.
+            self.load(file.clone(), true, fx);
+        }
     }
 
     /// Removes the files that the next download cannot use. Returns the report for the leader.

@@ -12,6 +12,7 @@ use crate::base::http::CallResponse;
 use crate::base::http::call_error::CallError;
 use crate::base::id::{CallId, LogId, MemberId};
 use crate::base::note::Note;
+use crate::base::thresholds::Threshold;
 use crate::interface::{Effects, Exit, Task};
 use crate::node::replica::context::Context;
 use crate::node::replica::disk::durable_log::DurableLog;
@@ -92,6 +93,7 @@ impl Snapshots {
             incarnation,
             timeout: cx.request_timeout(),
             min_chunk: cx.thresholds().segment_chunk(),
+            has_room: has_room_for_second_store(cx),
         };
         let download = Download::begin(cx.now, snapshot, offer, source, &mut self.files, fx);
         self.failed_download = None;
@@ -151,6 +153,29 @@ impl Snapshots {
         }
     }
 
+    /// The last entry of a verified checkpoint that only a start has the memory to load.
+    pub(crate) fn unloaded_download(&self) -> Option<LogId> {
+        match &self.job {
+            SnapshotJob::Downloading(download) => download.awaits_mark(),
+            _ => None,
+        }
+    }
+
+    /// Makes that checkpoint the base of the log on the disk. Raft keeps the old log until the restart, and
+    /// appends nothing to it. It has acknowledged no entry of the checkpoint, so it may still vote by that log.
+    pub(crate) fn mark_download(
+        &mut self,
+        cx: &Context,
+        log: &mut DurableLog,
+        fx: &mut Effects<'_>,
+    ) {
+        if let SnapshotJob::Downloading(download) = &mut self.job
+            && let Some(last) = download.awaits_mark()
+        {
+            download.record_mark(log.write_mark(cx, SnapshotMark::Installed(last), fx.ops));
+        }
+    }
+
     /// Aborts the download. Its complete segments stay, so that the next download resumes.
     fn abort_download(
         &mut self,
@@ -159,6 +184,12 @@ impl Snapshots {
         error: &DownloadError,
         fx: &mut Effects<'_>,
     ) {
+        if matches!(&self.job, SnapshotJob::Downloading(download) if download.is_marked()) {
+            // The old log cannot continue. A start verifies the files again, and repairs them.
+            let refusal = Refusal::new(format!("cannot install the leader's snapshot: {error}"));
+            cx.exit = Some(Exit::Fault(refusal.hint("start the member again")));
+            return;
+        }
         let SnapshotJob::Downloading(download) = mem::take(&mut self.job) else { return };
         if let DownloadError::Disk(error) = error {
             if !self.handle_snapshot_error(cx, log, error, fx) {
@@ -187,6 +218,13 @@ impl Snapshots {
         self.mark_snapshot(cx, log, SnapshotMark::Installed(snapshot.last), fx);
         (snapshot.last, state)
     }
+}
+
+fn has_room_for_second_store(cx: &Context) -> bool {
+    let bytes = cx.state.store.as_image().bytes() + cx.state.keys.as_image().memory_bytes();
+    let (thresholds, limit) = (cx.thresholds(), Threshold::ReplacedStoreBytes);
+    !thresholds
+        .mark_if(limit, bytes > thresholds.bytes(limit) || !cx.config.host.has_room_beside(bytes))
 }
 
 pub(super) fn abort_install(cx: &mut Context, cause: String, fx: &mut Effects<'_>) {

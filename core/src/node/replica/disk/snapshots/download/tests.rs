@@ -78,6 +78,7 @@ fn begin(
         incarnation: Incarnation::new(&[0; 32]),
         timeout: Duration::from_secs(1),
         min_chunk: len,
+        has_room: true,
     };
     Download::begin(now, snapshot, offer, source, files, fx)
 }
