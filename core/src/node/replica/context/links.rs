@@ -120,11 +120,6 @@ impl Links {
         self.peers.get(&peer).is_some_and(|streams| streams.outgoing > 0 && streams.incoming > 0)
     }
 
-    /// Whether this member has reached the peer at a listed peer URL.
-    pub(crate) fn reaches(&self, peer: MemberId) -> bool {
-        self.peers.get(&peer).is_some_and(|streams| streams.outgoing > 0)
-    }
-
     /// Whether the peer has reached this member at a listed peer URL.
     pub(crate) fn is_reached_by(&self, peer: MemberId) -> bool {
         self.peers.get(&peer).is_some_and(|streams| streams.incoming > 0)

@@ -29,15 +29,18 @@ pub(crate) fn prepare(cx: &mut Context) -> bool {
     is_prepared
 }
 
-/// Whether a member is a successor that has had its chance. One that the leader reaches gets longer: it
-/// may be copying a large store, or waiting for the timeout of a peer URL that it cannot reach.
+/// Whether a member is a successor that has had its chance. One that is linked with the leader may be
+/// copying a large store, so it gets longer.
+///
+/// However short the waits are, it also gets the time to pass a peer URL that does not respond. Otherwise
+/// two successors could remove each other for ever.
 pub(super) fn is_stuck(cx: &Context, member: MemberId) -> bool {
     plant!(AwaitStuckSuccessor, return false);
     let waits = cx.config.succession_waits();
-    let is_copying = cx.silence_of(member).is_none() && cx.links.reaches(member);
+    let is_copying = cx.silence_of(member).is_none() && cx.links.is_connected(member);
     let patience = if is_copying { waits.new_name } else { waits.same_name };
     cx.state.cluster.predecessors.contains_key(&member)
-        && cx.contacts.since_listing(member) >= patience
+        && cx.contacts.since_listing(member) >= patience + cx.request_timeout()
 }
 
 /// Proposes the next step of a succession, if one is due. The caller is an established leader.

@@ -56,6 +56,7 @@ impl Operator {
         self.do_pair(Roles { victim, anchor, target, second_target }).await?;
         self.write(anchor).await?;
         self.bring_back(victim, flags);
+        self.await_joiner("does not join once the member is back").await?;
 
         for (host, id) in before {
             if !self.members().contains(&host) {
@@ -71,6 +72,10 @@ impl Operator {
         let Roles { victim, anchor, target, second_target } = roles;
         let (mut other, newcomer) = (self.fork(), self.newcomer());
         match self.deployment.options.overlap {
+            // With `-auto-join`, the newcomer waits for as long as the victim is silent.
+            3 | 4 if self.deployment.options.auto_join > 0 => {
+                tokio::try_join!(biased; self.start_joiner(newcomer, anchor), other.restart(target))?;
+            }
             1 => {
                 tokio::join!(biased; self.try_removal(target, anchor), other.try_removal(second_target, target));
             }
@@ -142,6 +147,11 @@ impl Operator {
 
     /// Starts an announced member, and waits only until it knows its ID.
     async fn join(&mut self, host: usize, anchor: usize) -> Verdict {
+        self.start_joiner(host, anchor).await?;
+        self.await_joiner("does not join while a member is out").await
+    }
+
+    async fn start_joiner(&mut self, host: usize, anchor: usize) -> Verdict {
         // A member that has not started must not cost the quorum. After this write, the anchor also
         // lists the current members.
         self.write(anchor).await?;
@@ -149,9 +159,13 @@ impl Operator {
         self.deployment.list_members(&mut self.world.lock().dns, members.clone());
         self.wipe(host);
         self.start(host, self.deployment.joiner_flags(host, &members), Outcome::Added);
+        Ok(())
+    }
+
+    async fn await_joiner(&mut self, problem: &str) -> Verdict {
         self.wait(|state| {
-            let is_new = state.supervisor().guide.outcomes[host] == Outcome::Added;
-            is_new.then(|| (host, "does not join while a member is out".to_owned()))
+            let mut outcomes = state.supervisor().guide.outcomes.iter();
+            outcomes.position(|it| *it == Outcome::Added).map(|host| (host, problem.to_owned()))
         })
         .await
     }
