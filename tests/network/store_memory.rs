@@ -1,6 +1,8 @@
 //! Tests that a small member never holds its store twice: for a snapshot, a backup or a response.
 
 use std::io::Write as _;
+use std::thread;
+use std::time::Duration;
 
 use crate::support::cluster::{Cluster, with_ulimits};
 use crate::support::raw;
@@ -8,7 +10,14 @@ use crate::support::restart::assert_restart_keeps_data;
 use crate::support::wait::wait_until;
 
 const MB: usize = 1_000_000;
-const CLIENT_MEMORY: &str = "quorate_client_memory_bytes";
+const DROPPED: &str = "whose client reads too slowly";
+
+/// A member checks a stalled reader once a second.
+const BUDGET_CHECKS: Duration = Duration::from_secs(2);
+
+fn charged(cluster: &Cluster) -> usize {
+    cluster.metric(0, "quorate_client_memory_bytes").expect("the metric exists") as usize
+}
 
 /// Of 256 MiB, a member uses 170. So clients get 53 MiB, and a store of 17 MiB has no room for another.
 fn start_small(cluster: &mut Cluster, member: usize) {
@@ -53,17 +62,21 @@ fn follower_without_room_for_two_stores_restarts_to_load_a_snapshot() {
 #[test]
 #[ignore = "slow"]
 fn stalled_backup_is_dropped_once_the_v2_keys_that_it_holds_are_replaced() {
-    let cluster = small_cluster(1);
+    let mut cluster = small_cluster(1);
     put_megabytes(&cluster, 0, 40, "x");
     let mut stalled = raw::connect(&cluster.url(0, ""));
     stalled.write_all(b"GET /quorate/backup HTTP/1.1\r\nHost: a\r\n\r\n").unwrap();
-    let charged = || cluster.metric(0, CLIENT_MEMORY).expect("the metric exists") as usize;
     stalled.peek(&mut [0]).expect("the backup begins");
 
-    put_megabytes(&cluster, 0, 10, "y");
-    wait_until("the backup is charged", || charged() > 10 * MB);
+    // Each key counts once, however often it is replaced.
+    for _ in 0..8 {
+        put_megabytes(&cluster, 0, 5, "y");
+    }
+    wait_until("the backup is charged", || charged(&cluster) > 5 * MB);
+    thread::sleep(BUDGET_CHECKS);
+    assert!(!cluster.process(0).log().contains(DROPPED));
     put_megabytes(&cluster, 0, 40, "z");
-    wait_until("the backup is dropped", || charged() < 10 * MB);
+    cluster.await_log(0, DROPPED);
 }
 
 #[test]

@@ -367,7 +367,8 @@ impl Platform for TokioPlatform {
     }
 
     fn restart(&self, cause: RestartCause) {
-        repair::restart_for(cause);
+        // A running member outlives a half-finished change of its certificates or its configuration file.
+        repair::restart_for(cause, || self.tls.load().is_ok() && repair::has_valid_settings());
     }
 
     fn run_blocking<T: Send + 'static>(

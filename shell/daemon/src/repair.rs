@@ -9,13 +9,14 @@ use std::process::{self, Command};
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
+use quorate_core::Config;
 use quorate_core::base::damage::DamagedValue;
 use quorate_core::base::note::RestartCause;
 use quorate_core::interface::PanicCause;
 use quorate_core::node::panic_restart::PanicRemedy;
 use quorate_shell::DamageReporter;
 
-use crate::EXIT_FAULT;
+use crate::{EXIT_FAULT, arguments, flags, signals};
 
 /// The only member of this process.
 static MEMBER: Mutex<Option<DamageReporter>> = Mutex::new(None);
@@ -55,7 +56,9 @@ pub(crate) fn report_or_exit(value: DamagedValue) {
 
 /// Restarts the process as its member has asked. Returns only if the process is not the member's
 /// alone, as in `quorate dev`.
-pub(crate) fn restart_for(cause: RestartCause) {
+///
+/// A snapshot can be loaded without a restart too, so it gets none unless `can_start` expects it to succeed.
+pub(crate) fn restart_for(cause: RestartCause, can_start: impl FnOnce() -> bool) {
     if !has_loaded() {
         return;
     }
@@ -64,6 +67,7 @@ pub(crate) fn restart_for(cause: RestartCause) {
             restart("the other members can restore this member's data")
         }
         RestartCause::DamagedValue(value) => restart(&value.to_string()),
+        RestartCause::LargeSnapshot(_) if !can_start() => {}
         RestartCause::LargeSnapshot(index) => {
             tracing::warn!(
                 event = "snapshot_restart",
@@ -76,6 +80,12 @@ pub(crate) fn restart_for(cause: RestartCause) {
     }
 }
 
+/// Whether a new process would accept its arguments, and the configuration file as it is now.
+pub(crate) fn has_valid_settings() -> bool {
+    let cli = flags::parse(arguments::original().skip(1), env::vars_os());
+    cli.is_ok_and(|cli| Config::validate(cli.settings, [0; 32]).is_ok())
+}
+
 /// Restarts the process for a repair.
 pub(crate) fn restart(cause: &str) -> ! {
     tracing::error!(event = "repair_restart", "restarting for a repair: {cause}");
@@ -84,10 +94,14 @@ pub(crate) fn restart(cause: &str) -> ! {
 
 /// Replaces the process by a new one with the same arguments. For the files, that is like a kill.
 fn execute_again(cause: &str) -> ! {
+    // The new process would not know of the signal.
+    if signals::is_stopping() {
+        process::exit(0);
+    }
     // An upgrade may have replaced the file. Its path is preferred, because it names the process.
     let binary = env::current_exe().ok().filter(|path| path.exists());
     let mut command = Command::new(binary.unwrap_or_else(|| "/proc/self/exe".into()));
-    let mut args = crate::arguments::original();
+    let mut args = arguments::original();
     let error = command.arg0(args.next().unwrap_or_default()).args(args).exec();
     exit(&format!("{cause}, and the restart has failed: {error}"))
 }

@@ -154,15 +154,17 @@ fn fields(mut message: &[u8]) -> impl Iterator<Item = (u32, &[u8])> {
 }
 
 /// Tracks the memory that a reader of old versions of the stores prevents from being freed.
-#[derive(Clone, Copy, Debug)]
+#[derive(Clone, Debug)]
 pub struct PinnedHistory {
     keys: PinnedVersion,
-    v2: PinnedVersion,
+    v2: Option<(StoreImage, PinnedVersion)>,
 }
 
 /// The version of one store that a reader holds.
-#[derive(Clone, Copy, Debug, Default)]
+#[derive(Clone, Copy, Debug)]
 struct PinnedVersion {
+    /// What it pinned when the store had freed `freed_before` bytes.
+    pinned_before: u64,
     freed_before: u64,
     size: u64,
 }
@@ -170,14 +172,22 @@ struct PinnedVersion {
 impl PinnedHistory {
     /// Starts tracking a reader of `keys`.
     pub fn of(keys: &KeyspaceImage) -> Self {
-        let keys = PinnedVersion { freed_before: keys.freed_bytes(), size: keys.bytes() };
-        Self { keys, v2: PinnedVersion::default() }
+        Self { keys: PinnedVersion::new(keys.freed_bytes(), keys.bytes()), v2: None }
     }
 
     /// Starts tracking a reader of both stores.
     pub fn of_both(keys: &KeyspaceImage, store: &StoreImage) -> Self {
-        let v2 = PinnedVersion { freed_before: store.freed_bytes(), size: store.bytes() };
-        Self { v2, ..Self::of(keys) }
+        let version = PinnedVersion::new(store.freed_bytes(), store.bytes());
+        Self { v2: Some((store.clone(), version)), ..Self::of(keys) }
+    }
+
+    /// Makes the bound for the v2 keys exact, in time linear in their number. Otherwise it counts each
+    /// replaced node, although the reader holds only the first version of a key.
+    pub fn measure(&mut self, current: &View) {
+        if let Some((store, version)) = &mut self.v2 {
+            version.pinned_before = store.unshared_bytes(&current.store);
+            version.freed_before = current.store.freed_bytes();
+        }
     }
 
     /// Returns an upper bound of the pinned bytes of v3 keys, given the `current` keyspace.
@@ -188,16 +198,20 @@ impl PinnedHistory {
     /// Returns an upper bound of all pinned bytes, given the `current` view.
     pub fn bytes(&self, current: &View) -> usize {
         // The allocator rounds a value up by as much as a quarter, which the v2 store does not count.
-        let v2 = self.v2.bytes(current.store.freed_bytes());
+        let v2 = self.v2.as_ref().map_or(0, |(_, it)| it.bytes(current.store.freed_bytes()));
         self.key_bytes(&current.keys).saturating_add(v2).saturating_add(v2 / 4)
     }
 }
 
 impl PinnedVersion {
+    const fn new(freed_before: u64, size: u64) -> Self {
+        Self { pinned_before: 0, freed_before, size }
+    }
+
     fn bytes(self, freed_now: u64) -> usize {
         // The count starts over when a snapshot replaces the store.
         let freed = freed_now.checked_sub(self.freed_before).unwrap_or(self.size);
-        usize::try_from(freed.min(self.size)).unwrap_or(usize::MAX)
+        usize::try_from((self.pinned_before + freed).min(self.size)).unwrap_or(usize::MAX)
     }
 }
 

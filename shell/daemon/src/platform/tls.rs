@@ -119,7 +119,7 @@ impl TlsManager {
     }
 
     /// Reads all files. If one cannot be used, the previous contents stay in use.
-    fn load(&self) -> Result<(), String> {
+    pub(super) fn load(&self) -> Result<(), String> {
         let context = |role| {
             let client_files = self.network.client_certificate(role);
             let tls = self.security.of(role);

@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use quorate_core::api::budget::{Account, BudgetExhausted, Reservation};
 use quorate_core::api::v3::cost::PinnedHistory;
+use tracing::warn;
 
 use crate::channels::published::PublishedView;
 
@@ -28,7 +29,17 @@ impl HistoryPin {
     /// # Errors
     /// The client's budget is exhausted. The reader must then be dropped.
     pub(super) fn check_budget(&mut self) -> Result<(), BudgetExhausted> {
-        let bytes = self.published.with_view(|view| self.history.bytes(view));
-        self.reservation.resize(bytes.unwrap_or(0))
+        let Some(view) = self.published.view() else { return Ok(()) };
+        self.reservation.set(0);
+        if !self.reservation.account().fits(self.history.bytes(&view)) {
+            self.history.measure(&view);
+        }
+        self.reservation.resize(self.history.bytes(&view)).inspect_err(|cause| {
+            warn!(
+                event = "slow_reader_dropped",
+                "ended a backup or a snapshot whose client reads too slowly, because the keys that \
+                 were replaced meanwhile take too much memory: {cause}"
+            );
+        })
     }
 }

@@ -45,6 +45,11 @@ pub(crate) trait BodyStream: Send {
         room: usize,
     ) -> Poll<Option<Result<Bytes, BodyError>>>;
 
+    /// The bytes that the remaining chunks have at least.
+    fn min_len(&self) -> usize {
+        0
+    }
+
     /// The bytes that must follow the last chunk within the same chunk of HTTP/1.
     fn chunk_rest(&self) -> usize {
         0
@@ -84,9 +89,9 @@ pub(crate) trait BodyStream: Send {
 }
 
 impl ServerResponse {
-    /// The length of the body, without a streamed part.
+    /// The length of the body, as far as it is known before it is streamed.
     pub(crate) fn body_len(&self) -> usize {
-        self.v2_keys.as_ref().map_or(self.reply.body.len(), |(_, body)| body.len())
+        self.body().len() + self.streamed.as_ref().map_or(0, |it| it.chunks.min_len())
     }
 }
 
@@ -110,22 +115,23 @@ impl BodyStream for LongKeysBody {
     ) -> Poll<Option<Result<Bytes, BodyError>>> {
         Poll::Ready(self.chunks.next().map(Ok))
     }
+
+    fn min_len(&self) -> usize {
+        self.chunks.unescaped_len()
+    }
 }
 
 impl ServerResponse {
     /// Creates the response to a successful request of `/v2/keys`, for the client with this `account`.
     pub(crate) fn keys(reply: KeysReply, account: &Account) -> Self {
         let KeysReply { status, marks, body, omitted } = reply;
+        let head = Reply { status, headers: Vec::new(), body: Bytes::new() };
         if omitted.is_empty() {
-            let reply = Reply { status, headers: Vec::new(), body: Bytes::new() };
-            return Self { v2_keys: Some((marks, body)), ..reply.into() };
+            return Self { v2_keys: Some((marks, body)), ..head.into() };
         }
         let chunks = ChunkedBody::new(body, omitted);
         let body = LongKeysBody { _values: account.pins().charge(chunks.unescaped_len()), chunks };
-        Self::streaming(
-            KeysReply { status, marks, body: Vec::new(), omitted: Vec::new() }.into(),
-            body,
-        )
+        Self { v2_keys: Some((marks, Vec::new())), ..Self::streaming(head, body) }
     }
 
     /// Creates a response with a streamed body of unknown length.

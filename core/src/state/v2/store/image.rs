@@ -209,6 +209,17 @@ impl StoreImage {
         self.0.tree.freed_bytes()
     }
 
+    /// Returns the bytes of the nodes that this version keeps alive, because `other` has not the same ones.
+    pub(crate) fn unshared_bytes(&self, other: &Self) -> u64 {
+        let mut bytes = 0;
+        self.0.tree.for_each_node(|path, node| {
+            if !other.0.tree.lookup(path).is_ok_and(|it| it.shares_memory_with(node)) {
+                bytes += node_bytes(node);
+            }
+        });
+        bytes
+    }
+
     /// Visits the path and the approximate memory of each file.
     pub(crate) fn visit_files(&self, mut visit: impl FnMut(&str, u64)) {
         self.0.tree.for_each_node(|path, node| {

@@ -96,6 +96,6 @@ impl<P: Platform> ResponseStream for SnapshotStream<P> {
     }
 
     fn pinned_history(&self) -> Option<PinnedHistory> {
-        Some(self.history)
+        Some(self.history.clone())
     }
 }

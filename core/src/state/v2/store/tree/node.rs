@@ -84,6 +84,10 @@ impl TreeNode {
         (!self.is_directory).then(|| Bytes::from_owner(NodeValue(self.clone())))
     }
 
+    pub(crate) fn shares_memory_with(&self, other: &Self) -> bool {
+        core::ptr::eq(&raw const **self, &raw const **other)
+    }
+
     /// Returns an equal node in a new allocation, unless this one is too large to waste much of a page.
     pub(super) fn copy_if_small(&self) -> Option<Self> {
         let is_small = self.0.slice.len() <= MAX_COPIED_BYTES;
