@@ -87,6 +87,9 @@ fn scheduled_backups_are_kept_restored_and_refused_with_their_cause() {
         site.assert_prints(line, 1, "one is an object");
     }
     site.rclone("copy s3:backups/one .");
+    site.assert_prints("backup s3://backups/hidden/", 0, "saved");
+    site.rclone("copyto one s3:backups/hidden --no-check-dest");
+    site.assert_prints("restore s3://backups/hidden -check", 1, "hidden is an object");
     run(&site.cluster, "restore one -check -identity key", 0);
     let stored = fs::read(site.cluster.dir().join("one")).expect("the copy is read");
     fs::write(site.cluster.dir().join("short"), &stored[..stored.len() - 9])

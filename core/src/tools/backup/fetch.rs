@@ -138,9 +138,9 @@ impl BackupSources {
 
 pub(super) fn refusal_cause(response: &CallResponse) -> String {
     match response.status {
-        401 => "auth is on, so a backup needs a user with the role quorate-backup or root: set \
-                QUORATE_BACKUP_USER=NAME:PASSWORD. If both APIs have auth on, the user needs such a \
-                role in both"
+        401 => "the login is refused: auth is on, so a backup needs a user with the role quorate-backup or \
+                root, and its password: set or correct QUORATE_BACKUP_USER=NAME:PASSWORD. If both APIs \
+                have auth on, the user needs such a role in both"
             .into(),
         404 => {
             format!("it does not serve {BACKUP_PATH}, so it is not a client port, or it runs etcd")

@@ -166,12 +166,21 @@ impl Bucket {
         for part in self.key(dir)?.parts() {
             key = key.join(part);
             if self.wait(self.fetch_start(&key)).is_ok() {
-                let refusal = Refusal::new(format!("cannot write to {dir}: {key} is an object"))
-                    .hint("choose another prefix, or move that object");
+                let refusal =
+                    Refusal::new(format!("cannot use {dir} as a prefix: {key} is an object"))
+                        .hint("move that object, or choose another prefix");
                 return Err(self.fault.raise(Fault { refusal, kind: FaultKind::Permanent }));
             }
         }
         Ok(())
+    }
+
+    /// Whether jobs have written below `dir`, although it lists nothing. Another tool has then stored an
+    /// object with the same key, which a restore must not take for the newest backup.
+    fn is_hidden_prefix(&self, dir: &str) -> bool {
+        let probe = self.key(&path_of(dir, PROBE));
+        probe.is_ok_and(|key| self.wait(self.fetch_start(&key)).is_ok())
+            && self.check_prefix(dir).is_err()
     }
 
     /// Refuses a server that ignores the condition of a write.
@@ -233,7 +242,7 @@ impl Storage for Bucket {
             return true;
         }
         match self.wait(self.clients.store.list(Some(&key)).next()) {
-            None => false,
+            None => self.is_hidden_prefix(path),
             Some(Ok(_)) => true,
             Some(Err(error)) => {
                 // Credentials that may not list can still read one object.
