@@ -35,7 +35,7 @@ fn small_cluster(size: usize) -> Cluster {
 
 fn put_megabytes(cluster: &Cluster, member: usize, keys: usize, letter: &str) {
     for key in 0..keys {
-        cluster.put(member, &format!("/k{key}?noValueOnSuccess=true"), &letter.repeat(MB)).ok();
+        cluster.put(member, &format!("/dir/{key}?noValueOnSuccess=true"), &letter.repeat(MB)).ok();
     }
 }
 
@@ -46,14 +46,14 @@ fn follower_without_room_for_two_stores_restarts_to_load_a_snapshot() {
     let leader = cluster.leader();
     let follower = (leader + 1) % 3;
     put_megabytes(&cluster, leader, 20, "x");
-    cluster.get_quorum(follower, "/k19").ok();
+    cluster.get_quorum(follower, "/dir/19").ok();
     cluster.terminate(follower);
     put_megabytes(&cluster, leader, 20, "y");
 
     start_small(&mut cluster, follower);
     cluster.await_log(follower, "restarting to load it");
     cluster.await_member(follower);
-    for key in ["/k0", "/k19"] {
+    for key in ["/dir/0", "/dir/19"] {
         assert!(cluster.get_quorum(follower, key).at("/node/value") == "y".repeat(MB), "{key}");
     }
     assert_restart_keeps_data(&mut cluster);
