@@ -14,7 +14,12 @@ impl Raft {
         } else {
             self.tick_election(now);
         }
-        debug_assert!(self.deadline().is_none_or(|(at, _)| at > now), "all due timers have fired");
+        // In the model checker, all intervals are zero, so every timer is due again at once.
+        debug_assert!(
+            self.settings.heartbeat_interval.is_zero()
+                || self.deadline().is_none_or(|(at, _)| at > now),
+            "all due timers have fired"
+        );
     }
 
     fn tick_election(&mut self, now: Instant) {

@@ -76,7 +76,10 @@ impl Operator {
         let mut delayed = 0;
         for _ in 0..FIRST_READS {
             let before = failovers();
-            self.send(proxy, "GET /v2/keys/log", "", FIRST_READ_TIMEOUT).await;
+            if self.send(proxy, "GET /v2/keys/log", "", FIRST_READ_TIMEOUT).await.is_none() {
+                // The proxy reports this failure only once it has noticed that its client is gone.
+                self.sleep(REQUEST_INTERVAL).await;
+            }
             delayed += usize::from(failovers() > before);
         }
         if delayed > 1 {
