@@ -294,6 +294,7 @@ mod tests {
             Note::Behind { cause: text() },
             Note::BootDecided { member, cluster, restart: false },
             Note::BroughtBack,
+            Note::Committed { last },
             Note::CorruptionCheck(CheckEvent::Matched { index: 1 }),
             Note::Formed,
             Note::Joined,
