@@ -14,6 +14,9 @@ const REQUEST_INTERVAL: u64 = 200 * MS;
 const FIRST_READS: usize = 4;
 const FIRST_READ_TIMEOUT: Duration = Duration::from_secs(2);
 
+/// Half of a proxy's dial timeout.
+const MIN_DELAY: u64 = 500 * MS;
+
 impl Operator {
     /// Does that step, if the options ask for it and the cluster can spare a member.
     pub(super) async fn serve_beside_a_fault(&mut self) -> Verdict {
@@ -75,12 +78,13 @@ impl Operator {
         let failovers = || self.guide(|guide| guide.failovers(proxy, victim));
         let mut delayed = 0;
         for _ in 0..FIRST_READS {
-            let before = failovers();
+            let (before, sent_at) = (failovers(), self.now());
             if self.send(proxy, "GET /v2/keys/log", "", FIRST_READ_TIMEOUT).await.is_none() {
                 // The proxy reports this failure only once it has noticed that its client is gone.
                 self.sleep(REQUEST_INTERVAL).await;
             }
-            delayed += usize::from(failovers() > before);
+            // The request of another client may fail while this one is served at once.
+            delayed += usize::from(failovers() > before && self.now() > sent_at + MIN_DELAY);
         }
         if delayed > 1 {
             return Err(at(proxy)(format!("tries the failed n{victim} for {delayed} requests")));
