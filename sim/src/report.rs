@@ -5,6 +5,7 @@ pub mod excuses;
 pub mod floors;
 pub mod paths;
 pub mod record;
+mod significance;
 pub mod stats;
 mod store_limits;
 mod subject;

@@ -84,7 +84,7 @@ use membership::peer_secret::SecretKeeper;
 use membership::peers::KnownPeers;
 use membership::priorities::Priorities;
 use membership::versions::Versions;
-use membership::{migration, promote, successors};
+use membership::{migration, progress, promote, successors};
 use participation::corruption::CorruptionDetector;
 use participation::data_loss::DataLossDetector;
 pub(crate) use participation::lifecycle::AuthSetup;
@@ -756,7 +756,7 @@ impl Replica {
 
     /// The replication progress of all members, if this member leads.
     pub(crate) fn progress(&self) -> Option<Progress> {
-        promote::progress(&self.cx)
+        progress::report(&self.cx)
     }
 
     /// Whether a state snapshot and the serialized replica together restore this member exactly.

@@ -124,7 +124,7 @@ pub fn headers() -> Vec<(&'static str, String)> {
 pub const KEYS_HEADER: &str = "x-quorate-backup-keys";
 
 /// The response header that has the v3 revision of a backup.
-pub const REVISION_HEADER: &str = "x-quorate-backup-revision";
+pub const BACKUP_REVISION_HEADER: &str = "x-quorate-backup-revision";
 
 /// Describes the v3 keys of a backup, such as `12 v3 keys at revision 40`.
 pub fn describe_keys(state: &StateSnapshot) -> String {

@@ -28,6 +28,7 @@ pub mod progress;
 mod run;
 mod settings;
 mod store;
+mod survey;
 mod users;
 mod v3;
 mod variables;

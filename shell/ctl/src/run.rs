@@ -1,6 +1,6 @@
 //! Validates and executes a parsed command.
 
-pub(crate) mod status;
+mod status;
 mod transfer;
 mod watch;
 

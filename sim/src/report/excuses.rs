@@ -3,7 +3,7 @@
 //!
 //! What a run does on purpose is no excuse, but a [counter](super::stats).
 
-use super::floors::is_significantly_above;
+use super::significance::is_significantly_above;
 
 macro_rules! excuses {
     ($($(#[doc = $doc:literal])+ $name:ident: $ceiling:literal $(, $page:literal: $words:literal)?;)+) => {

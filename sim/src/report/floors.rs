@@ -3,10 +3,8 @@
 //! Most oracles judge each step of every run. The others need a phase or a client that only some runs
 //! have, or a history that a run may fork on purpose. Such an oracle could fall silent unnoticed.
 
+use super::significance::is_significantly_above;
 use super::stats::Stats;
-
-/// How often a batch of runs may miss a floor, or exceed a ceiling, by chance.
-const FALSE_ALARM_RATE: f64 = 1e-6;
 
 /// An oracle, the counter of its verdicts, and its lowest percentage of the runs in each of the [`WORLDS`].
 type Floor = (&'static str, fn(&Stats) -> u64, [u64; 4]);
@@ -41,20 +39,6 @@ pub fn silent_oracles(world: &str, runs_with: &Stats, runs: u64) -> Vec<&'static
         is_significantly_above(100 - floors[column], runs - verdicts(runs_with), runs)
     };
     FLOORS.iter().filter(is_missed).map(|(oracle, ..)| *oracle).collect()
-}
-
-/// Whether `count` of `runs` random runs show that the true share is above `percent`.
-///
-/// A small batch often exceeds a share by chance. The Chernoff bound limits that probability, so the
-/// margin shrinks as the batch grows.
-pub(super) fn is_significantly_above(percent: u64, count: u64, runs: u64) -> bool {
-    let limit = percent as f64 / 100.0;
-    let surprise = |count: u64, share: f64| match count {
-        0 => 0.0,
-        _ => count as f64 * (count as f64 / runs as f64 / share).ln(),
-    };
-    count * 100 > percent * runs
-        && surprise(count, limit) + surprise(runs - count, 1.0 - limit) > -FALSE_ALARM_RATE.ln()
 }
 
 #[cfg(test)]

@@ -6,6 +6,7 @@
 //! - [`founders`] lets empty founders find a cluster that has none of them.
 //! - [`promote`] makes voters of the learners that have caught up.
 //! - [`successors`] removes a silent member once a learner can take its place.
+//! - [`progress`] reports what the leader knows of each member.
 //! - [`move_request`] and [`move_checks`] publish the new peer URLs of a member that has moved.
 //! - [`duplicate_check`] stops the process that such a member has left behind.
 //! - [`versions`] tracks what the members run, and raises the cluster version.
@@ -21,6 +22,7 @@ pub(super) mod origin;
 pub(super) mod peer_secret;
 pub(super) mod peers;
 pub(super) mod priorities;
+pub(super) mod progress;
 pub(super) mod promote;
 pub(super) mod successors;
 pub(super) mod versions;

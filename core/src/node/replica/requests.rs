@@ -3,7 +3,7 @@
 use alloc::boxed::Box;
 
 use super::Replica;
-use super::membership::promote;
+use super::membership::progress;
 use super::serving::clients::reads::ReadKind;
 use super::ttl::etcd_ttls;
 use super::ttl::sessions;
@@ -34,7 +34,7 @@ impl Replica {
             Request::Progress => {
                 // An admission reads from the view how long this member has led.
                 cx.view_dirty = true;
-                cx.reply(client, Response::Progress(promote::progress(cx).map(Box::new)));
+                cx.reply(client, Response::Progress(progress::report(cx).map(Box::new)));
             }
             Request::Move { id, peer_urls } => {
                 let obstacle = self.move_checks.request(cx, id, peer_urls);

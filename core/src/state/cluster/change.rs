@@ -8,8 +8,8 @@ use alloc::vec::Vec;
 
 use super::Cluster;
 use super::json::{ConfChangeContext, RaftAttributes};
-use super::learner::{add_marks, has_manual_mark, needs_manual_promotion, read_predecessor};
-use super::record::{MEMBERS_DIR, REMOVED_DIR, REPLACED, raft_attributes_path};
+use super::learner::{add_marks, has_manual_mark, needs_manual_promotion};
+use super::record::{MEMBERS_DIR, REMOVED_DIR, REPLACED, raft_attributes_path, read_predecessor};
 use crate::base::id::MemberId;
 use crate::base::member::Member;
 use crate::base::url::Url;

@@ -8,8 +8,6 @@
 use alloc::format;
 use alloc::string::String;
 
-use serde::Deserialize;
-
 use super::record::raft_attributes_path;
 use crate::base::id::MemberId;
 use crate::state::v2::store::StoreImage;
@@ -42,13 +40,4 @@ pub(crate) fn add_marks(
         json += &format!(",\"succeeds\":{}}}", old.0);
     }
     if is_manual { add_manual_mark(json) } else { json }
-}
-
-/// The member that the learner in a configuration change, or in a record, is to succeed.
-pub(crate) fn read_predecessor(json: &[u8]) -> Option<MemberId> {
-    #[derive(Deserialize)]
-    struct Marks {
-        succeeds: u64,
-    }
-    serde_json::from_slice(json).ok().map(|Marks { succeeds }| MemberId(succeeds))
 }

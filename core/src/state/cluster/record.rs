@@ -8,10 +8,11 @@ use alloc::format;
 use alloc::string::{String, ToString as _};
 use alloc::vec::Vec;
 
+use serde::Deserialize;
+
 use super::Cluster;
 use super::identity::Nonce;
 use super::json::{Attributes, RaftAttributes};
-use super::learner::read_predecessor;
 use crate::base::id::MemberId;
 use crate::base::member::Member;
 use crate::state::v2::store::{Command, NodeView, Store, StoreImage};
@@ -36,6 +37,15 @@ pub fn attributes_path(id: MemberId) -> String {
 /// The path of a member's peer URLs and learner flag, which configuration changes set.
 pub fn raft_attributes_path(id: MemberId) -> String {
     format!("{MEMBERS_DIR}/{id}/raftAttributes")
+}
+
+/// The member that the learner in a configuration change, or in a record, is to succeed.
+pub(crate) fn read_predecessor(json: &[u8]) -> Option<MemberId> {
+    #[derive(Deserialize)]
+    struct Marks {
+        succeeds: u64,
+    }
+    serde_json::from_slice(json).ok().map(|Marks { succeeds }| MemberId(succeeds))
 }
 
 /// The inverse of [`attributes_path`].

@@ -26,10 +26,10 @@ mod run;
 #[cfg(test)]
 mod tests;
 
-pub use archive::{Archive, POSITION_FILE, RestorePoint, SpanBounds};
+pub use archive::{Archive, FileStart, POSITION_FILE, RestorePoint, SpanBounds};
 pub use batch::{ChangeBatch, Fingerprint};
 pub use clocks::PollTimes;
-pub use directory::{ArchiveDir, ArchiveFiles, DirSyscalls, FileStart, path_of, scan};
+pub use directory::{ArchiveDir, ArchiveFiles, DirSyscalls, path_of, scan};
 pub use feed::{ChangeFeed, ChangesRequest, FeedLimits};
 pub use follower::{BackupFollower, FollowerLimits, FollowerStep};
 pub use history::{ChangeTime, HistoryEvent, HistoryReader, HistorySink};

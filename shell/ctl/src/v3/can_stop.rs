@@ -11,7 +11,7 @@ use super::settings::WriteOut;
 use super::{Context, args};
 use crate::failure::{CliError, NOT_HEALTHY};
 use crate::net::ClusterClient;
-use crate::run::status::survey;
+use crate::survey::survey;
 
 const RETRY_INTERVAL: Duration = Duration::from_millis(250);
 

@@ -157,7 +157,7 @@ impl Transfer {
         let (file, path) = self.file.expect("a whole backup has a header");
         file.commit().map_err(Failure::Unwritable)?;
         let keys = head.header(backup::KEYS_HEADER).map(str::to_owned);
-        let revision = head.header(backup::REVISION_HEADER).and_then(|it| it.parse().ok());
+        let revision = head.header(backup::BACKUP_REVISION_HEADER).and_then(|it| it.parse().ok());
         Ok(SavedBackup { header, path, bytes: self.bytes, keys, revision })
     }
 }

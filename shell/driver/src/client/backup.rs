@@ -158,7 +158,7 @@ impl<P: Platform> ClientPort<P> {
         info!(event = "backup_started", to, "sending {header}");
         let mut headers = backup::headers();
         headers.push((backup::KEYS_HEADER, backup::describe_keys(&state)));
-        headers.push((backup::REVISION_HEADER, view.keys.revision().to_string()));
+        headers.push((backup::BACKUP_REVISION_HEADER, view.keys.revision().to_string()));
         let chunks =
             self.platform.run_blocking(move || BackupWriter::streaming(header, state)).await;
         let chunks = ReadAhead::new(self.platform.clone(), chunks)

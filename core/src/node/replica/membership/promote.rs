@@ -15,12 +15,11 @@
 
 use bytes::Bytes;
 
-use super::successors;
 use crate::base::id::MemberId;
 use crate::base::member::Member;
-use crate::interface::progress::{MemberProgress, Progress, PromotionBlocker};
+use crate::interface::progress::PromotionBlocker;
 use crate::node::replica::context::Context;
-use crate::raft::{Entry, EntryKind, FollowerStatus, LagReason, ReplicationMode};
+use crate::raft::{Entry, EntryKind, LagReason};
 use crate::state::cluster::json::{ConfChangeContext, encode_member};
 use crate::state::cluster::learner::{add_manual_mark, needs_manual_promotion};
 use crate::state::entry::conf_change::{ConfChange, ConfChangeKind};
@@ -138,33 +137,4 @@ pub(super) fn promotion_blocker(cx: &Context, learner: &Member) -> Option<Promot
         Some(lag) => lag.map(PromotionBlocker::Lags),
         None => Some(PromotionBlocker::Lags(LagReason::Silent)),
     }
-}
-
-/// The replication progress of all members, if this member leads.
-pub(crate) fn progress(cx: &Context) -> Option<Progress> {
-    let last = cx.raft.log().last().index;
-    let caught_up = FollowerStatus {
-        matched: last,
-        behind: 0,
-        feed: ReplicationMode::Log,
-        heard: true,
-        counts: true,
-    };
-    let progress_of = |member: &Member| MemberProgress {
-        id: member.id,
-        followed: if member.id == cx.owner.member {
-            Some(caught_up)
-        } else {
-            cx.raft.follower_status(member.id)
-        },
-        hurdle: if member.learner { promotion_blocker(cx, member) } else { None },
-        silence: cx.silence_of(member.id),
-        is_stuck_successor: successors::is_stuck(cx, member.id),
-    };
-    cx.raft.leads().then(|| Progress {
-        committed: cx.raft.commit(),
-        last,
-        commit_stall: cx.raft.commit_stall(),
-        members: cx.state.cluster.iter().map(progress_of).collect(),
-    })
 }

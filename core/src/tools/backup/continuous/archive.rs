@@ -9,7 +9,6 @@ use alloc::vec::Vec;
 use core::fmt;
 
 use super::batch::BatchHeader;
-use super::directory::FileStart;
 use crate::base::error::Refusal;
 use crate::base::escape::escape;
 use crate::base::time::WallTime;
@@ -23,6 +22,30 @@ pub const POSITION_FILE: &str = "position";
 
 /// Begins the name of the subdirectory of a later lineage.
 pub(super) const LINEAGE_STEM: &str = "lineage-";
+
+/// What can be learnt from the start of a file.
+#[derive(Clone, Debug)]
+pub enum FileStart {
+    /// The header is in clear text, or in a [label](super::FileLabel).
+    Readable {
+        /// The clear text, as far as it has the header.
+        bytes: Vec<u8>,
+        /// The length of the whole clear text.
+        len: u64,
+        /// Whether the file is not encrypted as a new one would be.
+        has_other_keys: bool,
+    },
+    /// The file is encrypted, and has no label.
+    Opaque,
+}
+
+impl FileStart {
+    /// The start of a file with this content, in a backup without encryption.
+    pub fn of(content: &[u8]) -> Self {
+        let bytes = content.iter().copied().take(Archive::HEADER_BYTES).collect();
+        Self::Readable { bytes, len: content.len() as u64, has_other_keys: false }
+    }
+}
 
 /// The state to restore.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -9,7 +9,7 @@ use alloc::vec::Vec;
 
 use bytes::Bytes;
 
-use super::archive::{Archive, POSITION_FILE};
+use super::archive::{Archive, FileStart, POSITION_FILE};
 use super::batch::{ChangeBatch, Fingerprint};
 use crate::base::error::Refusal;
 use crate::config::host::DiskSpace;
@@ -20,30 +20,6 @@ const PARTIAL: &str = ".quorate-changes.partial";
 
 /// How many files of changes a reader announces before it needs them.
 pub(super) const READ_AHEAD_FILES: usize = 8;
-
-/// What can be learnt from the start of a file.
-#[derive(Clone, Debug)]
-pub enum FileStart {
-    /// The header is in clear text, or in a [label](super::FileLabel).
-    Readable {
-        /// The clear text, as far as it has the header.
-        bytes: Vec<u8>,
-        /// The length of the whole clear text.
-        len: u64,
-        /// Whether the file is not encrypted as a new one would be.
-        has_other_keys: bool,
-    },
-    /// The file is encrypted, and has no label.
-    Opaque,
-}
-
-impl FileStart {
-    /// The start of a file with this content, in a backup without encryption.
-    pub fn of(content: &[u8]) -> Self {
-        let bytes = content.iter().copied().take(Archive::HEADER_BYTES).collect();
-        Self::Readable { bytes, len: content.len() as u64, has_other_keys: false }
-    }
-}
 
 /// Reads a directory, or a prefix in a bucket. Each error is a cause for the operator.
 pub trait ArchiveFiles {

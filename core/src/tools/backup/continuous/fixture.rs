@@ -9,9 +9,9 @@ use core::cell::{Cell, RefCell};
 use bytes::Bytes;
 use prost::Message as _;
 
-use super::archive::POSITION_FILE;
+use super::archive::{FileStart, POSITION_FILE};
 use super::batch::{BatchHeader, ChangeBatch};
-use super::directory::{ArchiveDir, ArchiveFiles, FileStart};
+use super::directory::{ArchiveDir, ArchiveFiles};
 use crate::base::applied::{AppliedEntry, Position};
 use crate::base::id::LogId;
 use crate::base::time::WallTime;
