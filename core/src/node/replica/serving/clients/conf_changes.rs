@@ -30,9 +30,8 @@ use crate::node::replica::membership::{promote, successors};
 use crate::raft::{Entry, EntryKind, MemberChange, ProposeResult};
 use crate::state::cluster::change::ConfChangeError;
 use crate::state::cluster::json::{ConfChangeContext, encode_member};
-use crate::state::cluster::learner::{
-    add_marks, has_manual_mark, needs_manual_promotion, read_predecessor,
-};
+use crate::state::cluster::learner::{add_marks, has_manual_mark, needs_manual_promotion};
+use crate::state::cluster::record::read_predecessor;
 use crate::state::entry::conf_change::{ConfChange, ConfChangeKind};
 use crate::state::machine::State;
 
