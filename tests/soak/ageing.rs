@@ -2,7 +2,8 @@
 //!
 //! Three members go through two dozen phases without a wipe. Each phase writes its load, compares
 //! every member with the acknowledged writes, and deletes all but a few survivors. The first member
-//! never restarts, so its heap ages. The others stop or are killed at random points.
+//! never restarts, so its heap ages. The others stop or are killed at random points, and need a
+//! snapshot whenever the store is nearly full.
 //!
 //! `QUORATE_AGEING_MIB` sets the memory limit, and `QUORATE_AGEING_SEED` the phases. The members
 //! must be optimized, but the test need not be.
@@ -44,6 +45,12 @@ fn members_survive_and_restart_within_their_memory_as_they_age() {
         workload.phase = phase;
         let watchers = Watchers::open(&members.urls(), &phase);
         workload = supervise(&mut members, workload, Some(phase.load_fault), Workload::write);
+        if phase.is_nearly_full() {
+            let Fault { member, shutdown, .. } = phase.load_fault;
+            members.stop(member, shutdown);
+            workload = supervise(&mut members, workload, None, Workload::lengthen_log);
+            members.restart_for_snapshot(member);
+        }
         let loaded = members.heaps_mib();
         workload = supervise(&mut members, workload, None, Workload::compare);
         workload = supervise(&mut members, workload, phase.cleanup_fault, Workload::clean_up);

@@ -82,6 +82,15 @@ impl Members {
         }
     }
 
+    /// Starts a member that is too far behind for the leader's log.
+    pub(super) fn restart_for_snapshot(&mut self, member: usize) {
+        self.restart(&[member]);
+        assert!(
+            self.cluster.installed_snapshots(member) > 0,
+            "member {member} has needed no snapshot"
+        );
+    }
+
     pub(super) fn restart_all(&mut self, shutdown: Shutdown) {
         println!("{shutdown:?} for all members");
         for member in ALL {

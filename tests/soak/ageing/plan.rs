@@ -123,6 +123,10 @@ impl Phase {
         self.fill_percent == FULL
     }
 
+    pub(super) const fn is_nearly_full(&self) -> bool {
+        self.fill_percent >= 85
+    }
+
     /// The bytes of the store's memory limit, which is 40 % of the memory, that the phase fills.
     pub(super) const fn fill_bytes(&self) -> usize {
         self.scale(self.memory_bytes * 2 / 5)

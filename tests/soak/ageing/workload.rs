@@ -100,6 +100,14 @@ impl Workload {
         }
     }
 
+    /// Logs three times as much as a leader keeps for its followers, and leaves the store as it is.
+    pub(super) fn lengthen_log(&mut self) {
+        let absent =
+            DeleteRangeRequest { key: vec![0; 10_000].into(), ..DeleteRangeRequest::default() };
+        let count = 3 * (self.phase.memory_bytes / 16) / absent.key.len();
+        self.send_all((0..count).map(|_| RpcRequest::DeleteRange(absent.clone())));
+    }
+
     pub(super) fn compare(&mut self) {
         for url in self.client.urls() {
             self.model.assert_matches(url);
