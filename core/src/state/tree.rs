@@ -43,6 +43,16 @@ pub(crate) trait TreeEntry: Clone {
 
     /// Loads the memory that a clone writes into the CPU's cache.
     fn warm(&self) {}
+
+    /// Loads the memory that the entry points to, once the entry itself is in the cache.
+    fn warm_indirect(&self) {}
+}
+
+/// Loads entries into the CPU's cache. They lie in the order of their creation, so a scan by key would wait
+/// for memory at each. These loops have only independent plain reads, whose misses overlap.
+pub(crate) fn warm_all<'a, E: TreeEntry + 'a>(entries: impl Iterator<Item = &'a E> + Clone) {
+    entries.clone().for_each(E::warm);
+    entries.for_each(E::warm_indirect);
 }
 
 /// A persistent ordered map.

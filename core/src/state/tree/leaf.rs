@@ -39,7 +39,7 @@ impl<E: TreeEntry> Leaf<E> {
         self.entries.len()
     }
 
-    pub(super) fn iter(&self) -> impl DoubleEndedIterator<Item = &E> {
+    pub(super) fn iter(&self) -> impl DoubleEndedIterator<Item = &E> + Clone {
         self.entries.iter().map(|(_, entry)| entry)
     }
 
@@ -57,7 +57,7 @@ impl<E: TreeEntry> Leaf<E> {
         self.entries.get(at).map(|(_, entry)| entry)
     }
 
-    pub(super) fn within(&self, span: KeySpan<'_>) -> impl DoubleEndedIterator<Item = &E> {
+    pub(super) fn within(&self, span: KeySpan<'_>) -> impl DoubleEndedIterator<Item = &E> + Clone {
         let before = |key: &[u8]| self.search(key).unwrap_or_else(|at| at);
         let start = if span.from.is_empty() { 0 } else { before(span.from) };
         let end = match span.to {

@@ -5,7 +5,7 @@ use core::ops::{Bound, ControlFlow, RangeInclusive};
 use core::slice;
 
 use super::leaf::Slot;
-use super::{BTreeNode, Child, PackedKeys, Tree, TreeEntry};
+use super::{BTreeNode, Child, PackedKeys, Tree, TreeEntry, warm_all};
 use crate::state::span::KeySpan;
 
 /// The statistics by which a traversal can skip a subtree.
@@ -119,8 +119,14 @@ impl<'a, E: TreeEntry> Iterator for Iter<'a, E> {
                 return Some(entry);
             }
             match self.stack.last_mut()?.next().map(|child| &*child.node) {
-                Some(BTreeNode::Leaf(entries)) => self.leaf = entries.slots(),
-                Some(BTreeNode::Inner { children, .. }) => self.stack.push(children.iter()),
+                Some(BTreeNode::Leaf(entries)) => {
+                    warm_all(entries.iter());
+                    self.leaf = entries.slots();
+                }
+                Some(BTreeNode::Inner { children, .. }) => {
+                    children.iter().for_each(|child| child.node.warm());
+                    self.stack.push(children.iter());
+                }
                 None => _ = self.stack.pop(),
             }
         }
@@ -152,10 +158,14 @@ fn walk<'a, E: TreeEntry>(
     }
     let backwards = direction == Direction::Backward;
     match &*child.node {
-        BTreeNode::Leaf(entries) if backwards => entries.within(span).rev().try_for_each(visit),
-        BTreeNode::Leaf(entries) => entries.within(span).try_for_each(visit),
+        BTreeNode::Leaf(entries) => {
+            let mut entries = entries.within(span);
+            warm_all(entries.clone());
+            if backwards { entries.rev().try_for_each(visit) } else { entries.try_for_each(visit) }
+        }
         BTreeNode::Inner { bounds, children } => {
             let overlap = overlap(bounds, span);
+            children[overlap.clone()].iter().for_each(|child| child.node.warm());
             let mut left = overlap.clone();
             while let Some(at) = if backwards { left.next_back() } else { left.next() } {
                 walk(&children[at], clamp_span(span, &overlap, at), direction, enter, visit)?;

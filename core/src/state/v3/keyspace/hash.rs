@@ -68,6 +68,9 @@ impl KeyspaceImage {
 impl KeyspaceState {
     /// Returns the records up to the compacted revision that are live at `revision`, oldest first.
     pub(super) fn base_records(&self, revision: i64) -> Vec<&KeyRecord> {
+        if self.compacted <= 0 {
+            return Vec::new();
+        }
         // etcd omits records that are overwritten by `revision`. But if no key exists at that
         // revision, it includes all records that the compaction kept.
         let revision = match self.count(KeySpan::ALL, revision) {

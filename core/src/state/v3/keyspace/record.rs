@@ -322,18 +322,6 @@ impl KeyRecord {
         KeyValue { key, create_revision, mod_revision, version, value: Bytes::new(), lease }
     }
 
-    /// Loads records into the CPU's cache. The loops have only independent plain reads, so that their
-    /// misses overlap. With a lock or a clone, each would wait for the last.
-    pub(super) fn warm_all(records: &[&Self]) {
-        for record in records {
-            black_box((ThinArc::strong_count(&record.0), record.0.slice.first().copied()));
-        }
-        for record in records {
-            // These two may be in different cache lines.
-            black_box((record.lease(), record.long_value_len()));
-        }
-    }
-
     fn extra(&self) -> Option<&RecordExtra> {
         self.0.header.header.extra.get()
     }
@@ -382,7 +370,12 @@ impl TreeEntry for KeyRecord {
     }
 
     fn warm(&self) {
-        black_box(ThinArc::strong_count(&self.0));
+        black_box((ThinArc::strong_count(&self.0), self.0.slice.first().copied()));
+    }
+
+    fn warm_indirect(&self) {
+        // These two may be in different cache lines.
+        black_box((self.lease(), self.long_value_len()));
     }
 }
 

@@ -101,11 +101,7 @@ impl KeyspaceImage {
     /// not changed since the last compaction.
     pub fn rows(&self) -> KeyRows {
         let state = self.state();
-        let base: Vec<_> = if state.compacted > 0 {
-            state.base_records(state.compacted).into_iter().cloned().collect()
-        } else {
-            Vec::new()
-        };
+        let base = state.base_records(state.compacted).into_iter().cloned().collect();
         let next = state.history.position_of(state.compacted.saturating_add(1));
         KeyRows::new(self, base, next)
     }
@@ -117,7 +113,7 @@ impl KeyspaceImage {
         let compacted = state.compacted;
         let last = self.changes(compacted).take_while(|change| change.revision() == compacted);
         let tombstones = last.filter(|change| change.is_deletion()).map(KeyChange::after);
-        let mut base = if compacted > 0 { state.base_records(compacted) } else { Vec::new() };
+        let mut base = state.base_records(compacted);
         base.extend(tombstones);
         base.sort_by_key(|record| record.id());
         let next = state.history.position_of(compacted.saturating_add(1));

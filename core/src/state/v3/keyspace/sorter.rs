@@ -23,6 +23,8 @@ pub(super) struct Sorter {
 
 #[derive(Clone)]
 struct SortedRecord {
+    /// A lower rank comes first. It decides most comparisons without a read of the record.
+    rank: u64,
     record: KeyRecord,
     /// Each read of a long value verifies it, so it is read only once.
     long_value: Option<Bytes>,
@@ -33,16 +35,26 @@ struct SortedRecord {
 impl Sorter {
     pub(super) fn push(&mut self, request: &RangeRequest, record: &KeyRecord) {
         let target = request.sort_target();
-        let candidate = SortedRecord {
-            record: record.clone(),
-            long_value: record
-                .long_value()
-                .filter(|_| target == SortTarget::Value)
-                .map(LongValue::get),
-            target,
-            is_descending: request.sort_order() == SortOrder::Descend,
+        let is_descending = request.sort_order() == SortOrder::Descend;
+        let long_value =
+            record.long_value().filter(|_| target == SortTarget::Value).map(LongValue::get);
+        let rank = match target {
+            SortTarget::Key => leading_bytes(record.key()),
+            SortTarget::Version => record.version.abs_diff(i64::MIN),
+            SortTarget::Create => record.create_revision.abs_diff(i64::MIN),
+            SortTarget::Mod => record.mod_revision.abs_diff(i64::MIN),
+            SortTarget::Value => {
+                long_value.as_deref().map_or_else(|| leading_bytes(&record.value()), leading_bytes)
+            }
         };
-        if self.heap.len() < limit_of(request) {
+        let rank = if is_descending { !rank } else { rank };
+        let has_room = self.heap.len() < limit_of(request);
+        if !has_room && self.heap.peek().is_some_and(|last| rank > last.rank) {
+            return;
+        }
+        let candidate =
+            SortedRecord { rank, record: record.clone(), long_value, target, is_descending };
+        if has_room {
             self.heap.push(candidate);
         } else if let Some(mut last) = self.heap.peek_mut().filter(|last| candidate < **last) {
             *last = candidate;
@@ -66,6 +78,13 @@ impl Sorter {
     }
 }
 
+/// The first eight bytes as a number, padded with zeros. A lower number implies lower bytes.
+fn leading_bytes(bytes: &[u8]) -> u64 {
+    let mut leading = [0; 8];
+    leading.iter_mut().zip(bytes).for_each(|(to, from)| *to = *from);
+    u64::from_be_bytes(leading)
+}
+
 impl SortedRecord {
     fn with_value<T>(&self, read: impl FnOnce(&[u8]) -> T) -> T {
         match &self.long_value {
@@ -78,12 +97,13 @@ impl SortedRecord {
 impl Ord for SortedRecord {
     /// Ties are in ascending order of their keys.
     fn cmp(&self, other: &Self) -> Ordering {
+        if self.rank != other.rank {
+            return self.rank.cmp(&other.rank);
+        }
         let (one, two) = (&self.record, &other.record);
         let order = match self.target {
             SortTarget::Key => one.key().cmp(two.key()),
-            SortTarget::Version => one.version.cmp(&two.version),
-            SortTarget::Create => one.create_revision.cmp(&two.create_revision),
-            SortTarget::Mod => one.mod_revision.cmp(&two.mod_revision),
+            SortTarget::Version | SortTarget::Create | SortTarget::Mod => Ordering::Equal,
             SortTarget::Value => self.with_value(|one| other.with_value(|two| one.cmp(two))),
         };
         let order = if self.is_descending { order.reverse() } else { order };

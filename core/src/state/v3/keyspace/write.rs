@@ -13,6 +13,7 @@ use super::{Keyspace, KeyspaceError, KeyspaceState, WriteResult, WriteSummary};
 use crate::base::thresholds::Threshold;
 use crate::proto::kv::{DeleteRangeRequest, DeleteRangeResponse, PutRequest, PutResponse};
 use crate::state::span::KeySpan;
+use crate::state::tree;
 use crate::state::tree::{Direction, SubtreeStats};
 
 /// Writing or deleting a key takes about as long as visiting this many.
@@ -189,7 +190,7 @@ impl<'a> WriteTxn<'a> {
         let mut deleted = Vec::with_capacity(records.len());
         let mut skip_links = Vec::with_capacity(records.len());
         for group in records.chunks(WARM_RECORDS) {
-            KeyRecord::warm_all(group);
+            tree::warm_all(group.iter().copied());
             // A sample soon finds each large lease.
             let lease = group[0].lease();
             let is_detached = state.detach_all(lease, span);

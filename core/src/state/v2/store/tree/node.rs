@@ -1,6 +1,7 @@
 //! The in-memory representation of a file or directory in the v2 store.
 
 use alloc::borrow::Cow;
+use core::hint::black_box;
 use core::ops::Deref;
 
 use bytes::Bytes;
@@ -111,6 +112,10 @@ impl Deref for TreeNode {
 impl TreeEntry for TreeNode {
     fn key(&self) -> &[u8] {
         self.split().0
+    }
+
+    fn warm(&self) {
+        black_box((ThinArc::strong_count(&self.0), self.name_len));
     }
 }
 
