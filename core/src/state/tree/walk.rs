@@ -165,7 +165,7 @@ fn walk<'a, E: TreeEntry>(
         }
         BTreeNode::Inner { bounds, children } => {
             let overlap = overlap(bounds, span);
-            children[overlap.clone()].iter().for_each(|child| child.node.warm());
+            children.get(overlap.clone()).into_iter().flatten().for_each(|child| child.node.warm());
             let mut left = overlap.clone();
             while let Some(at) = if backwards { left.next_back() } else { left.next() } {
                 walk(&children[at], clamp_span(span, &overlap, at), direction, enter, visit)?;
