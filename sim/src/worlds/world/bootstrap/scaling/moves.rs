@@ -47,9 +47,13 @@ impl Operator {
         self.disturb(&others).await;
         let urls = self.deployment.machines[host].peer_urls.clone();
         self.write_until_found((host, "is not listed at its new URLs"), |state| {
-            let view = state.hosts[host].view()?;
-            let listed = &view.cluster.members.get(&view.member?)?.peer_urls;
-            listed.iter().all(|url| urls.iter().any(|it| it == url.as_str())).then_some(())
+            let member = state.hosts[host].view()?.member?;
+            // A copy that asks a peer which has not applied the move yet starts, and stops a little later.
+            for peer in others.iter().chain([&host]) {
+                let listed = &state.hosts[*peer].view()?.cluster.members.get(&member)?.peer_urls;
+                listed.iter().all(|url| urls.iter().any(|it| it == url.as_str())).then_some(())?;
+            }
+            Some(())
         })
         .await?;
         self.world.lock().stats.guide_moves += 1;
