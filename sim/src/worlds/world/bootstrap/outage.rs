@@ -10,6 +10,9 @@ use crate::worlds::hosts::service;
 
 const REQUEST_INTERVAL: u64 = 200 * MS;
 
+/// A value of the option `service_fault`.
+const HUNG_DISK: u64 = 5;
+
 /// The reads that a proxy gets at once after the fault, and their timeout. That exceeds its dial timeout.
 const FIRST_READS: usize = 4;
 const FIRST_READ_TIMEOUT: Duration = Duration::from_secs(2);
@@ -38,6 +41,12 @@ impl Operator {
             service::demand(state, hosts.clone(), Some(victim), &spared);
             victim
         };
+        // A member cannot notice a hung disk before it has to write.
+        if self.deployment.options.service_fault == HUNG_DISK {
+            self.try_write(hosts[0], TIMEOUT).await;
+            let now = self.now();
+            self.world.lock().oracles.service.postpone(now);
+        }
         for proxy in proxies {
             self.check_failover(proxy, victim).await?;
         }
