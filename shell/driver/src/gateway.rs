@@ -31,8 +31,7 @@ const CONNECT_TIMEOUT: Duration = Duration::from_millis(3500);
 const ACCEPT_RETRY_DELAY: Duration = Duration::from_secs(1);
 
 /// The size of a connection's buffer in each direction. The gateway holds no other data for it.
-/// Each read costs a system call and may wake a thread, so a smaller buffer doubles the CPU for large responses.
-const BUFFER_BYTES: usize = 64 << 10;
+const BUFFER_BYTES: usize = 16 << 10;
 
 /// A TCP relay in front of a cluster.
 pub struct Gateway<P: Platform> {
