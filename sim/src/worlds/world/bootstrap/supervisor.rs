@@ -121,7 +121,10 @@ impl WorldState {
     /// Asks a process to stop for good, and returns its flags.
     pub(super) fn release(&mut self, host: usize) -> Option<Flags> {
         self.stop(host, 0);
-        self.supervisor().units[host].flags.take()
+        let unit = &mut self.supervisor().units[host];
+        // The process may be between two of its nodes.
+        unit.successor = None;
+        unit.flags.take()
     }
 
     /// The hosts that have a process, or will have one again.
