@@ -179,6 +179,7 @@ pub(crate) trait Injector: Hosts + Sized {
         repairs::on_output(self, host, output);
         successors::on_output(self, host, output);
         admissions::on_output(self, host, output);
+        orchestrator::on_output(self, host, output);
         fire_triggers(self, host, || HostEvent::of_output(output));
     }
 

@@ -3,6 +3,11 @@
 //!
 //! Pods choose their own member IDs, so [`super::admissions`] keeps the hosts' records current.
 
+use quorate_core::base::decision::Decision;
+use quorate_core::base::decision_event::DecisionEvent;
+use quorate_core::base::note::Note;
+use quorate_core::interface::Output;
+
 use super::interface::{FaultEvent, Hosts, WorldParts};
 use super::membership::listed_at;
 use super::{DataLoss, HostState, HostStates, data, membership};
@@ -195,6 +200,17 @@ fn start_impostor(
         oracles.on_impostor(host);
         world.schedule_start(host, 0);
         world.schedule_fault(length_us, FaultEvent::StopImpostor(host));
+    }
+}
+
+/// Withdraws an impostor that forms a cluster because the last data was hidden after its start.
+/// To the product, all listed pods have then lost their volumes, which the manual names as a limit.
+pub(super) fn on_output(world: &mut impl Hosts, host: usize, output: &Output) {
+    if matches!(output, Output::Note(Note::Decision(DecisionEvent::Start(Decision::Form))))
+        && let Some(holder) = world.parts().host_states[host].impersonates
+        && hides_last_data(world, host, holder)
+    {
+        world.schedule_fault(0, FaultEvent::StopImpostor(host));
     }
 }
 
