@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 use std::io::{BufRead as _, BufReader, Read as _, Write as _};
 use std::net::{TcpListener, TcpStream};
+use std::path::Path;
 use std::sync::mpsc;
 use std::thread;
 use std::time::Duration;
@@ -175,8 +176,16 @@ fn proxy_data_dir_overrides_the_bootstrap_flags() {
     command.args(["-force-new-cluster", "-advertise-client-urls", &proxy.url("")]);
     let exit = run(command);
     exit.assert_refused(1, "-force-new-cluster needs the data of a member, but none was found");
-    let files = dir_contents(&proxy.data_dir());
-    assert_eq!(files.len(), 3, "only the lock file, the guard and quorate.proxy: {files:?}");
+    assert_has_only_proxy_files(&proxy.data_dir());
+}
+
+/// Asserts that a directory has the lock file, the record, the guard against etcd, and nothing of a member.
+fn assert_has_only_proxy_files(data_dir: &Path) {
+    let files = dir_contents(data_dir);
+    let names = files.iter().filter_map(|(path, _)| path.file_name()?.to_str());
+    // A proxy forwards while it updates its record, so a kill may leave the unfinished copy.
+    let names: Vec<_> = names.filter(|name| *name != "quorate.proxy.tmp").collect();
+    assert_eq!(names, ["quorate.lock", "quorate.proxy", "snap"]);
 }
 
 #[test]
@@ -256,8 +265,7 @@ fn extra_discovery_member_falls_back_to_proxy_permanently() {
         wait_until("the role is saved", || cluster.member_file(1, "quorate.proxy").exists());
         cluster.kill(1);
     }
-    let roles = dir_contents(&cluster.data_dir(1));
-    assert_eq!(roles.len(), 3, "only the lock file, the guard and quorate.proxy: {roles:?}");
+    assert_has_only_proxy_files(&cluster.data_dir(1));
     assert_eq!(registrations(&service, &url).len(), 1);
 }
 
