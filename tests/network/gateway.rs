@@ -1,6 +1,9 @@
 //! Tests `quorate gateway start`: it relays bytes to an endpoint that it can reach.
 
+use std::io::{self, Read as _, Write as _};
+use std::net::{Shutdown, TcpStream};
 use std::process::Command;
+use std::thread;
 
 use crate::support::QUORATE;
 use crate::support::address::unique_address;
@@ -9,6 +12,7 @@ use crate::support::client::Client;
 use crate::support::cluster::{Cluster, clean_command};
 use crate::support::dns::MockDnsServer;
 use crate::support::process::{Process, Signal};
+use crate::support::proxy::listener;
 use crate::support::refusal::run;
 
 fn command(listen: &str, flags: &[&str]) -> Command {
@@ -39,6 +43,38 @@ fn gateway_skips_a_dead_endpoint_until_it_returns() {
     assert_eq!(Client::new().get(&url).expect("a response").at("/node/value"), "1");
     gateway.signal(Signal::TERM);
     assert!(gateway.wait().success());
+}
+
+/// There are more transfers than the gateway has pipes, so some are copied.
+#[test]
+fn gateway_relays_bulk_data_and_the_end_of_each_direction() {
+    let (echo, url) = listener();
+    thread::spawn(move || {
+        for stream in echo.incoming() {
+            let stream = stream.expect("a connection");
+            thread::spawn(move || io::copy(&mut &stream, &mut &stream));
+        }
+    });
+    let (dir, listen) = (tempfile::tempdir().unwrap(), format!("{}:23790", unique_address()));
+    let command = command(&listen, &["--endpoints", &url]);
+    let mut gateway = Process::start(command, &dir.path().join("gateway.log"));
+    gateway.await_log("ready to proxy client requests");
+    let data: Vec<u8> = (0..1_u32 << 20).flat_map(u32::to_le_bytes).collect();
+    thread::scope(|scope| {
+        for client in 0..24 {
+            let (sent, mut stream) = (&data[client..], TcpStream::connect(&listen).unwrap());
+            let mut writer = stream.try_clone().unwrap();
+            scope.spawn(move || {
+                writer.write_all(sent).unwrap();
+                writer.shutdown(Shutdown::Write).unwrap();
+            });
+            scope.spawn(move || {
+                let mut received = Vec::new();
+                stream.read_to_end(&mut received).unwrap();
+                assert!(received == sent, "{} of {} bytes", received.len(), sent.len());
+            });
+        }
+    });
 }
 
 #[test]

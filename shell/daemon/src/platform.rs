@@ -9,6 +9,7 @@ mod listener;
 mod open_file;
 mod peer_threads;
 mod probe;
+mod relay;
 mod residency;
 mod resolver;
 mod self_wakes;
@@ -335,6 +336,10 @@ impl Platform for TokioPlatform {
         limit: Duration,
     ) -> io::Result<MaybeTlsStream> {
         self.start_tls(stream.into_plain()?, to, limit, &[b"h2"]).await
+    }
+
+    async fn relay(one: MaybeTlsStream, other: MaybeTlsStream) -> io::Result<()> {
+        relay::run(&one.into_plain()?, &other.into_plain()?).await
     }
 
     async fn resolve(&self, query: DnsQuery) -> dns::DnsResult {

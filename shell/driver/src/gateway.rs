@@ -30,9 +30,6 @@ const CONNECT_TIMEOUT: Duration = Duration::from_millis(3500);
 /// The pause after an error of `accept`, such as a lack of file descriptors.
 const ACCEPT_RETRY_DELAY: Duration = Duration::from_secs(1);
 
-/// The size of a connection's buffer in each direction. The gateway holds no other data for it.
-const BUFFER_BYTES: usize = 16 << 10;
-
 /// A TCP relay in front of a cluster.
 pub struct Gateway<P: Platform> {
     platform: P,
@@ -194,12 +191,12 @@ impl<P: Platform> Relay<P> {
 
     /// Relays one connection until both sides have closed it, or one fails.
     async fn serve(&self, pending: P::Pending) -> io::Result<()> {
-        let mut client = match pending.into_plain() {
+        let client = match pending.into_plain() {
             Ok(stream) => stream,
             Err(pending) => pending.establish().await.map_err(io::Error::other)?.0,
         };
         let mut tried = Vec::new();
-        let mut member = loop {
+        let member = loop {
             let picked = lock(&self.balancer).pick(&tried);
             let at = picked.ok_or_else(|| io::Error::other("no endpoint can be reached"))?;
             let connected = self.platform.connect(&self.endpoint(at).0, CONNECT_TIMEOUT).await;
@@ -209,14 +206,7 @@ impl<P: Platform> Relay<P> {
                 Err(_) => tried.push(at),
             }
         };
-        tokio::io::copy_bidirectional_with_sizes(
-            &mut client,
-            &mut member,
-            BUFFER_BYTES,
-            BUFFER_BYTES,
-        )
-        .await
-        .map(drop)
+        P::relay(client, member).await
     }
 
     async fn monitor(self: Arc<Self>) {

@@ -94,6 +94,15 @@ pub trait Platform: Clone + Send + Sync + 'static {
         self.secure(stream, to, timeout)
     }
 
+    /// Passes the bytes of each of two connections without TLS to the other, until both have ended or one
+    /// fails.
+    fn relay(
+        mut one: Self::Stream,
+        mut other: Self::Stream,
+    ) -> impl Future<Output = io::Result<()>> + Send {
+        async move { tokio::io::copy_bidirectional(&mut one, &mut other).await.map(drop) }
+    }
+
     /// Sends a query to a DNS resolver.
     fn resolve(&self, query: DnsQuery) -> impl Future<Output = dns::DnsResult> + Send;
 

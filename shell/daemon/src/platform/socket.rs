@@ -2,6 +2,7 @@
 
 use std::io::{self, IoSlice};
 use std::net::IpAddr;
+use std::os::fd::{AsFd, BorrowedFd};
 use std::pin::Pin;
 use std::task::{Context, Poll};
 
@@ -32,14 +33,30 @@ impl Socket {
     /// Returns the next byte without consuming it, or `None` if the connection was closed before it.
     pub(super) async fn peek(&self) -> io::Result<Option<u8>> {
         let mut byte = [0];
-        let len = match self {
-            Self::Tcp(stream) => stream.peek(&mut byte).await?,
-            Self::Unix(stream) => {
-                let peek = || Ok(recv(stream, &mut byte[..], RecvFlags::PEEK)?.0);
-                stream.async_io(Interest::READABLE, peek).await?
-            }
-        };
+        let peek = || Ok(recv(self, &mut byte[..], RecvFlags::PEEK)?.0);
+        let len = self.async_io(Interest::READABLE, peek).await?;
         Ok((len > 0).then_some(byte[0]))
+    }
+
+    /// Repeats a system call whenever the socket is ready, until it would no longer block.
+    pub(super) async fn async_io<T>(
+        &self,
+        interest: Interest,
+        call: impl FnMut() -> io::Result<T>,
+    ) -> io::Result<T> {
+        match self {
+            Self::Tcp(stream) => stream.async_io(interest, call).await,
+            Self::Unix(stream) => stream.async_io(interest, call).await,
+        }
+    }
+}
+
+impl AsFd for Socket {
+    fn as_fd(&self) -> BorrowedFd<'_> {
+        match self {
+            Self::Tcp(stream) => stream.as_fd(),
+            Self::Unix(stream) => stream.as_fd(),
+        }
     }
 }
 
