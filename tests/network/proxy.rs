@@ -475,6 +475,44 @@ fn proxy_retries_reads_but_never_a_sent_write() {
 }
 
 #[test]
+fn busy_proxy_reuses_its_connections_and_then_closes_them() {
+    const REQUESTS: usize = 100;
+    let (peers, peer_url) = listener();
+    let (server, url) = listener();
+    fake_member(peers, &[url]);
+    let (closed, served) = mpsc::channel();
+    thread::spawn(move || {
+        for stream in server.incoming() {
+            let (mut stream, closed) = (stream.expect("a connection"), closed.clone());
+            thread::spawn(move || {
+                let mut requests = 0;
+                while stream.peek(&mut [0]).is_ok_and(|len| len > 0) {
+                    let request = read_request(&stream);
+                    let (_, body) = request.rsplit_once("\r\n").expect("a body");
+                    let head = format!("HTTP/1.1 200 OK\r\nContent-Length: {}", body.len());
+                    stream
+                        .write_all(format!("{head}\r\n\r\n{body}").as_bytes())
+                        .expect("a response");
+                    requests += 1;
+                }
+                closed.send(requests).expect("the test waits");
+            });
+        }
+    });
+    let proxy = Proxy::started(&["-proxy", "on", "-initial-cluster", &format!("a={peer_url}")]);
+    for at in 0..REQUESTS {
+        let form = format!("value={at}");
+        assert_eq!(proxy.put("/v2/keys/a", &form).body, form);
+    }
+    let mut counts = Vec::new();
+    wait_until("the proxy has closed all connections", || {
+        counts.extend(served.try_iter());
+        counts.iter().sum::<usize>() == REQUESTS
+    });
+    assert!(counts.len() < REQUESTS, "each request had its own connection");
+}
+
+#[test]
 fn proxy_does_not_complete_a_truncated_response() {
     let (peers, peer_url) = listener();
     let (server, url) = listener();

@@ -223,7 +223,7 @@ impl<P: Platform> ClientPort<P> {
         let passwords = Arc::new(PasswordVerifier::new(platform.entropy(), tasks.clone()));
         let mailbox = shared.mailbox.clone();
         let rng = IdRng::new(&platform.entropy());
-        let forwarder = Forwarder { platform: platform.clone(), tasks: tasks.clone(), mailbox };
+        let forwarder = Forwarder::new(platform.clone(), tasks.clone(), mailbox);
         let window = shared.thresholds.get(Threshold::WindowBytesPerInput);
         let max_scans = shared.thresholds.get(Threshold::ClientScans);
         let state = PortState {

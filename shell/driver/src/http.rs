@@ -17,6 +17,7 @@ mod incoming;
 mod io;
 mod log_limiter;
 mod overflow;
+mod pool;
 mod response;
 mod stall;
 mod timeout_body;
@@ -54,6 +55,7 @@ pub(crate) use http2::rewrite_authorities;
 pub(crate) use http2::{GoAway, Http2Request, RequestBody, ResponseBody, StreamId};
 pub(crate) use incoming::{Incoming, ServerRequest};
 pub use io::Io;
+pub(crate) use pool::ConnectionPool;
 pub(crate) use response::{BodyStream, ServerResponse, StreamedBody};
 pub(crate) use timeout_body::TimeoutBody;
 

@@ -8,6 +8,7 @@ mod grpc;
 mod lines;
 mod pipe;
 mod replay;
+mod spares;
 mod tunnel;
 
 use bytes::Bytes;
@@ -26,6 +27,7 @@ use quorate_core::api::v3::forward::{HttpPlan, PROXY_HEADER};
 use quorate_core::base::http::Reply;
 use quorate_core::base::tls::TlsRole;
 use quorate_core::base::url::Url;
+use quorate_core::config::ProxyConfig;
 use quorate_core::interface::{Input, RouteDecision, Routes};
 use quorate_core::node::proxy::{FORWARDED_FOR, forwarded_for, is_end_to_end, is_retryable};
 use tracing::debug;
@@ -41,18 +43,21 @@ pub(crate) use grpc::{CallBody, Upstream};
 use lines::LineBody;
 use pipe::{ForwardError, ProxyBody, forward_body};
 use replay::Replay;
+use spares::SpareConnections;
 use tunnel::Tunnel;
 
 #[derive(Clone)]
 pub(crate) struct Forwarder<P: Platform> {
-    pub(crate) platform: P,
-    pub(crate) tasks: TaskGroup,
-    pub(crate) mailbox: Mailbox,
+    platform: P,
+    tasks: TaskGroup,
+    mailbox: Mailbox,
+    spares: SpareConnections<P>,
 }
 
 /// A request as it is sent to each member that is tried.
 struct Outgoing<'a> {
     plan: &'a HttpPlan,
+    timeouts: ProxyConfig,
     head: Parts,
     /// Replaces the client's body, which has been read.
     checked_body: Option<Bytes>,
@@ -75,6 +80,11 @@ enum AttemptResult {
 }
 
 impl<P: Platform> Forwarder<P> {
+    pub(crate) fn new(platform: P, tasks: TaskGroup, mailbox: Mailbox) -> Self {
+        let spares = SpareConnections::new(platform.clone(), tasks.clone());
+        Self { platform, tasks, mailbox, spares }
+    }
+
     /// Forwards a client's request, and returns a member's response. `head` is `None` if it is too
     /// long to forward. `checked_body` replaces the body if the proxy has read that.
     pub(crate) async fn forward(
@@ -98,7 +108,7 @@ impl<P: Platform> Forwarder<P> {
             head.headers.insert(CONTENT_LENGTH, body.len().into());
         }
         let has_body = !request.body.is_end_stream();
-        let outgoing = Outgoing { plan, head, checked_body, has_body };
+        let outgoing = Outgoing { plan, timeouts: routes.proxying, head, checked_body, has_body };
         let mut replay = Replay::new(request.body.reservation.account());
         let mut refusal = None;
         let can_retry = is_retryable(request.head.method, has_body);
@@ -109,7 +119,7 @@ impl<P: Platform> Forwarder<P> {
                 break;
             }
             attempts += 1;
-            match self.attempt(routes, url, &outgoing, &mut request, &mut replay).await {
+            match self.attempt(url, &outgoing, &mut request, &mut replay).await {
                 AttemptResult::Responded(response) => return response,
                 AttemptResult::Truncated => return limits::body_truncated().into(),
                 AttemptResult::Abandoned => {
@@ -126,22 +136,42 @@ impl<P: Platform> Forwarder<P> {
         refusal.filter(|_| !sent).unwrap_or_else(|| routes.bad_gateway(attempts).into())
     }
 
+    /// Tries one member, over a spare connection or else a new one.
     async fn attempt(
         &self,
-        routes: &Routes,
         url: &Url,
         outgoing: &Outgoing<'_>,
         request: &mut http::ServerRequest<'_>,
         replay: &mut Replay,
     ) -> AttemptResult {
-        let timeouts = routes.proxying;
-        let endpoint = Endpoint::of(url, TlsRole::Peer);
-        let host = HeaderValue::try_from(authority(url.host(), url.port()));
-        let connected =
-            ClientConnection::open(&self.platform, &self.tasks, &endpoint, timeouts.dial_timeout)
-                .await;
-        let (Ok(mut connection), Ok(host)) = (connected, host) else {
-            debug!(event = "upstream_unreachable", %url, "cannot connect to a member");
+        let member = Endpoint::of(url, TlsRole::Peer);
+        if let Some(spare) = self.spares.take(&member) {
+            match self.exchange(spare, member.clone(), outgoing, request, replay).await {
+                AttemptResult::NotSent if replay.received().is_some() => {}
+                result => return result,
+            }
+        }
+        let timeout = outgoing.timeouts.dial_timeout;
+        match ClientConnection::open(&self.platform, &self.tasks, &member, timeout).await {
+            Ok(connection) => self.exchange(connection, member, outgoing, request, replay).await,
+            Err(cause) => {
+                debug!(event = "upstream_unreachable", %url, %cause, "cannot connect to a member");
+                AttemptResult::NotSent
+            }
+        }
+    }
+
+    /// Sends the request over `connection`, and waits for the head of the response.
+    async fn exchange(
+        &self,
+        mut connection: ClientConnection,
+        member: Endpoint,
+        outgoing: &Outgoing<'_>,
+        request: &mut http::ServerRequest<'_>,
+        replay: &mut Replay,
+    ) -> AttemptResult {
+        let timeouts = outgoing.timeouts;
+        let Ok(host) = HeaderValue::try_from(authority(&member.host, member.port)) else {
             return AttemptResult::NotSent;
         };
         let (sender, body) = if let Some(body) = &outgoing.checked_body {
@@ -154,6 +184,7 @@ impl<P: Platform> Forwarder<P> {
         };
         let mut upstream = upstream_request(outgoing, body);
         upstream.headers_mut().insert(HOST, host);
+        let mut is_sent = sender.is_none();
         let forwarding = async {
             if let Some(sender) = &sender {
                 let platform = &self.platform;
@@ -166,8 +197,9 @@ impl<P: Platform> Forwarder<P> {
                 )
                 .await
                 {
+                    Ok(()) => is_sent = true,
                     // If the member stops reading, its response explains why.
-                    Ok(()) | Err(ForwardError::MemberClosed) => {}
+                    Err(ForwardError::MemberClosed) => {}
                     Err(stopped) => return stopped,
                 }
             }
@@ -192,7 +224,10 @@ impl<P: Platform> Forwarder<P> {
         };
         let result = tokio::select! {
             biased;
-            result = connection.send(upstream) => result.map_err(String::from),
+            result = connection.try_send(upstream) => match result {
+                Some(result) => result.map_err(String::from),
+                None => return AttemptResult::NotSent,
+            },
             stopped = forwarding => match stopped {
                 ForwardError::ClientAborted => return AttemptResult::Truncated,
                 ForwardError::ClientGaveUp => return AttemptResult::Abandoned,
@@ -213,9 +248,10 @@ impl<P: Platform> Forwarder<P> {
             Ok(response) => {
                 let (head, body) = response.into_parts();
                 let body = TimeoutBody::new(body, self.platform.clone(), timeouts.read_timeout);
-                let body = ProxyBody { body, _connection: connection, _request: sender };
                 let long_poll = outgoing.plan.waits || keys::is_watch(&request.head);
                 let account = request.body.reservation.account();
+                let reuse = is_sent.then(|| (self.spares.clone(), member));
+                let body = ProxyBody::new(body, connection, reuse, sender, &account.responses());
                 let lines = outgoing.plan.has_json_lines.then(|| account.responses());
                 let response = relay_response(&head, body, long_poll, lines);
                 if is_unapplied_reply(head.status.as_u16(), head.headers.contains_key(RETRY_AFTER))
@@ -226,7 +262,8 @@ impl<P: Platform> Forwarder<P> {
                 }
             }
             Err(cause) => {
-                debug!(event = "upstream_failed", %url, cause, "request to a member failed");
+                let Endpoint { host, port, .. } = member;
+                debug!(event = "upstream_failed", host, port, cause, "request to a member failed");
                 AttemptResult::Lost
             }
         }
@@ -284,8 +321,6 @@ fn upstream_request(outgoing: &Outgoing<'_>, body: ClientBody) -> Request<Client
     if outgoing.plan.is_upgrade {
         headers.insert(CONNECTION, HeaderValue::from_static("Upgrade"));
         headers.insert(UPGRADE, HeaderValue::from_static("websocket"));
-    } else {
-        headers.insert(CONNECTION, HeaderValue::from_static("close"));
     }
     request
 }

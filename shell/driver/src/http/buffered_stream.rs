@@ -20,6 +20,9 @@ use super::incoming::RequestSource;
 /// holds no buffer.
 const READ_BYTES: usize = 8 * 1024;
 
+/// The same for a body of known length, which bypasses the buffer.
+const BODY_READ_BYTES: usize = 64 * 1024;
+
 /// Maximum size of chunk extensions and trailers, as in Go (RFC 9112, 7.1.1).
 const MAX_FRAMING_BYTES: usize = 16 * 1024;
 
@@ -153,17 +156,39 @@ impl<S> BufferedStream<S> {
 impl<S: AsyncRead + Unpin> BufferedStream<S> {
     /// Reads once. Returns false if the client has closed its sending side or the read failed.
     pub(super) fn poll_read(&mut self, cx: &mut Context<'_>) -> Poll<bool> {
-        if self.closed {
+        let mut bytes = [const { MaybeUninit::uninit() }; READ_BYTES];
+        let mut read = ReadBuf::uninit(&mut bytes);
+        if !ready!(self.poll_read_into(cx, &mut read)) {
             return Poll::Ready(false);
         }
-        let mut bytes = [const { MaybeUninit::<u8>::uninit() }; READ_BYTES];
-        let mut read_buf = ReadBuf::uninit(&mut bytes);
-        let read = ready!(Pin::new(&mut self.stream).poll_read(cx, &mut read_buf));
-        self.closed = read.is_err() || read_buf.filled().is_empty();
         if self.buffer.capacity() == 0 {
             self.buffer = buffers::acquire();
         }
-        self.buffer.extend_from_slice(read_buf.filled());
+        self.buffer.extend_from_slice(read.filled());
+        Poll::Ready(true)
+    }
+
+    /// Reads the next part of a body of which `remaining` bytes are outstanding.
+    fn poll_read_body(
+        &mut self,
+        cx: &mut Context<'_>,
+        remaining: u64,
+    ) -> Poll<Result<Bytes, BodyError>> {
+        let mut bytes = [const { MaybeUninit::uninit() }; BODY_READ_BYTES];
+        let len = remaining.min(BODY_READ_BYTES as u64) as usize;
+        let mut read = ReadBuf::uninit(&mut bytes[..len]);
+        if !ready!(self.poll_read_into(cx, &mut read)) {
+            return Poll::Ready(Err(BodyError::truncated()));
+        }
+        self.body = BodyFraming::Length(remaining - read.filled().len() as u64);
+        Poll::Ready(Ok(Bytes::copy_from_slice(read.filled())))
+    }
+
+    fn poll_read_into(&mut self, cx: &mut Context<'_>, read: &mut ReadBuf<'_>) -> Poll<bool> {
+        if !self.closed {
+            let result = ready!(Pin::new(&mut self.stream).poll_read(cx, read));
+            self.closed = result.is_err() || read.filled().is_empty();
+        }
         Poll::Ready(!self.closed)
     }
 
@@ -281,11 +306,12 @@ impl<S: AsyncRead + AsyncWrite + Unpin + Send> RequestSource for BufferedStream<
                 if !content.is_empty() {
                     return Poll::Ready(Some(Ok(content.into())));
                 }
-            } else {
-                let ready = ready!(self.poll_continue(cx)).is_ok() && ready!(self.poll_read(cx));
-                if !ready {
-                    return Poll::Ready(Some(Err(BodyError::truncated())));
-                }
+            } else if ready!(self.poll_continue(cx)).is_err() {
+                return Poll::Ready(Some(Err(BodyError::truncated())));
+            } else if let BodyFraming::Length(remaining) = self.body {
+                return self.poll_read_body(cx, remaining).map(Some);
+            } else if !ready!(self.poll_read(cx)) {
+                return Poll::Ready(Some(Err(BodyError::truncated())));
             }
         }
         Poll::Ready(None)

@@ -15,8 +15,6 @@ use tokio::io::{AsyncRead, AsyncWrite};
 
 use super::{ClientBody, HttpClientError, Io};
 
-const READ_BYTES: usize = 64 << 10;
-
 /// A response body that drives its connection. It is pending only if the socket is.
 pub(crate) struct Download<S: AsyncRead + AsyncWrite + Unpin> {
     connection: Option<Connection<Io<S>, ClientBody>>,
@@ -30,8 +28,8 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Download<S> {
         stream: S,
         request: Request<ClientBody>,
     ) -> Result<Response<Self>, HttpClientError> {
-        let io = Io::with_capacity(stream, READ_BYTES);
-        let (mut sender, connection) = handshake(io).await.map_err(HttpClientError::Http)?;
+        let (mut sender, connection) =
+            handshake(Io::new(stream)).await.map_err(HttpClientError::Http)?;
         let mut connection = Some(connection);
         let mut response = pin!(sender.send_request(request));
         let response = poll_fn(|cx| {

@@ -1,31 +1,28 @@
 //! Adapts a platform connection to hyper's I/O traits.
 
 use std::io;
+use std::mem::MaybeUninit;
 use std::pin::Pin;
 use std::task::{Context, Poll, ready};
 
 use hyper::rt;
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 
-/// Maximum size of one read. Most messages are small, and large bodies take several reads.
-const READ_BYTES: usize = 8 * 1024;
+/// Maximum size of one read. Reads go to the stack and are copied from there, so only hyper has a buffer,
+/// which grows with the messages.
+const READ_BYTES: usize = 64 << 10;
 
 /// Lets hyper read and write a stream. Skips a flush if nothing was written since the last one:
 /// hyper flushes whenever it is polled, and a simulated network would carry each flush.
 pub struct Io<S> {
     stream: S,
-    incoming: Box<[u8]>,
     dirty: bool,
 }
 
 impl<S> Io<S> {
     /// Wraps `stream` for hyper.
-    pub fn new(stream: S) -> Self {
-        Self::with_capacity(stream, READ_BYTES)
-    }
-
-    pub(super) fn with_capacity(stream: S, read_bytes: usize) -> Self {
-        Self { stream, incoming: vec![0; read_bytes].into_boxed_slice(), dirty: false }
+    pub const fn new(stream: S) -> Self {
+        Self { stream, dirty: false }
     }
 
     /// Returns the stream.
@@ -40,10 +37,9 @@ impl<S: AsyncRead + Unpin> rt::Read for Io<S> {
         cx: &mut Context<'_>,
         mut cursor: rt::ReadBufCursor<'_>,
     ) -> Poll<io::Result<()>> {
-        let Self { stream, incoming, .. } = &mut *self;
-        let len = cursor.remaining().min(incoming.len());
-        let mut buffer = ReadBuf::new(&mut incoming[..len]);
-        ready!(Pin::new(stream).poll_read(cx, &mut buffer))?;
+        let mut bytes = [const { MaybeUninit::uninit() }; READ_BYTES];
+        let mut buffer = ReadBuf::uninit(&mut bytes[..cursor.remaining().min(READ_BYTES)]);
+        ready!(Pin::new(&mut self.stream).poll_read(cx, &mut buffer))?;
         cursor.put_slice(buffer.filled());
         Poll::Ready(Ok(()))
     }

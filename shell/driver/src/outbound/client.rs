@@ -17,7 +17,7 @@ use quorate_core::base::url::Scheme;
 use super::{PendingResponse, RequestTarget, build_request, is_keep_alive, no_response};
 use crate::concurrency::sync::lock;
 use crate::concurrency::timer::with_timeout;
-use crate::http::{ClientBody, ClientConnection, HttpClientError};
+use crate::http::{ClientBody, ClientConnection, ConnectionPool, HttpClientError};
 use crate::platform::{Endpoint, Platform};
 use crate::shutdown::{ShutdownHandle, TaskGroup};
 
@@ -38,8 +38,7 @@ pub struct HttpClient<P> {
     /// Set if the client owns `tasks`.
     _shutdown: Option<ShutdownHandle>,
     server_name: Option<String>,
-    /// Oldest first. There are no more than there were concurrent requests.
-    idle: Mutex<Vec<IdleConnection>>,
+    idle: Mutex<ConnectionPool>,
     linked: Mutex<Vec<Endpoint>>,
 }
 
@@ -53,14 +52,8 @@ impl<P> Drop for LinkedServer<P> {
     fn drop(&mut self) {
         // The next stream may have opened already, and has its own entry.
         lock(&self.client.linked).extract_if(.., |it| *it == self.server).next();
-        lock(&self.client.idle).retain(|it| it.server != self.server);
+        lock(&self.client.idle).close_all(&self.server);
     }
-}
-
-struct IdleConnection {
-    server: Endpoint,
-    expires: Instant,
-    connection: ClientConnection,
 }
 
 impl<P: Platform> HttpClient<P> {
@@ -138,7 +131,7 @@ impl<P: Platform> HttpClient<P> {
         };
         let server = &target.endpoint;
         // Whatever has broken one connection, such as a firewall that forgets them, may have broken all.
-        let close_idle = || lock(&self.idle).retain(|it| it.server != *server);
+        let close_idle = || lock(&self.idle).close_all(server);
         let calling = async {
             let request = build_request(&target, &call, true)?;
             let may_repeat = call.method == Method::Get && self.count_idle(server) > 0;
@@ -192,32 +185,26 @@ impl<P: Platform> HttpClient<P> {
         let is_spare = self.is_linked(&server) && self.count_idle(&server) < MAX_SPARES;
         let expires =
             self.platform.mono() + if is_spare { MAX_LINKED_IDLE_TIME } else { MAX_IDLE_TIME };
-        lock(&self.idle).push(IdleConnection { server, expires, connection });
+        lock(&self.idle).add(server, connection, expires);
     }
 
     /// Closes the connections that were idle for too long, and returns the others.
-    fn usable(&self) -> MutexGuard<'_, Vec<IdleConnection>> {
-        let now = self.platform.mono();
+    fn usable(&self, now: Instant) -> MutexGuard<'_, ConnectionPool> {
         let mut idle = lock(&self.idle);
-        idle.retain(|it| now < it.expires && it.connection.is_open());
+        idle.close_expired(now);
         idle
     }
 
     fn count_idle(&self, server: &Endpoint) -> usize {
-        self.usable().iter().filter(|it| it.server == *server).count()
+        let now = self.platform.mono();
+        self.usable(now).count(server, now)
     }
 
-    /// Takes the newest connection to a server, so that needless ones expire. Those to a linked peer
-    /// take turns instead, so that they stay open.
     fn take_idle(&self, server: &Endpoint) -> Option<ClientConnection> {
-        let is_linked = self.is_linked(server);
-        let mut idle = self.usable();
-        let is_match = |it: &IdleConnection| it.server == *server;
-        let at = if is_linked {
-            idle.iter().position(is_match)
-        } else {
-            idle.iter().rposition(is_match)
-        };
-        Some(idle.remove(at?).connection)
+        let now = self.platform.mono();
+        match self.is_linked(server) {
+            true => self.usable(now).take_oldest(server, now),
+            false => self.usable(now).take_newest(server, now),
+        }
     }
 }

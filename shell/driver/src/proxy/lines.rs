@@ -58,6 +58,10 @@ impl<B: BodyStream> BodyStream for LineBody<B> {
             }
         }
     }
+
+    fn check_budget(&mut self) -> Result<(), BodyError> {
+        self.source.as_mut().map_or(Ok(()), B::check_budget)
+    }
 }
 
 #[cfg(test)]

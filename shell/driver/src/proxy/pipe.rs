@@ -7,20 +7,40 @@ use std::time::Duration;
 use bytes::Bytes;
 use http_body_util::BodyExt as _;
 use hyper::body::{Body as _, Incoming};
+use quorate_core::api::budget::{Account, Reservation};
 
 use super::replay::Replay;
+use super::spares::SpareConnections;
 use crate::http::{self, BodyError, BodySender, BodyStream, ClientConnection, TimeoutBody};
-use crate::platform::Platform;
+use crate::platform::{Endpoint, Platform};
 
 /// The body of a member's response. It is aborted if the upstream body fails or stalls, so the
 /// client never mistakes a partial body for a complete one.
 pub(super) struct ProxyBody<P: Platform> {
     pub(super) body: TimeoutBody<Incoming, P>,
-    /// Keeps the upstream connection open until the body is done.
-    pub(super) _connection: ClientConnection,
+    /// Stays open until the body is done. Closing it earlier tells the member that the client has left.
+    connection: Option<ClientConnection>,
+    /// Where the connection goes after the body, unless a part of the request may still be unsent.
+    reuse: Option<(SpareConnections<P>, Endpoint)>,
     /// The member may respond before it has read the whole request. Aborting the request body then
     /// could abort the response too.
-    pub(super) _request: Option<BodySender>,
+    _request: Option<BodySender>,
+    /// Covers the connection's buffers while the client does not read.
+    buffers: Reservation,
+    last_chunk_len: usize,
+}
+
+impl<P: Platform> ProxyBody<P> {
+    pub(super) fn new(
+        body: TimeoutBody<Incoming, P>,
+        connection: ClientConnection,
+        reuse: Option<(SpareConnections<P>, Endpoint)>,
+        _request: Option<BodySender>,
+        account: &Account,
+    ) -> Self {
+        let (connection, buffers) = (Some(connection), account.charge(0));
+        Self { body, connection, reuse, _request, buffers, last_chunk_len: 0 }
+    }
 }
 
 impl<P: Platform> BodyStream for ProxyBody<P> {
@@ -29,13 +49,24 @@ impl<P: Platform> BodyStream for ProxyBody<P> {
         cx: &mut Context<'_>,
         _room: usize,
     ) -> Poll<Option<Result<Bytes, BodyError>>> {
+        self.buffers.release(usize::MAX);
         while let Some(frame) = ready!(Pin::new(&mut self.body).poll_frame(cx)) {
             // Trailers are ignored.
             if let Ok(data) = frame?.into_data() {
+                self.last_chunk_len = data.len();
                 return Poll::Ready(Some(Ok(data)));
             }
         }
+        if let Some(((spares, member), connection)) = self.reuse.take().zip(self.connection.take())
+        {
+            spares.add(member, connection);
+        }
         Poll::Ready(None)
+    }
+
+    /// hyper reads one chunk ahead, into a buffer of up to twice its size.
+    fn check_budget(&mut self) -> Result<(), BodyError> {
+        Ok(self.buffers.resize(2 * self.last_chunk_len)?)
     }
 }
 
