@@ -2,6 +2,7 @@
 
 use alloc::borrow::Cow;
 use alloc::string::{String, ToString as _};
+use alloc::vec;
 use alloc::vec::Vec;
 
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, percent_encode};
@@ -44,20 +45,27 @@ pub(crate) fn decode(text: &[u8]) -> Result<Cow<'_, [u8]>, BadEscape> {
     if !text.contains(&b'%') {
         return Ok(Cow::Borrowed(text));
     }
-    let mut decoded = Vec::with_capacity(text.len());
-    let mut at = 0;
-    while let Some(&byte) = text.get(at) {
-        if byte == b'%' {
-            let digit = |offset: usize| char::from(*text.get(at + offset)?).to_digit(16);
-            let (high, low) = digit(1).zip(digit(2)).ok_or(BadEscape { at })?;
-            decoded.push((high << 4 | low) as u8);
-            at += 3;
-        } else {
-            decoded.push(byte);
-            at += 1;
-        }
+    let (mut decoded, mut rest) = (vec![0; text.len()], text);
+    let mut len = 0;
+    for slot in &mut decoded {
+        (*slot, rest) = match rest {
+            [] => break,
+            [b'%', digits @ ..] => {
+                parse_hex_byte(digits).ok_or(BadEscape { at: text.len() - rest.len() })?
+            }
+            [byte, rest @ ..] => (*byte, rest),
+        };
+        len += 1;
     }
+    decoded.truncate(len);
     Ok(Cow::Owned(decoded))
+}
+
+/// Returns the value of the first two hexadecimal digits, and the text after them.
+fn parse_hex_byte(text: &[u8]) -> Option<(u8, &[u8])> {
+    let ([high, low], rest) = text.split_first_chunk()?;
+    let [high, low] = [high, low].map(|digit| char::from(*digit).to_digit(16));
+    Some(((high? << 4 | low?) as u8, rest))
 }
 
 /// Percent-encodes a path as Go prints it.

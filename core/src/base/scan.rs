@@ -37,7 +37,9 @@ pub(crate) fn find(text: &[u8], byte: u8) -> Option<usize> {
 /// Whether any byte satisfies `is_special`. There is no early exit within a chunk, so the loop is
 /// vectorized, and beats [`first_match`] on long text without a match.
 pub(crate) fn any_byte(text: &[u8], is_special: impl Fn(u8) -> bool) -> bool {
-    let any = |chunk: &[u8]| chunk.iter().fold(false, |found, byte| found | is_special(*byte));
+    // The compiler leaves some folds over `bool` scalar, which is fifteen times as slow.
+    let mark = |found: u8, byte: &u8| found | u8::from(is_special(*byte));
+    let any = |chunk: &[u8]| chunk.iter().fold(0, mark) != 0;
     let (chunks, rest) = text.as_chunks::<32>();
     chunks.iter().any(|chunk| any(chunk)) || any(rest)
 }

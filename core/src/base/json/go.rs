@@ -16,6 +16,11 @@ use crate::base::scan;
 /// Writing to `out` fails.
 pub fn write_string(out: &mut impl Write, bytes: &[u8]) -> fmt::Result {
     out.write_char('"')?;
+    // This check is much faster than the iterator.
+    if let Ok(text) = str::from_utf8(bytes) {
+        write_escaped(out, text)?;
+        return out.write_char('"');
+    }
     for chunk in bytes.utf8_chunks() {
         write_escaped(out, chunk.valid())?;
         for _ in chunk.invalid() {
@@ -27,52 +32,89 @@ pub fn write_string(out: &mut impl Write, bytes: &[u8]) -> fmt::Result {
 
 /// Whether all bytes are ASCII that needs no escape: the fast path for nearly every key and value.
 pub(crate) fn is_plain(bytes: &[u8]) -> bool {
-    !scan::any_byte(bytes, |byte| {
-        let escaped = (byte == b'"') | (byte == b'\\') | (byte == b'<') | (byte == b'>');
-        escaped | (byte == b'&') | (byte < b' ') | !byte.is_ascii()
-    })
+    !scan::any_byte(bytes, |byte| is_escaped(byte) | !byte.is_ascii())
 }
 
-fn write_escaped(out: &mut impl Write, text: &str) -> fmt::Result {
-    let bytes = text.as_bytes();
-    let mut written = 0;
-    for (at, &byte) in bytes.iter().enumerate() {
-        let Some((escape, len)) = escape(&bytes[at..], byte) else { continue };
-        out.write_str(&text[written..at])?;
-        match escape {
-            Escape::Text(text) => out.write_str(text)?,
-            Escape::Control(code) => write!(out, "\\u{code:04x}")?,
-        }
-        written = at + len;
+/// Whether a byte is ASCII that needs an escape. Without branches, the search for one is vectorized.
+const fn is_escaped(byte: u8) -> bool {
+    let is_html = (byte == b'<') | (byte == b'>') | (byte == b'&');
+    is_html | (byte == b'"') | (byte == b'\\') | (byte < b' ')
+}
+
+/// The bytes that are escaped at a time.
+const BLOCK_BYTES: usize = 128;
+
+/// The text of one byte, padded to a size that takes a single store.
+#[derive(Clone, Copy)]
+struct Escape {
+    padded: [u8; 8],
+    len: u8,
+}
+
+impl Escape {
+    const fn new(text: &[u8]) -> Self {
+        let mut padded = [0; 8];
+        padded.split_at_mut(text.len()).0.copy_from_slice(text);
+        Self { padded, len: text.len() as u8 }
     }
-    out.write_str(&text[written..])
+
+    const fn of(byte: u8) -> Self {
+        const DIGITS: &[u8; 16] = b"0123456789abcdef";
+        match byte {
+            b'"' | b'\\' => Self::new(&[b'\\', byte]),
+            b'\n' => Self::new(br"\n"),
+            b'\r' => Self::new(br"\r"),
+            b'\t' => Self::new(br"\t"),
+            ..b' ' | b'<' | b'>' | b'&' => {
+                let (high, low) = (DIGITS[byte as usize >> 4], DIGITS[byte as usize & 15]);
+                Self::new(&[b'\\', b'u', b'0', b'0', high, low])
+            }
+            _ => Self::new(&[byte]),
+        }
+    }
 }
 
-enum Escape {
-    /// Documents have many of these, and formatting each would take most of the time.
-    Text(&'static str),
-    /// A control character without a short form.
-    Control(u8),
+/// Documents have an escape every few bytes, so a lookup is much faster than a branch.
+static ESCAPES: [Escape; 256] = {
+    let (mut table, mut byte) = ([Escape::of(0); 256], 0);
+    while byte < table.len() {
+        table[byte] = Escape::of(byte as u8);
+        byte += 1;
+    }
+    table
+};
+
+/// Writes `text` with all escapes.
+fn write_escaped(out: &mut impl Write, text: &str) -> fmt::Result {
+    for (at, line) in text.split('\u{2028}').enumerate() {
+        out.write_str(if at > 0 { r"\u2028" } else { "" })?;
+        for (at, paragraph) in line.split('\u{2029}').enumerate() {
+            out.write_str(if at > 0 { r"\u2029" } else { "" })?;
+            write_ascii_escaped(out, paragraph)?;
+        }
+    }
+    Ok(())
 }
 
-/// The escape of the character at the beginning of `rest`, whose first byte is `byte`, and the
-/// length of that character in UTF-8. `None` if it needs no escape.
-fn escape(rest: &[u8], byte: u8) -> Option<(Escape, usize)> {
-    let (text, len) = match byte {
-        b'"' => (r#"\""#, 1),
-        b'\\' => (r"\\", 1),
-        b'\n' => (r"\n", 1),
-        b'\r' => (r"\r", 1),
-        b'\t' => (r"\t", 1),
-        b'<' => (r"\u003c", 1),
-        b'>' => (r"\u003e", 1),
-        b'&' => (r"\u0026", 1),
-        0..0x20 => return Some((Escape::Control(byte), 1)),
-        0xe2 if rest.starts_with("\u{2028}".as_bytes()) => (r"\u2028", 3),
-        0xe2 if rest.starts_with("\u{2029}".as_bytes()) => (r"\u2029", 3),
-        _ => return None,
-    };
-    Some((Escape::Text(text), len))
+/// Writes `text` with the escapes of its ASCII characters.
+fn write_ascii_escaped(out: &mut impl Write, mut text: &str) -> fmt::Result {
+    let mut escaped = [0; BLOCK_BYTES * 8];
+    while !text.is_empty() {
+        let (block, rest) = text.split_at(text.floor_char_boundary(BLOCK_BYTES));
+        text = rest;
+        if !scan::any_byte(block.as_bytes(), is_escaped) {
+            out.write_str(block)?;
+            continue;
+        }
+        let mut len = 0;
+        for byte in block.bytes() {
+            let escape = &ESCAPES[usize::from(byte)];
+            escaped[len..][..8].copy_from_slice(&escape.padded);
+            len += usize::from(escape.len);
+        }
+        out.write_str(str::from_utf8(&escaped[..len]).expect("only ASCII was replaced"))?;
+    }
+    Ok(())
 }
 
 #[cfg(test)]
@@ -106,6 +148,16 @@ mod tests {
     }
 
     proptest! {
+        #[test]
+        fn long_text_is_escaped_like_its_characters(text in "[a\"<\x01é\u{2028}\u{2029}😀]{0,400}") {
+            let escape = |c: char| {
+                let quoted = string(c.encode_utf8(&mut [0; 4]).as_bytes());
+                String::from(&quoted[1..quoted.len() - 1])
+            };
+            let expected: String = text.chars().map(escape).collect();
+            prop_assert_eq!(string(text.as_bytes()), ["\"", &expected, "\""].concat());
+        }
+
         #[test]
         fn strings_round_trip(text in any::<String>()) {
             let json = string(text.as_bytes());
