@@ -15,7 +15,7 @@
 //!
 //! An input only updates one or two parts (`inputs.rs`, `requests.rs`), and so does a committed
 //! entry (`apply.rs`). `Replica::wake` then does all pending work in a fixed order, so that many
-//! inputs share one disk sync and one message to each follower.
+//! inputs share one disk sync and one message to each follower. It ends with a new view (`view.rs`).
 //!
 //! Each call, task and disk operation names its `Owner`, so its result goes to one part. Each part
 //! reports its own deadline. One verdict says whether the member may lead, vote and serve
@@ -37,9 +37,11 @@ mod apply;
 mod inputs;
 mod requests;
 
-use alloc::boxed::Box;
-use alloc::collections::{BTreeMap, BTreeSet};
-use alloc::string::{String, ToString as _};
+// What the parts show to the shell.
+mod view;
+
+use alloc::collections::BTreeMap;
+use alloc::string::String;
 use alloc::sync::Arc;
 use alloc::vec::Vec;
 
@@ -47,20 +49,19 @@ use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
 use crate::base::applied::AppliedEntries;
-use crate::base::fitness::{Impairment, Restriction};
+use crate::base::fitness::Impairment;
 use crate::base::id::CallId;
 use crate::base::note::Note;
 use crate::base::owner::{Owner, PendingResults};
 use crate::base::phase::OutageEvidence;
 use crate::base::release::THIS_RELEASE;
 use crate::base::rng::{Rng, RngStream};
-use crate::base::status::{LoneStart, MemberStatus, PendingMove};
+use crate::base::status::LoneStart;
 use crate::base::time::{Duration, Instant, Now};
 use crate::base::timer::Timer;
-use crate::base::url::Url;
 use crate::config::Config;
 use crate::interface::progress::Progress;
-use crate::interface::{Effects, Exit, Output, PeerMessage, View};
+use crate::interface::{Effects, Exit, Output, PeerMessage};
 use crate::node::boot::{BootOutcome, RestoredState};
 use crate::peer::headers::LocalMember;
 use crate::raft::{Body, InitialState, Raft, RaftSettings};
@@ -90,7 +91,7 @@ use participation::data_loss::DataLossDetector;
 pub(crate) use participation::lifecycle::AuthSetup;
 use participation::lifecycle::Lifecycle;
 use participation::lifecycle::swapped_directory::refuse_swapped_directory;
-use participation::log_comparison::{self, LogComparison};
+use participation::log_comparison::LogComparison;
 use serving::clients::Clients;
 use serving::space::Space;
 use ttl::expiry::KeyExpiry;
@@ -550,110 +551,6 @@ impl Replica {
             }
         }
         fx.out.extend(self.peers.connections.update(cx).map(Output::Peers));
-    }
-
-    fn may_publish_view(&self) -> bool {
-        // A connection sends this member's record of the peer only once, from the view. So no view
-        // is published before the records are loaded.
-        let is_loaded = self.peers.is_loaded()
-            && self.data_loss.durable_boots().is_some()
-            && self.corruption.is_loaded();
-        plant!(PublishWhileRefusing, return is_loaded);
-        // A member that exits before it is ready may be running on another member's directory.
-        is_loaded && (self.cx.ready || self.cx.exit.is_none())
-    }
-
-    fn publish_view(&mut self, fx: &mut Effects<'_>) {
-        self.cx.fitness = self.assess_fitness();
-        self.cx.update_status(self.snapshots.is_rewriting());
-        let has_lost_data = self.data_loss.has_lost_data();
-        self.log_comparison.refresh_summary(&mut self.cx, has_lost_data);
-        self.cx.view_dirty |= self.peers.current_refusals.update(self.cx.now);
-        if !self.may_publish_view() || !core::mem::take(&mut self.cx.view_dirty) {
-            return;
-        }
-        let cx = &self.cx;
-        let ready = !cx.fitness.imposes(Restriction::NoService);
-        let timers = self.sessions.update_timers(cx, ready, self.expiry.clock.at(cx.now));
-        let users = cx.state.users.image().with_timers(timers);
-        self.space.observe(cx, self.snapshots.unsaved_bytes());
-        let status = MemberStatus {
-            applied: core::mem::take(&mut self.journal),
-            last_entry: Some(cx.raft.log().last_durable()),
-            // The log of a detached member exists only in its memory, and it cannot lead.
-            log: (!self.directory.is_lost()).then(|| log_comparison::summarize(cx, has_lost_data)),
-            links: (!self.directory.is_lost()).then(|| cx.links.status.clone()),
-            url_choice: cx.links.url_choice.clone(),
-            refusals: Some(self.peers.current_refusals.causes()),
-            rejected_by: self.peers.rejected_by(cx),
-            is_new_leader: cx.is_new_leader(),
-            is_electing: cx.leadership.is_electing,
-            leader_priority: Some(cx.config.role.leader_priority),
-            learner_serves: cx.config.role.learner_serves,
-            election_timeout_ms: cx.config.election_timeout.as_millis() as u64,
-            lacks_own_addition: !cx.state.cluster.members.contains_key(&cx.owner.member),
-            has_force_flag: cx.config.role.force_new_cluster,
-            // Until the member is ready, it may not have applied the addition of its peers.
-            stray_flags: self
-                .stray_flags
-                .clone()
-                .filter(|_| ready && cx.state.cluster.has_had_one_member()),
-            shared_settings: Arc::clone(&self.shared_settings),
-            pending_move: cx.unlisted_peer_urls().map(|urls| PendingMove {
-                urls: urls.iter().map(Url::to_string).collect(),
-                is_automatic: cx.config.auto_join_token().is_some(),
-                obstacle: self.move_request.obstacle.clone(),
-            }),
-            runs_old_release: cx.other_members().any(|it| self.peers.lacks_safeguards(it.id)),
-            lone_start: self.lone_start.clone().filter(|_| !cx.ready),
-            nearer_limit: self.space.nearer_limit(cx),
-            extended_quota: self.space.extended_quota,
-            transfers: self.snapshots.transfers().unwrap_or_default(),
-            activity: cx.activity,
-            fitness: cx.visible_fitness,
-            corruption: self.corruption.status(),
-            migration: cx.migration_status(self.corruption.comparison.last_match()),
-            is_survivor: cx.is_survivor(),
-            peer_secret: self.secret.status.clone(),
-            raise_wait: cx.raise_wait().cloned(),
-            offered_entries: self.repair.entry_offer.entries.clone(),
-            ..MemberStatus::default()
-        };
-        let view = View {
-            member: Some(cx.owner.member),
-            cluster_id: Some(cx.owner.cluster),
-            personality: self.versions.profile(cx),
-            said: self.introduction(),
-            peers: self.peers.known().clone(),
-            formed: true,
-            unlisted: BTreeSet::new(),
-            ready,
-            cluster: cx.members().clone(),
-            auth: cx.state.auth.clone(),
-            store: cx.state.store.image(),
-            keys: cx.state.keys.image(),
-            users: users.with_provisional(!self.lifecycle.knows_auth(cx)),
-            alarms: cx.state.alarms.clone(),
-            has_v3: cx.state.mode().has_v3(),
-            tally: self.clients.counters,
-            clock: self.expiry.clock,
-            stamp: cx.index_stamp(),
-            applied: cx.raft.applied_index(),
-            term: cx.raft.term(),
-            leader: cx.raft.leader(),
-            status,
-        };
-        let view = Arc::new(view);
-        fx.out.push(Output::Publish(Arc::clone(&view)));
-        for order in self.snapshots.etcd_uploads.take_orders() {
-            // A snapshot has the state of the view, so any other order times out and is repeated.
-            if order.last.index == view.applied && !view.is_out_of_service() {
-                fx.out.push(Output::Send(PeerMessage::EtcdSnapshot(Box::new(
-                    view.snapshot_for_etcd(order),
-                ))));
-            }
-        }
-        self.lifecycle.start.announce(&view, fx);
     }
 
     /// Asserts the invariants that hold between wakes. No input can violate them.
