@@ -25,6 +25,7 @@ use quorate_ctl::progress::{Progress, Unit};
 use quorate_shell::{DiskExecutor, FileOps as _};
 
 use crate::host::{LocalHost, nearest_dir};
+use crate::mmap::drop_in_background;
 use crate::platform::{DataDir, TokioPlatform, layout_of, parent_dir, sync_dir};
 
 /// A data directory to create.
@@ -37,6 +38,8 @@ pub(crate) struct DataDirBuilder<'a> {
     /// Whether `staging` is inside `dir`.
     is_nested: bool,
     layout: DirLayout,
+    /// The size of the encoded state, if it is known without a pass over all keys.
+    state_bytes: Option<u64>,
 }
 
 impl<'a> DataDirBuilder<'a> {
@@ -63,7 +66,13 @@ impl<'a> DataDirBuilder<'a> {
         if let Some(wal_dir) = wal_dir {
             require_empty(wal_dir, None, "log directory", "-wal-dir")?;
         }
-        Ok(Self { dir, wal_dir, staging, is_nested, layout: layout_of(Path::new(dir)) })
+        let layout = layout_of(Path::new(dir));
+        Ok(Self { dir, wal_dir, staging, is_nested, layout, state_bytes: None })
+    }
+
+    /// Sets about how many bytes the state has in its file, for the progress bar.
+    pub(crate) fn expecting(self, state_bytes: u64) -> Self {
+        Self { state_bytes: Some(state_bytes), ..self }
     }
 
     /// Returns an existing directory on the file system that will hold the data.
@@ -83,12 +92,14 @@ impl<'a> DataDirBuilder<'a> {
     ) -> Result<(), Refusal> {
         self.create_staging()?;
         let result = self
-            .write(content, state)
+            .write(content, state.clone())
             .and_then(|()| self.move_into_place().map_err(|error| create_error(self.dir, &error)));
         if result.is_err() {
             // The first error is the one to report.
             let _ = fs::remove_dir_all(&self.staging);
         }
+        // The command is about to exit, and need not wait until each record is freed.
+        drop_in_background(state);
         result
     }
 
@@ -104,7 +115,8 @@ impl<'a> DataDirBuilder<'a> {
     }
 
     fn write(&self, content: DataDirContent, state: Option<StateSnapshot>) -> Result<(), Refusal> {
-        let mut estimate = state.as_ref().map_or(0, StateSnapshot::encoded_len);
+        let count_bytes = || state.as_ref().map_or(0, StateSnapshot::encoded_len);
+        let mut estimate = self.state_bytes.unwrap_or_else(count_bytes);
         // A log below the member's own directory moves into place with it.
         let inner = self.wal_dir.and_then(|wal_dir| relative_to(self.dir, wal_dir));
         let inner = inner.filter(|inner| inner.starts_with(self.layout.path(ROOT)));

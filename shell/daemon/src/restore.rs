@@ -173,7 +173,7 @@ fn restore_from(
     };
     let list = InitialCluster::parse(&list)?;
     let revision = bump.describe(&state);
-    dir.create(content, Some(state))?;
+    dir.expecting(header.len).create(content, Some(state))?;
     let dir = &config.data_dir;
     let Report { lines, fields } = &mut report;
     lines.extend([

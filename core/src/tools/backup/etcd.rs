@@ -28,10 +28,15 @@ const HASH_LEN: usize = 32;
 const ALIGNMENT: usize = 512;
 
 /// Decodes an etcd snapshot. `name` is the file name, for messages. Long values borrow from `file`.
+/// The caller provides `sha256`, because portable code takes twice as long on a CPU without SHA instructions.
 ///
 /// # Errors
 /// The file is corrupt, or has no checksum.
-pub fn decode_etcd(name: &str, file: &Bytes) -> Result<(BackupHeader, StateSnapshot), Refusal> {
+pub fn decode_etcd<H: AsRef<[u8]>>(
+    name: &str,
+    file: &Bytes,
+    sha256: impl FnOnce(&[u8]) -> H,
+) -> Result<(BackupHeader, StateSnapshot), Refusal> {
     let (database, hash) = split_hash(file);
     if hash.is_empty() {
         let cause = "it is no complete snapshot of etcd: its checksum is missing";
@@ -40,7 +45,7 @@ pub fn decode_etcd(name: &str, file: &Bytes) -> Result<(BackupHeader, StateSnaps
              take another one with 'etcdctl snapshot save'",
         ));
     }
-    if Sha256::digest(&database)[..] != *hash {
+    if sha256(&database).as_ref() != hash {
         return Err(damaged(name, "its checksum is wrong"));
     }
     decode_database(name, &database, &hash)

@@ -4,6 +4,7 @@ use std::fs::File;
 use std::io::{self, Read, Write as _};
 use std::path::{Path, PathBuf};
 
+use aws_lc_rs::digest::{SHA256, digest};
 use bytes::Bytes;
 use quorate_core::base::error::Refusal;
 use quorate_core::proto::bbolt::read::Database;
@@ -59,7 +60,7 @@ pub(super) fn read(
         let file = spool.map()?.map_or_else(map_original, Ok)?;
         let (header, state) = match skips_hash {
             true => backup::decode_etcd_unverified(name, &file),
-            false => backup::decode_etcd(name, &file),
+            false => backup::decode_etcd(name, &file, |bytes| digest(&SHA256, bytes)),
         }?;
         return Ok(LoadedBackup { header, state, etcd_file: Some(file) });
     }

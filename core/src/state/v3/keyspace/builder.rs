@@ -85,6 +85,11 @@ impl KeyspaceBuilder {
         record
     }
 
+    /// The record that an added change has replaced.
+    pub(super) fn predecessor(&self, record: &KeyRecord) -> Option<&KeyRecord> {
+        self.state.history.get(record.position)?.before()
+    }
+
     /// The record of the next change, which follows `before`.
     fn record_after(&self, draft: RecordDraft<'_>, before: Option<&KeyRecord>) -> KeyRecord {
         let meta = RecordMeta {

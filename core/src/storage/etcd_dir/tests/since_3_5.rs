@@ -2,6 +2,7 @@
 //!
 //! Each recorded member has a lease, a compaction, a learner, a removed member and auth. It was
 //! restarted, served `auth status` and a put, and was killed before its database had those entries.
+use sha2::{Digest as _, Sha256};
 
 use super::*;
 use crate::base::id::MemberId;
@@ -233,13 +234,13 @@ fn restored_cluster_id_depends_on_the_data() {
 #[test]
 fn database_with_a_bumped_revision_and_no_checksum_is_restored_only_if_asked() {
     let database = &restored()[1].1;
-    let refusal = decode_etcd("db", database).unwrap_err();
+    let refusal = decode_etcd("db", database, |it| Sha256::digest(it)).unwrap_err();
     assert!(refusal.hints.iter().any(|hint| hint.contains("-skip-hash-check")), "{refusal:?}");
     let (header, state) = decode_etcd_unverified("db", database).unwrap();
     let keys = state.v3.unwrap().keys;
     assert_eq!((keys.revision(), keys.compacted(), keys.len()), (1009, 1009, 5));
 
     let wrong_checksum = Bytes::from([&database[..], &[0; 32]].concat());
-    assert!(decode_etcd("db", &wrong_checksum).is_err());
+    assert!(decode_etcd("db", &wrong_checksum, |it| Sha256::digest(it)).is_err());
     assert_eq!(decode_etcd_unverified("db", &wrong_checksum).unwrap().0, header);
 }

@@ -89,7 +89,7 @@ impl RecordImporter {
     /// Adds the next record. `id` is its revision and sub-revision. A tombstone uses only `kv.key`.
     ///
     /// # Errors
-    /// The record is invalid, or contradicts an earlier one.
+    /// The record is invalid, or contradicts an earlier one. The importer must then be dropped.
     pub fn add(
         &mut self,
         id: (i64, i64),
@@ -148,13 +148,13 @@ impl RecordImporter {
         if sub > 0 && previous != (revision, sub - 1) {
             return invalid("follows a missing one");
         }
-        let before = self.builder.latest(&key).filter(|before| before.is_live());
+        let record = self.builder.add_change(draft);
+        let before = self.builder.predecessor(&record).filter(|before| before.is_live());
         let before =
             before.map_or((revision, 0), |before| (before.create_revision, before.version));
         if !is_tombstone && (create_revision, version - 1) != before {
             return invalid("does not follow the previous record of the same key");
         }
-        self.builder.add_change(draft);
         Ok(())
     }
 
