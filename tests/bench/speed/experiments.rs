@@ -6,6 +6,7 @@ mod isolation;
 mod kubernetes;
 mod large;
 mod lone_write;
+mod operations;
 mod paired;
 mod recording;
 mod snapshot;
@@ -81,6 +82,7 @@ pub(crate) fn select(
     let mut all = throughput::all();
     all.extend(v3::all(settings));
     all.extend(lone_write::all());
+    all.extend(operations::all(settings));
     all.extend(kubernetes::all(settings));
     all.extend(failover::all());
     all.extend([

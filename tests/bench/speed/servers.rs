@@ -3,7 +3,7 @@
 use std::error::Error;
 use std::fs::{self, File};
 use std::io;
-use std::net::{Ipv4Addr, SocketAddr, TcpListener};
+use std::net::{Ipv4Addr, SocketAddr, TcpListener, TcpStream};
 use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::sync::Arc;
@@ -256,6 +256,11 @@ impl BenchCluster {
         self.data_dir.path()
     }
 
+    /// The value of `--initial-cluster`.
+    pub(crate) fn initial_cluster(&self) -> &str {
+        &self.initial_cluster
+    }
+
     /// The relays of a cluster from [`Self::start_with_relays`].
     pub(crate) fn relays(&self) -> &[PeerRelay] {
         &self.relays
@@ -316,9 +321,20 @@ impl BenchMember {
     }
 }
 
+/// Waits until a process that is no member accepts connections.
+pub(crate) fn await_listener(address: SocketAddr) -> io::Result<()> {
+    let started = Instant::now();
+    loop {
+        match TcpStream::connect(address) {
+            Err(_) if started.elapsed() < START_TIMEOUT => sleep(POLL_INTERVAL),
+            result => return result.map(drop),
+        }
+    }
+}
+
 /// Returns a free port below the ephemeral range. Otherwise an outgoing connection could take the
 /// port of a server that is being restarted.
-fn free_port() -> io::Result<u16> {
+pub(crate) fn free_port() -> io::Result<u16> {
     const FIRST_PORT: u16 = 10_000;
     const PORT_COUNT: u16 = 20_000;
     static NEXT: AtomicU16 = AtomicU16::new(0);
