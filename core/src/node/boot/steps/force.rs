@@ -213,7 +213,9 @@ fn rewrite_log(
     let mut committed_nonce = cluster.nonce;
     for index in log.base().index + 1..=log.last().index {
         let Some(entry) = log.get(index) else { continue };
-        if index > hard.commit && entry.kind != EntryKind::Normal {
+        // The commit index on disk lags, but the only voter commits an entry by writing it.
+        let is_committed = || index <= hard.commit || is_sole_voter(local, &cluster);
+        if entry.kind != EntryKind::Normal && !is_committed() {
             tail.push(Entry { kind: EntryKind::Normal, data: Bytes::new(), ..entry.clone() });
             continue;
         }
@@ -246,6 +248,10 @@ fn rewrite_log(
         rewrite.remove(member);
     }
     Ok(rewrite)
+}
+
+fn is_sole_voter(local: MemberId, cluster: &Cluster) -> bool {
+    cluster.iter().filter(|it| !it.learner).map(|it| it.id).eq([local])
 }
 
 /// Whether a cluster without a nonce is migrating from etcd after these entries.
@@ -391,6 +397,19 @@ mod tests {
         let rewrite =
             rewrite_log(ids[0], &Store::new().image(), hard(5), &log).map_err(drop).unwrap();
         assert!(rewrite.tail.is_empty() && rewrite.removed.is_empty());
+    }
+
+    #[test]
+    fn force_keeps_conf_change_that_sole_voter_has_written() {
+        let (mut entries, ids) = three_members();
+        entries.extend([removal(4, ids[2]), removal(5, ids[1]), removal(6, ids[1]), write(7)]);
+        let log = Log::new(LogId::default(), entries);
+        let first_rewritten = |commit| {
+            let rewrite = rewrite_log(ids[0], &Store::new().image(), hard(commit), &log);
+            rewrite.map_err(drop).unwrap().tail.first().map(|entry| entry.index)
+        };
+        assert_eq!(first_rewritten(5), None);
+        assert_eq!(first_rewritten(4), Some(5), "the second voter may lack its removal");
     }
 
     #[test]
