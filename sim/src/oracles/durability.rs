@@ -7,7 +7,8 @@
 //!
 //! A member whose directory was replaced by an older copy has forgotten some promises. Until it has
 //! recovered, it is checked only when it makes a new promise: it must then hold the last entry that
-//! it acknowledged, even if that entry is not known to be committed.
+//! it acknowledged, even if that entry is not known to be committed. An entry that a later leader has
+//! overwritten binds it no longer.
 
 use std::collections::BTreeMap;
 
@@ -41,8 +42,27 @@ struct Promises {
     restarted: bool,
     /// The highest acknowledged term and index, and the term of the entry there.
     last_ack: Option<(u64, u64, u64)>,
+    /// Whether the log of this process had that entry after the previous input.
+    holds_last_ack: bool,
     /// Whether the data was replaced by an older copy, and the member has not recovered since.
     replaced: bool,
+}
+
+impl Promises {
+    /// Falls back to the previous acknowledgement if a later leader has just overwritten the last one.
+    /// An entry that the process has never held was lost with a directory instead, and still binds it.
+    fn follow_overwrite<M: Machine>(&mut self, machine: &M) {
+        let holds = |(_, index, term)| has_entry(machine, index, term);
+        let term = machine.raft_status().map_or(0, |raft| raft.term);
+        if self.holds_last_ack && self.last_ack.is_some_and(|ack| term > ack.0 && !holds(ack)) {
+            let previous = self.acknowledged.last_key_value();
+            let committed =
+                machine.entry(self.committed_ack).map(|it| (it.term, it.index, it.term));
+            self.last_ack =
+                previous.map(|(index, it)| (it.leader_term, *index, it.term)).max(committed);
+        }
+        self.holds_last_ack = self.last_ack.is_some_and(holds);
+    }
 }
 
 /// An acknowledged entry.
@@ -110,6 +130,7 @@ impl Durability {
 
     pub(super) fn on_replace(&mut self, node: usize) {
         self.members[node].replaced = true;
+        self.members[node].holds_last_ack = false;
     }
 
     /// Records the recovery from a data loss. The member again holds everything that was committed
@@ -249,6 +270,7 @@ impl Durability {
             }
             last.remove();
         }
+        promises.follow_overwrite(machine);
         Ok(())
     }
 
@@ -264,6 +286,7 @@ impl Durability {
         promises.acknowledged = promises.acknowledged.split_off(&(promises.committed_ack + 1));
         promises.min_term = promises.term;
         promises.restarted = true;
+        promises.holds_last_ack = false;
     }
 
     /// Compares what a member remembers after a restart with what it promised before.

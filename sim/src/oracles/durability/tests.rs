@@ -94,3 +94,38 @@ fn restored_directory_may_lack_acknowledged_entries() {
     assert_eq!(oracle.on_boot(0, OWN_ID, true, &member(&[1])), Ok(()));
     assert_eq!(oracle.on_handled(0, &member(&[1])), Ok(()));
 }
+
+#[test]
+fn restored_member_is_bound_by_a_lost_entry_but_not_by_an_overwritten_one() {
+    let ack = |term, index| Message {
+        from: OWN_ID,
+        to: MemberId(2),
+        term,
+        body: Body::Appended { index },
+    };
+    let in_term_3 = |terms| {
+        let mut member = member(terms);
+        member.status.term = 3;
+        member
+    };
+    let log = CommittedLog::new(1);
+    let restore = |oracle: &mut Durability, found: &FakeNode| {
+        oracle.on_terminated(0, &log);
+        oracle.on_replace(0);
+        assert_eq!(oracle.on_handled(0, found), Ok(()));
+    };
+    for (copy, next, is_valid) in [
+        (&[1, 2, 2][..], &[1, 2, 3][..], true),
+        (&[1, 2], &[1, 2, 3], false),
+        // The overwrite has left the entry before it.
+        (&[1, 2, 2], &[1], false),
+    ] {
+        let mut oracle = after_ack(&[1, 2]);
+        assert_eq!(oracle.on_send(0, &member(&[1, 2, 2]), &ack(2, 3), &log), Ok(()));
+        restore(&mut oracle, &member(copy));
+        assert_eq!(oracle.on_handled(0, &in_term_3(&[1, 2, 3])), Ok(()));
+        restore(&mut oracle, &in_term_3(next));
+        let sent = oracle.on_send(0, &in_term_3(next), &ack(3, 1), &log);
+        assert_eq!(sent.is_ok(), is_valid, "{copy:?}, then {next:?}: {sent:?}");
+    }
+}
