@@ -411,7 +411,7 @@ impl HostStates {
     }
 
     /// The time that the liveness phase gets for repairs, in addition to its own.
-    pub(crate) const fn repair_time_ms(&self) -> u64 {
+    pub(super) const fn repair_time_ms(&self) -> u64 {
         if self.awaits_repair { REPAIR_TIME_MS } else { 0 }
     }
 }

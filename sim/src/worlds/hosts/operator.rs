@@ -25,6 +25,7 @@ use super::{DataLoss, HostStates, damage, data, rollback, splits};
 use crate::environment::machine::Machine as _;
 use crate::environment::members::has_host_name;
 use crate::options::Outage;
+use crate::oracles::Oracles;
 use crate::oracles::forced_start::REMEDIES;
 use crate::oracles::status::suggests_forced_start;
 use crate::report::Violation;
@@ -110,6 +111,16 @@ pub(crate) fn end_faults(world: &mut impl Liveness) {
     }
 }
 
+/// The time in which the healthy members must converge. `has_load` says that clients still send requests.
+///
+/// A repair may take far longer than the liveness period. But if late damage has cost the quorum, only the
+/// operator can help, and clients that retry all that time would queue more writes than any run is made for.
+pub(crate) fn time_limit_ms(world: &mut impl Liveness, healthy: &[usize], has_load: bool) -> u64 {
+    let WorldParts { options, host_states, oracles, .. } = world.parts();
+    let may_repair = !has_load || host_states.is_quorum_with_data(healthy, oracles);
+    options.liveness_ms + if may_repair { host_states.repair_time_ms() } else { 0 }
+}
+
 /// Handles healthy members that have not converged in time. That is a violation if they are an intact
 /// quorum. Otherwise the operator takes over. Returns whether the run continues.
 pub(crate) fn time_out(world: &mut impl Liveness, healthy: &[usize], why: &str) -> bool {
@@ -129,9 +140,7 @@ pub(crate) fn time_out(world: &mut impl Liveness, healthy: &[usize], why: &str) 
         liveness::begin(world, &remaining);
         return true;
     }
-    // A member may have found damage only after the faults. It then needs a quorum of the others.
-    remaining.retain(|host| !host_states[*host].data_lost || host_states[*host].recovered);
-    let is_quorum = host_states.is_current_quorum(&remaining, oracles);
+    let is_quorum = host_states.is_quorum_with_data(&remaining, oracles);
     if is_intact && is_quorum || host_states.was_forced() || stats.recoveries >= MAX_RECOVERIES {
         let detail = format!("healthy members {healthy:?}: {why}");
         world.check(Err(Violation::liveness("liveness", detail)));
@@ -354,6 +363,12 @@ fn apply(world: &mut impl Liveness, remedy: &QuorumRemedy) {
 }
 
 impl HostStates {
+    /// A member may have found damage only after the faults. It then needs a quorum of the others.
+    fn is_quorum_with_data(&self, hosts: &[usize], oracles: &Oracles) -> bool {
+        let has_data = |host: &usize| !self[*host].data_lost || self[*host].recovered;
+        self.is_current_quorum(&Vec::from_iter(hosts.iter().copied().filter(has_data)), oracles)
+    }
+
     fn host_of_named(&self, member: &NamedMember) -> Option<usize> {
         let id = MemberId::parse_hex(&member.id)?;
         // An outdated list has the earlier ID of a pod, but an operator goes by the name.

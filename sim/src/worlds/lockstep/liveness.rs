@@ -117,7 +117,8 @@ impl World {
             self.send_all_v3();
         }
         self.wake_idle_v3();
-        let limit_ms = self.options.liveness_ms + self.host_states.repair_time_ms();
+        let has_load = !self.has_enough_requests() || self.needs_v3_write();
+        let limit_ms = operator::time_limit_ms(self, &healthy, has_load);
         match self.unmet_condition(&healthy) {
             None if !self.options.has_last_phase() && service::begin(self, &healthy) => {
                 self.queue.push(self.time + POLL_INTERVAL, Event::CheckLiveness);

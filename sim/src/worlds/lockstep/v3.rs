@@ -352,7 +352,7 @@ impl World {
 
     /// Whether a v3 write must still be acknowledged in the liveness phase. The cluster enables v3
     /// only once the leader has heard from all members.
-    fn needs_v3_write(&self) -> bool {
+    pub(super) fn needs_v3_write(&self) -> bool {
         let Some(healthy) = self.healthy.as_ref().filter(|_| !self.v3.write_acknowledged) else {
             return false;
         };

@@ -109,7 +109,8 @@ impl WorldState {
 
     fn check_convergence(&mut self) {
         let Some(healthy) = self.healthy.clone() else { return };
-        let limit_ms = self.options().liveness_ms + self.host_states.repair_time_ms();
+        let has_load = self.needs_requests();
+        let limit_ms = operator::time_limit_ms(self, &healthy, has_load);
         let healed_at = self.liveness_since;
         match liveness::unmet_condition(self, &healthy).or_else(|| self.unmet_v3(&healthy)) {
             // A short queue drops messages, and a forwarded write is not sent twice in a term.
