@@ -111,9 +111,14 @@ impl SecretKeeper {
         let record = cx.secret_record();
         let drawn = self.port.map(|(spare, _)| spare);
         // A wrong loan may have displaced the saved secret while the record could still be outdated.
-        let saved = self.saved.filter(|_| cx.ready || record.is_some_and(|it| it.is_enforced));
+        let is_final = cx.ready || record.is_some_and(|it| it.is_enforced);
+        let saved = self.saved.filter(|_| is_final);
+        // The commit index on disk lags, so only the roster may show that the saved secret is enforced.
+        // Members that all require it, but hold a loan, would refuse each other until a restart.
+        let in_roster = self.saved.filter(|it| !is_final && self.roster_hash == Some(it.hash()));
         let is_recorded = |it: &PeerSecret| record.is_some_and(|record| record.hash == it.hash());
-        let held = drawn.into_iter().chain(saved).find(is_recorded).or(self.status.held);
+        let held =
+            drawn.into_iter().chain(saved).find(is_recorded).or(in_roster).or(self.status.held);
         cx.view_dirty |= core::mem::replace(&mut self.status.held, held) != held;
         // An unchecked loan must not replace the file.
         let current = held.filter(|_| self.holds_current(cx));
@@ -304,6 +309,21 @@ mod tests {
             let fx = &mut Effects::new(&mut ops, &mut calls, &mut out);
             keeper.advance(&mut cx, &KnownPeers::default(), true, fx);
             assert_eq!(keeper.status.held, Some(held));
+        }
+    }
+
+    #[test]
+    fn secret_that_the_roster_requires_returns_before_its_record_is_applied() {
+        let [right, wrong] = [1, 2].map(|byte| PeerSecret::new([byte; 32]));
+        let mut cx = joiner(Settings::new(), None);
+        let mut keeper = SecretKeeper::new(BootSecret::stored(Some(right), Some(right.hash())));
+        for peer_secret in [None, Some(SecretRecord { hash: right.hash(), is_enforced: false })] {
+            cx.state.store.set_safeguards(Safeguards { peer_secret, ..Safeguards::default() });
+            keeper.borrow(&mut cx, wrong);
+            let (mut ops, mut calls, mut out) = (DiskOps::default(), 0, Vec::new());
+            let fx = &mut Effects::new(&mut ops, &mut calls, &mut out);
+            keeper.advance(&mut cx, &KnownPeers::default(), true, fx);
+            assert_eq!(keeper.status.held, Some(right));
         }
     }
 }
