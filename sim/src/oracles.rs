@@ -333,6 +333,7 @@ impl Oracles {
                 )?;
             }
             Note::BootDecided { member, cluster, restart } => {
+                self.peer_secrets.on_booted(node);
                 self.durability.on_boot(node, *member, *restart, machine)?;
                 self.membership.on_boot(node, *member);
                 self.swapped_directories.on_boot(node, *member);

@@ -1,7 +1,7 @@
 //! The `peer_secret` oracle: while auth is on, the peer ports close, and stay closed to strangers. No
 //! member is locked out by that, and no stranger gets the secret or takes it from a member.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use quorate_core::api::peer::access::PeerAccess;
 use quorate_core::api::peer::secret;
@@ -25,6 +25,8 @@ pub(super) struct PeerSecrets {
     holders: Vec<(MemberId, SecretHash)>,
     /// The processes that hold the enforced secret, by their hosts.
     has_secret: BTreeSet<usize>,
+    /// The booting processes by their hosts, and whether each has held the secret that its roster requires.
+    booting: BTreeMap<usize, bool>,
     /// Whether a view has had an enforced record.
     pub(super) was_enforced: bool,
 }
@@ -36,9 +38,30 @@ fn has_auth(view: &View) -> bool {
 impl PeerSecrets {
     pub(super) fn on_start(&mut self, node: usize) {
         self.has_secret.remove(&node);
+        self.booting.insert(node, false);
+    }
+
+    pub(super) fn on_booted(&mut self, node: usize) {
+        self.booting.remove(&node);
+    }
+
+    /// A running member returns to its saved secret after a wrong loan, but a booting one does not. It
+    /// needs the secret to fetch the records for a repair.
+    fn check_boot(&mut self, node: usize, view: &View) -> Result<(), Violation> {
+        let Some((has_held, required)) = self.booting.get_mut(&node).zip(secret::required(view))
+        else {
+            return Ok(());
+        };
+        let holds = secret::held(view).is_some_and(|held| held.hash() == required);
+        if std::mem::replace(has_held, holds) && !holds {
+            let detail = "has given up the secret for a wrong one while it boots".to_owned();
+            return Err(Violation::safety(NAME, node, detail));
+        }
+        Ok(())
     }
 
     pub(super) fn on_publish(&mut self, node: usize, view: &View) -> Result<(), Violation> {
+        self.check_boot(node, view)?;
         let held = secret::held(view).map(|secret| secret.hash());
         if let Some(holder) = view.member.zip(held).filter(|it| !self.holders.contains(it)) {
             self.holders.push(holder);

@@ -261,6 +261,7 @@ impl World {
                     running.view = Some(view);
                 }
                 self.report_peer_port(process);
+                self.lend_wrong_secret_early(process);
             }
             // The clients of this world do not use HTTP, so no request is forwarded.
             Output::Route(_) => {}

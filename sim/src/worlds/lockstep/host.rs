@@ -109,6 +109,8 @@ pub(super) struct LiveProcess {
     pub(super) listening: bool,
     /// Whether the node has got the description of its peer port.
     pub(super) has_reported_port: bool,
+    /// Whether the stranger has made its first call with a wrong peer secret.
+    pub(super) has_met_stranger: bool,
     pub(super) peers: Vec<Link>,
     pub(super) streams: BTreeSet<(MemberId, StreamDirection)>,
     /// Inputs that wait while the process is paused.
@@ -255,6 +257,7 @@ impl LiveProcess {
             peers: Vec::new(),
             streams: BTreeSet::new(),
             has_reported_port: false,
+            has_met_stranger: false,
             paused: None,
             resume_at: 0,
             batch_open: false,

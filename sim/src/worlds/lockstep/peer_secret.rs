@@ -45,6 +45,19 @@ impl World {
         }
     }
 
+    /// Lets the stranger call a node as soon as it has published that it holds a secret. The periodic
+    /// calls would miss a boot, and the moment before a new secret is saved.
+    pub(super) fn lend_wrong_secret_early(&mut self, process: Process) {
+        let (loan, has_faults) = (self.unique_secret(process.host), self.healthy.is_none());
+        let Some(running) = self.hosts[process.host].process(process) else { return };
+        if has_faults
+            && running.view.as_ref().is_some_and(|view| secret::held(view).is_some())
+            && !std::mem::replace(&mut running.has_met_stranger, true)
+        {
+            self.queue.push(self.time, Event::Input(process, Box::new(Input::SecretLoan(loan))));
+        }
+    }
+
     /// The header of a dial or a message from `host` to the member `to`.
     pub(super) fn secret_header(&self, host: usize, to: MemberId) -> SecretHeader {
         let link = self.hosts[host].running.as_ref()?.peers.iter().find(|link| link.peer == to)?;
