@@ -25,7 +25,7 @@ pub(crate) fn run(cli: &CommandLine) -> Result<ExitCode, Refusal> {
     let mut config = Config::validate(settings, TokioPlatform::random())?;
     let runtime = runtime()?;
     start_log(cli)?;
-    fd_limit::raise_and_share(&mut config, 1);
+    fd_limit::raise_for_gateway(&mut config.limits);
     let platform = TokioPlatform::new(runtime.handle().clone(), &config, None);
     let mut gateway = Gateway::new(platform, gateway, config.limits.forwarded);
     let manager = ServiceManager::from_environment(None);
