@@ -1,9 +1,14 @@
 //! Tests `quorate gateway start`: it relays bytes to an endpoint that it can reach.
 
+use std::fs;
 use std::io::{self, Read as _, Write as _};
 use std::net::{Shutdown, TcpStream};
+use std::path::Path;
 use std::process::Command;
 use std::thread;
+use std::time::Duration;
+
+use rustix::net::sockopt::set_socket_linger;
 
 use crate::support::QUORATE;
 use crate::support::address::unique_address;
@@ -14,6 +19,7 @@ use crate::support::dns::MockDnsServer;
 use crate::support::process::{Process, Signal};
 use crate::support::proxy::listener;
 use crate::support::refusal::run;
+use crate::support::wait::wait_until;
 
 fn command(listen: &str, flags: &[&str]) -> Command {
     let mut command = clean_command(QUORATE);
@@ -75,6 +81,29 @@ fn gateway_relays_bulk_data_and_the_end_of_each_direction() {
             });
         }
     });
+}
+
+#[test]
+fn gateway_passes_on_a_reset_that_follows_bulk_data() {
+    let (server, url) = listener();
+    let (dir, listen) = (tempfile::tempdir().unwrap(), format!("{}:23790", unique_address()));
+    let command = command(&listen, &["--endpoints", &url]);
+    let mut gateway = Process::start(command, &dir.path().join("gateway.log"));
+    gateway.await_log("ready to proxy client requests");
+    let descriptors = format!("/proc/{}/fd", gateway.id());
+    let is_socket = |link: &Path| link.to_string_lossy().starts_with("socket:");
+    let count_sockets = || {
+        let links = fs::read_dir(&descriptors).unwrap().flatten();
+        links.filter(|it| fs::read_link(it.path()).is_ok_and(|link| is_socket(&link))).count()
+    };
+    let (idle, mut data) = (count_sockets(), [0; 16 << 10]);
+    let mut client = TcpStream::connect(&listen).unwrap();
+    client.write_all(&data).unwrap();
+    let (mut member, _) = server.accept().unwrap();
+    member.read_exact(&mut data).unwrap();
+    set_socket_linger(&client, Some(Duration::ZERO)).unwrap();
+    drop(client);
+    wait_until("the gateway has closed both connections", || count_sockets() == idle);
 }
 
 #[test]

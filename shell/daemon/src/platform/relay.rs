@@ -4,11 +4,13 @@
 
 use std::io;
 use std::os::fd::OwnedFd;
-use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::sync::{LazyLock, Mutex, MutexGuard, PoisonError};
 
 use rustix::buffer::spare_capacity;
+use rustix::io::Errno;
 use rustix::net::{RecvFlags, SendFlags, Shutdown, recv, send, shutdown};
 use rustix::pipe::{PipeFlags, SpliceFlags, fcntl_setpipe_size, pipe_with, splice};
+use rustix::process::{Resource, getrlimit};
 use tokio::io::Interest;
 use tokio::sync::{Semaphore, SemaphorePermit};
 
@@ -20,8 +22,14 @@ const BUFFER_BYTES: usize = 16 << 10;
 /// The default of `fs.pipe-max-size`.
 const PIPE_BYTES: usize = 1 << 20;
 
-/// A pipe takes two file descriptors, which must not displace connections. Without one, the data is copied.
-static PIPE_PERMITS: Semaphore = Semaphore::const_new(16);
+const MAX_PIPES: u64 = 16;
+
+/// A pipe takes two file descriptors. All get an eighth of the limit at most, which a member would keep for
+/// its peers, so they displace no connection. Without a pipe, the data is copied.
+static PIPE_PERMITS: LazyLock<Semaphore> = LazyLock::new(|| {
+    let descriptors = getrlimit(Resource::Nofile).current.unwrap_or(u64::MAX);
+    Semaphore::new((descriptors / 8 / 2).min(MAX_PIPES) as usize)
+});
 
 /// The pipes that no connection uses. All are empty.
 fn idle_pipes() -> MutexGuard<'static, Vec<Pipe>> {
@@ -65,12 +73,12 @@ impl Received {
         if is_bulk && let Some(pipe) = Pipe::take() {
             match splice(from, None, &pipe.writer, None, PIPE_BYTES, SpliceFlags::NONBLOCK) {
                 Ok(len @ 1..) => return Ok(Self { len, pipe: Some(pipe) }),
-                Err(error @ rustix::io::Errno::AGAIN) => {
+                // The stream has ended, or a sandbox has refused the call.
+                Ok(0) | Err(Errno::INVAL | Errno::NOSYS | Errno::PERM) => idle_pipes().push(pipe),
+                Err(error) => {
                     idle_pipes().push(pipe);
                     return Err(error.into());
                 }
-                // The read below tells whether the stream has ended, or a filter has forbidden the call.
-                _ => idle_pipes().push(pipe),
             }
         }
         buffer.clear();
