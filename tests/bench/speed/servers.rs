@@ -3,7 +3,7 @@
 use std::error::Error;
 use std::fs::{self, File};
 use std::io;
-use std::net::{Ipv4Addr, SocketAddr, TcpListener, TcpStream};
+use std::net::{Ipv4Addr, SocketAddr, TcpListener};
 use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::sync::Arc;
@@ -321,13 +321,13 @@ impl BenchMember {
     }
 }
 
-/// Waits until a process that is no member accepts connections.
-pub(crate) fn await_listener(address: SocketAddr) -> io::Result<()> {
+/// Repeats `attempt` while a process that is no member may still be starting.
+pub(crate) fn await_success<T, E>(mut attempt: impl FnMut() -> Result<T, E>) -> Result<T, E> {
     let started = Instant::now();
     loop {
-        match TcpStream::connect(address) {
+        match attempt() {
             Err(_) if started.elapsed() < START_TIMEOUT => sleep(POLL_INTERVAL),
-            result => return result.map(drop),
+            result => return result,
         }
     }
 }

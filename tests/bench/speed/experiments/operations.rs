@@ -1,6 +1,6 @@
 //! Measures the CPU time of single operations that no load covers: scans, documents, proxies and commands.
 
-use std::net::{Ipv4Addr, SocketAddr};
+use std::net::{Ipv4Addr, SocketAddr, TcpStream};
 use std::path::PathBuf;
 use std::process::{Command, Stdio};
 use std::time::Instant;
@@ -18,7 +18,7 @@ use crate::load::Load;
 use crate::metric::{Comparison, MetricSpec, MetricUnit, format_number};
 use crate::process::{Process, ResourceUsage};
 use crate::request::{RequestKind, V3CallKind, VALUE_BYTES, framed};
-use crate::servers::{BenchCluster, await_listener, free_port};
+use crate::servers::{BenchCluster, await_success, free_port};
 use crate::settings::BenchSettings;
 use crate::wire;
 
@@ -144,7 +144,7 @@ fn start_proxy(
     let mut command = Command::new(&contender.binary);
     command.env_clear().args(arguments(address.port())).stdout(Stdio::null()).stderr(Stdio::null());
     let process = Process::start(&mut command)?;
-    await_listener(address)?;
+    await_success(|| TcpStream::connect(address))?;
     Ok((process, address))
 }
 
@@ -186,10 +186,9 @@ fn measure_proxy(contender: &Contender, settings: &BenchSettings) -> MeasureResu
         ]
     })?;
     let client = http_client();
-    let measure = |path| {
-        let get = || discard_body(client.get(format!("http://{address}/v2/keys/{path}")).call()?);
-        cpu_per_operation(settings, cpu_of(proxy.id()), get)
-    };
+    let get = |path| discard_body(client.get(format!("http://{address}/v2/keys/{path}")).call()?);
+    await_success(|| get(""))?;
+    let measure = |path| cpu_per_operation(settings, cpu_of(proxy.id()), || get(path));
     ["bench/00000000", "bench?recursive=true"].into_iter().map(measure).collect()
 }
 
