@@ -51,7 +51,7 @@ fn gateway_skips_a_dead_endpoint_until_it_returns() {
     assert!(gateway.wait().success());
 }
 
-/// There are more transfers than the gateway has pipes, so some are copied.
+/// There are more transfers than the gateway has pipes, so some may be copied.
 #[test]
 fn gateway_relays_bulk_data_and_the_end_of_each_direction() {
     let (echo, url) = listener();
