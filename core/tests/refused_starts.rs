@@ -76,6 +76,20 @@ fn empty_log_is_untouched_if_identity_is_corrupt() {
     assert!(refused > 0, "no start found a log without entries");
 }
 
+#[test]
+fn flags_are_not_saved_if_identity_is_corrupt() {
+    let mut disk = Disk::default();
+    assert_eq!(start(&mut disk, no_fault), None);
+    disk.files.retain(|path, _| [IDENTITY, "quorate/bootstrap-alone"].contains(&&**path));
+    disk.files.get_mut(IDENTITY).expect("the identity exists")[0] ^= 1;
+    // A start that saves its flags again replaces this file with an empty one.
+    disk.files.get_mut("quorate/bootstrap-alone").expect("the first start has left it").push(1);
+    let before = disk.files.clone();
+    let refusal = start(&mut disk, no_fault).expect("the start is refused");
+    assert!(refusal.message.contains("identity"), "{refusal:?}");
+    assert!(disk.files == before, "a start was refused and changed the directory");
+}
+
 /// The data may be intact, so no hint may suggest replacing it.
 #[test]
 fn start_without_file_descriptors_hints_at_ulimit() {

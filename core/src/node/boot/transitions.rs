@@ -135,6 +135,7 @@ impl BootSequence {
             self.config = Arc::new(with_resumed_flags(&self.config, &flags));
             fx.log(Note::BootstrapResumed { flags });
         }
+        earlier.check_identity(&self.config)?;
         self.flag_record = earlier.into_record(&self.config);
         self.follow_table(now, disk, fx)
     }

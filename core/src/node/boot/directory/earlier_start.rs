@@ -10,16 +10,21 @@ use bytes::Bytes;
 
 use crate::base::disk::{AtomicWrite, DiskOps, OpOutput, OpResult, Ticket};
 use crate::base::error::Refusal;
+use crate::base::failure::Failure;
 use crate::config::Config;
 use crate::node::boot::decision::flags::{EarlierStart, FlagChoice, GivenSource, choose_flags};
 use crate::node::boot::{list_dir, read_file, refusals};
+use crate::state::cluster::identity::Identity;
 use crate::storage::disk_state::{IDENTITY, ROOT, find_file};
 use crate::storage::saved_flags::{ALONE_PATH, PATH, SavedFlags};
 
-/// Finds out what an earlier start has left: by a listing, then from the file if there is one.
+/// Finds out what an earlier start has left: by a listing, then from the files that it shows.
 #[derive(Debug)]
 pub(crate) struct EarlierStartReader {
     ticket: Ticket,
+    /// The listed files that remain to be read. `ticket` is for the last one.
+    unread: Vec<&'static str>,
+    identity: Option<Bytes>,
     earlier: EarlierStart,
     saved: SavedFlags,
 }
@@ -27,7 +32,8 @@ pub(crate) struct EarlierStartReader {
 impl EarlierStartReader {
     pub(crate) fn begin(ops: &mut DiskOps) -> Self {
         let (ticket, _) = list_dir(ROOT, ops);
-        Self { ticket, earlier: EarlierStart::None, saved: SavedFlags::default() }
+        let (earlier, saved) = (EarlierStart::None, SavedFlags::default());
+        Self { ticket, unread: Vec::new(), identity: None, earlier, saved }
     }
 
     /// Handles the result of a disk operation. Returns true once all is read.
@@ -48,12 +54,14 @@ impl EarlierStartReader {
                 if has(PATH) || has(&format!("{PATH}.tmp")) || has(IDENTITY) && !has(ALONE_PATH) {
                     self.earlier = EarlierStart::Unknown;
                 }
-                if has(PATH) {
-                    self.ticket = read_file(PATH.into(), ops);
-                    return Ok(false);
-                }
+                self.unread.extend([IDENTITY, PATH].into_iter().filter(|path| has(path)));
+            }
+            OpOutput::Bytes(file) if self.unread.last() == Some(&IDENTITY) => {
+                self.unread.pop();
+                self.identity = Some(file);
             }
             OpOutput::Bytes(file) => {
+                self.unread.pop();
                 // `quorate join` has no source that it could save.
                 if let Some(saved) = SavedFlags::decode(&file).filter(SavedFlags::has_source) {
                     let (only_joins, has_seen_cluster) =
@@ -65,9 +73,20 @@ impl EarlierStartReader {
                     self.saved = saved;
                 }
             }
-            OpOutput::Nothing => {}
+            OpOutput::Nothing => return Ok(true),
         }
-        Ok(true)
+        let Some(&next) = self.unread.last() else { return Ok(true) };
+        self.ticket = read_file(next.into(), ops);
+        Ok(false)
+    }
+
+    /// Checks the identity of the earlier start. A first start needs it only after it has saved its flags,
+    /// and a refusal must come before any change.
+    ///
+    /// # Errors
+    /// The identity is damaged, or from a later release.
+    pub(crate) fn check_identity(&self, config: &Config) -> Result<(), Failure> {
+        Identity::next(self.identity.as_deref(), &config.entropy).map(drop)
     }
 
     /// Whether the earlier start is known to have used neither a discovery service nor DNS.
