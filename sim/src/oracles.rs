@@ -42,7 +42,6 @@ mod proposals;
 mod publications;
 mod quorum_check;
 mod raise;
-mod read_rounds;
 mod releases;
 pub mod repetition;
 mod replicated_state;
@@ -114,7 +113,7 @@ pub struct Oracles {
     incarnations: incarnations::Incarnations,
     repetition: repetition::Repetition,
     /// For each host; `None` until a process starts, and once it has lost its directory.
-    requests: Vec<Option<(responses::Responses, fresh_reads::FreshReads, read_rounds::ReadRounds)>>,
+    requests: Vec<Option<(responses::Responses, fresh_reads::FreshReads)>>,
     transfers: transfers::Transfers,
     full_disk: full_disk::FullDisk,
     health: Vec<health::ProcessHealth>,
@@ -481,7 +480,7 @@ impl Oracles {
         }
         // After a fork, the committed log is that of the earlier history.
         let committed = if self.has_forked() { 0 } else { self.committed_log.last_index() };
-        if let Some((responses, reads, _)) = &mut self.requests[node] {
+        if let Some((responses, reads)) = &mut self.requests[node] {
             responses.on_input(machine, now.mono, input);
             reads.on_input(machine, input, committed);
         }
@@ -500,10 +499,9 @@ impl Oracles {
         self.health[node].on_outputs(outputs, self.time);
         self.lost_directories.on_outputs(node, outputs);
         self.requests[node].take_if(|_| self.lost_directories.has_noticed(node));
-        let Some((responses, reads, rounds)) = &mut self.requests[node] else { return Ok(()) };
+        let Some((responses, reads)) = &mut self.requests[node] else { return Ok(()) };
         responses.on_outputs(node, machine, outputs)?;
-        reads.on_outputs(node, machine, outputs)?;
-        rounds.on_outputs(node, outputs)
+        reads.on_outputs(node, machine, outputs)
     }
 
     /// Records that the faults have ended.

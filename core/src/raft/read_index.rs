@@ -114,6 +114,11 @@ impl Raft {
             plant!(EchoRequestContext, let round = context.clone());
             ReadIndexStatus { from, context, index, round, acks }
         }));
+        debug_assert_eq!(
+            leader.reads.context()[..],
+            leader.reads.round.to_be_bytes(),
+            "no earlier heartbeat of this term had this context, so a late response confirms nothing"
+        );
         leader.reads.heartbeat_due = true;
         self.release_reads();
     }

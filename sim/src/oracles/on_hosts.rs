@@ -4,9 +4,7 @@ use quorate_core::Config;
 use quorate_core::base::id::MemberId;
 use quorate_core::interface::Exit;
 
-use super::fresh_reads::FreshReads;
-use super::read_rounds::ReadRounds;
-use super::{Oracles, Violation, health, responses};
+use super::{Oracles, Violation, fresh_reads, health, responses};
 use crate::environment::machine::Machine;
 
 impl Oracles {
@@ -39,7 +37,7 @@ impl Oracles {
     /// Records the configuration of a process that starts on one of the run's hosts.
     pub fn on_config(&mut self, node: usize, config: &Config) {
         let responses = responses::Responses::new(config.election_timeout);
-        self.requests[node] = Some((responses, FreshReads::default(), ReadRounds::default()));
+        self.requests[node] = Some((responses, fresh_reads::FreshReads::default()));
         self.v3.admission.on_config(node, config);
     }
 
