@@ -3,7 +3,7 @@
 //! Such a member's directory was replaced by an older copy. Once it reports the loss, or a peer has
 //! given it evidence, it grants no vote, acknowledges nothing and is not elected until it has
 //! recovered through the leader, or has announced that the newest log wins. No other
-//! member reports a data loss.
+//! member reports a data loss, and a recovered member needs new evidence for another report.
 //!
 //! A member cannot detect a loss without evidence: for example, if the copy is from the same boot,
 //! and the leader that remembers more is gone. [`super::undetected_loss`] excuses the consequences.
@@ -40,6 +40,8 @@ struct CopyState {
     max_boot: u64,
     /// If the member has recovered: its last boot number before that.
     recovered_at: Option<u64>,
+    /// Whether this process has run on the data of that recovery. A crash can lose the record of a recovery.
+    has_run_recovered: bool,
     /// The term and the end of the log when the process started or recovered.
     baseline: Option<AckPosition>,
     /// What the member has acknowledged to each peer since.
@@ -133,7 +135,7 @@ impl OldCopies {
     /// Checks a log event of a member.
     ///
     /// # Errors
-    /// If it reports a data loss although its directory was never replaced, is elected despite a
+    /// If it reports a data loss that it has not had or has recovered from, is elected despite a
     /// known loss, or does not know the loss of a log that it has discarded.
     pub(super) fn on_note<M: Machine>(
         &mut self,
@@ -147,6 +149,15 @@ impl OldCopies {
             Note::Behind { cause } if !member.replaced && !self.has_lost_log[node] => {
                 let detail =
                     format!("reports an older copy, but its directory was never replaced: {cause}");
+                return Err(Violation::safety(NAME, node, detail));
+            }
+            Note::Behind { cause }
+                if member.has_run_recovered
+                    && member.loss.is_none()
+                    && !self.has_lost_log[node] =>
+            {
+                let detail =
+                    format!("has recovered, but reports the same data loss again: {cause}");
                 return Err(Violation::safety(NAME, node, detail));
             }
             Note::Behind { cause } => member.record_loss(cause.clone()),
@@ -187,6 +198,11 @@ impl OldCopies {
         if machine.has_log() {
             member.baseline.get_or_insert_with(|| log_end(machine));
             member.last = machine.last();
+            if member.recovered_at.is_some() && !member.has_run_recovered {
+                let raft = machine.as_node().and_then(Node::inspect).map(|it| it.raft);
+                member.has_run_recovered =
+                    raft.is_some_and(|it| it.integrity() != Integrity::Behind);
+            }
         }
     }
 
