@@ -29,6 +29,7 @@ use std::fmt;
 
 pub(crate) use outages::{Firewall, Outage};
 use serde::{Deserialize, Serialize};
+pub(crate) use service::ServiceFault;
 
 macro_rules! options {
     ($($(#[doc = $doc:literal])+ $name:ident,)+) => {

@@ -3,6 +3,31 @@
 use super::Options;
 use crate::rng::{RngStream, SimRng};
 
+/// What hits one more member for good, once the others have converged.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum ServiceFault {
+    Partition,
+    /// A partition that lets the member send.
+    InboundPartition,
+    Kill,
+    Pause,
+    HungDisk,
+}
+
+impl ServiceFault {
+    /// Returns `None` if the run has no service phase.
+    pub(crate) const fn of(options: &Options) -> Option<Self> {
+        match options.service_fault {
+            0 => None,
+            1 => Some(Self::Partition),
+            2 => Some(Self::InboundPartition),
+            3 => Some(Self::Kill),
+            4 => Some(Self::Pause),
+            _ => Some(Self::HungDisk),
+        }
+    }
+}
+
 impl Options {
     /// Gives one in `runs` runs a service phase.
     pub(super) fn draw_service(&mut self, seed: u64, runs: u64) {

@@ -3,6 +3,7 @@
 
 use super::interface::WorldParts;
 use super::liveness::{FOREVER_US, Liveness};
+use crate::options::ServiceFault;
 use crate::oracles::service::FIXED_DELAY_US;
 use crate::report::record::Traced;
 use crate::scenario::plan::{Crash, Fault};
@@ -58,22 +59,26 @@ pub(crate) fn demand(
 
 fn fail_for_good(world: &mut impl Liveness, host: usize, spared: &[usize]) {
     let WorldParts { options, host_states, stats, .. } = world.parts();
-    let (kind, count) = (options.service_fault, host_states.count());
+    let (Some(kind), count) = (ServiceFault::of(options), host_states.count()) else { return };
     stats.service_faults += 1;
     let cut = |directions| Fault::OneWay { directions, length_us: FOREVER_US };
     let (fault, name) = match kind {
-        1 => (Some(Fault::Isolate { host, length_us: FOREVER_US }), "is cut off"),
-        2 => (Some(cut((0..count).map(|other| (other, host)).collect())), "receives nothing"),
-        3 => {
+        ServiceFault::Partition => {
+            (Some(Fault::Isolate { host, length_us: FOREVER_US }), "is cut off")
+        }
+        ServiceFault::InboundPartition => {
+            (Some(cut((0..count).map(|other| (other, host)).collect())), "receives nothing")
+        }
+        ServiceFault::Kill => {
             world.kill_process(host, Crash::Kill);
             world.cancel_start(host);
             (None, "is killed")
         }
-        4 => {
+        ServiceFault::Pause => {
             world.pause(host, FOREVER_US);
             (None, "is frozen")
         }
-        _ => {
+        ServiceFault::HungDisk => {
             world.stall(host, FOREVER_US);
             (None, "has a hung disk")
         }

@@ -5,13 +5,11 @@ use std::time::Duration;
 use super::super::MS;
 use super::client::{TIMEOUT, at};
 use super::{Operator, Verdict};
+use crate::options::ServiceFault;
 use crate::oracles::service::Reply;
 use crate::worlds::hosts::service;
 
 const REQUEST_INTERVAL: u64 = 200 * MS;
-
-/// A value of the option `service_fault`.
-const HUNG_DISK: u64 = 5;
 
 /// The reads that a proxy gets at once after the fault, and their timeout. That exceeds its dial timeout.
 const FIRST_READS: usize = 4;
@@ -42,7 +40,7 @@ impl Operator {
             victim
         };
         // A member cannot notice a hung disk before it has to write.
-        if self.deployment.options.service_fault == HUNG_DISK {
+        if ServiceFault::of(&self.deployment.options) == Some(ServiceFault::HungDisk) {
             self.try_write(hosts[0], TIMEOUT).await;
             let now = self.now();
             self.world.lock().oracles.service.postpone(now);
