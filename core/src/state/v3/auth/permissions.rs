@@ -106,11 +106,7 @@ impl UsersImage {
                 let users = self.state().users.iter().filter(|(_, user)| has_many(user));
                 Box::new(users.map(|(name, _)| (name.clone(), Default::default())).collect())
             });
-            let permissions = roles.flat_map(RoleEntry::permissions).cloned();
-            vec![
-                merged[name]
-                    .get_or_init(|| Box::new(RoleEntry::in_etcd_order(permissions.collect()))),
-            ]
+            vec![merged[name].get_or_init(|| Box::new(RoleEntry::union(roles)))]
         } else {
             roles.collect()
         };

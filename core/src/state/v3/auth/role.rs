@@ -63,6 +63,21 @@ impl RoleEntry {
         Self { by_key, is_in_etcd_order: true, ranges: Arc::default() }
     }
 
+    /// Creates a role for checks, which allows what any of `roles` does. It lists no permissions.
+    ///
+    /// Any change of the users or roles discards it. So it is built from the ranges that the unchanged
+    /// roles have kept.
+    pub(super) fn union<'a>(roles: impl Iterator<Item = &'a Self>) -> Self {
+        let roles = Vec::from_iter(roles);
+        let merged = |access| {
+            let mut ranges = Vec::from_iter(roles.iter().flat_map(|role| &role.ranges(access).0));
+            ranges.sort_by(|one, other| one.from.cmp(&other.from));
+            RangeSet::merged(ranges.into_iter().cloned())
+        };
+        let ranges = OnceBox::with_value(Box::new([KeyAccess::Read, KeyAccess::Write].map(merged)));
+        Self { ranges: Arc::new(ranges), ..Self::default() }
+    }
+
     /// Returns the permissions, sorted by key.
     pub(super) fn permissions(&self) -> impl Iterator<Item = &Permission> {
         self.by_key.values().flatten()
@@ -74,7 +89,8 @@ impl RoleEntry {
 
     pub(super) fn ranges(&self, access: KeyAccess) -> &RangeSet {
         let merged = |access: KeyAccess| {
-            RangeSet::merged(self.permissions().filter(|it| access.is_granted_by(it)))
+            let granting = self.permissions().filter(|it| access.is_granted_by(it));
+            RangeSet::merged(granting.filter_map(KeyRange::of))
         };
         let derive = || Box::new([KeyAccess::Read, KeyAccess::Write].map(merged));
         &self.ranges.get_or_init(derive)[access as usize]
@@ -202,6 +218,13 @@ pub(super) struct KeyRange {
 }
 
 impl KeyRange {
+    fn of(Permission { key, range_end, .. }: &Permission) -> Option<Self> {
+        let end = RangeEnd::from_range_end(range_end.clone());
+        // A single key is a range that ends before the key's successor.
+        let end = end.unwrap_or_else(|| RangeEnd::Before([key, &[0][..]].concat().into()));
+        end.is_after(key).then(|| Self { from: key.clone(), end })
+    }
+
     pub(super) fn contains(&self, key: &[u8]) -> bool {
         *self.from <= *key && self.end.is_after(key)
     }
@@ -212,19 +235,17 @@ impl KeyRange {
 pub(super) struct RangeSet(Vec<KeyRange>);
 
 impl RangeSet {
-    /// Merges the ranges of `permissions`, which must be sorted by key.
-    fn merged<'a>(permissions: impl Iterator<Item = &'a Permission>) -> Self {
+    /// Merges ranges, which must be sorted by their first key.
+    fn merged(ranges: impl Iterator<Item = KeyRange>) -> Self {
         let mut merged: Vec<KeyRange> = Vec::new();
-        for Permission { key, range_end, .. } in permissions {
-            let end = RangeEnd::from_range_end(range_end.clone());
-            // A single key is a range that ends before the key's successor.
-            let end = end.unwrap_or_else(|| RangeEnd::Before([key, &[0][..]].concat().into()));
+        for range in ranges {
             match merged.last_mut() {
-                _ if !end.is_after(key) => {}
-                Some(last) if last.end >= RangeEnd::Before(key.clone()) => {
-                    last.end = end.max(last.end.clone());
+                Some(KeyRange { end: RangeEnd::Before(end), .. }) if *end < range.from => {
+                    merged.push(range);
                 }
-                _ => merged.push(KeyRange { from: key.clone(), end }),
+                Some(last) if last.end < range.end => last.end = range.end,
+                Some(_) => {}
+                None => merged.push(range),
             }
         }
         Self(merged)
