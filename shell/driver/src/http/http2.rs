@@ -111,7 +111,8 @@ pub(super) async fn serve_http2<P: Platform, S: Service>(
         ConnectionState { ignores_handshake: wait_end == WaitEnd::Request, ..Default::default() };
     let go_away = state.go_away.clone();
     let (stream, meter) = MeteredStream::new(stream, &buffered);
-    let socket = CoalescingStream::new(AuthorityRewriter::new(stream, &buffered));
+    let stream = AuthorityRewriter::new(stream, &buffered);
+    let socket = CoalescingStream::new(stream, account.responses().charge(0));
     let socket = GoAwayWriter::new(socket, go_away.clone());
     drop(buffered);
     let handshake = tokio::select! {

@@ -2,30 +2,65 @@
 //!
 //! Several calls often complete at the same time. Each wakes the connection's task, which would
 //! write that response alone. So the first write yields until the other ready tasks have run.
+//!
+//! h2 also flushes each frame of a long response, and most clients allow only frames of 16 KiB. A copy of
+//! a frame costs less than its system call, and than the wakeup of the reader. So a few are written together.
 
 use std::io::{self, IoSlice};
 use std::pin::Pin;
 use std::task::{Context, Poll, ready};
 
+use quorate_core::api::budget::Reservation;
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 
-/// Maximum number of bytes that are held back for the next write.
+/// Maximum number of bytes of short writes that are held back for the next write.
 const MAX_BUFFERED_BYTES: usize = 4096;
+
+/// A write of this length is the rest of a full frame, after the first KiB that h2 has copied. More
+/// frames usually follow it.
+const FULL_FRAME_BYTES: usize = 15 << 10;
+
+/// Maximum number of bytes that are held back with full frames: three, and the start of the fourth.
+const MAX_BURST_BYTES: usize = 52 << 10;
 
 /// A stream adapter that yields once before writing, and buffers short writes.
 pub(super) struct CoalescingStream<S> {
     stream: S,
     /// Whether the next write yields first.
     must_yield: bool,
-    /// Whether the last write was too long for the buffer.
+    /// Whether the last write was no short one, or did not fit into the buffer.
     was_long: bool,
-    /// Short writes that are sent with the next long write or flush.
+    /// The bytes that are sent with the next write that does not fit, or with a flush.
     buffer: Vec<u8>,
+    unflushed: Unflushed,
+    /// Covers the larger buffer for full frames, and is empty without it.
+    burst: Reservation,
+}
+
+/// The last write since the last flush.
+#[derive(Clone, Copy, Default, PartialEq, Eq)]
+enum Unflushed {
+    #[default]
+    Nothing,
+    /// A full frame that is in the buffer, and stays there at the next flush.
+    FullFrame,
+    Other,
 }
 
 impl<S> CoalescingStream<S> {
-    pub(super) const fn new(stream: S) -> Self {
-        Self { stream, must_yield: true, was_long: false, buffer: Vec::new() }
+    pub(super) fn new(stream: S, burst: Reservation) -> Self {
+        let (buffer, unflushed) = (Vec::new(), Unflushed::Nothing);
+        Self { stream, must_yield: true, was_long: false, buffer, unflushed, burst }
+    }
+
+    /// Whether `len` more bytes may be buffered. Enlarges the buffer for a full frame, if the budget allows.
+    fn make_room(&mut self, len: usize) -> bool {
+        let is_full_frame = (FULL_FRAME_BYTES..MAX_BURST_BYTES / 2).contains(&len);
+        if is_full_frame && self.burst.bytes() == 0 && self.burst.account().fits(MAX_BURST_BYTES) {
+            self.burst.set(MAX_BURST_BYTES);
+            self.buffer.reserve_exact(MAX_BURST_BYTES - self.buffer.len());
+        }
+        self.buffer.len() + len <= self.burst.bytes().max(MAX_BUFFERED_BYTES)
     }
 
     fn poll_yield(&mut self, cx: &Context<'_>) -> Poll<()> {
@@ -75,8 +110,11 @@ impl<S: AsyncWrite + Unpin> AsyncWrite for CoalescingStream<S> {
         bytes: &[u8],
     ) -> Poll<io::Result<usize>> {
         ready!(self.poll_yield(cx));
-        self.was_long = self.buffer.len() + bytes.len() > MAX_BUFFERED_BYTES;
-        if !self.was_long {
+        let has_room = self.make_room(bytes.len());
+        self.was_long = !has_room || bytes.len() > MAX_BUFFERED_BYTES;
+        let holds_frame = has_room && bytes.len() >= FULL_FRAME_BYTES;
+        self.unflushed = if holds_frame { Unflushed::FullFrame } else { Unflushed::Other };
+        if has_room {
             self.buffer.extend_from_slice(bytes);
             return Poll::Ready(Ok(bytes.len()));
         }
@@ -89,9 +127,22 @@ impl<S: AsyncWrite + Unpin> AsyncWrite for CoalescingStream<S> {
     }
 
     fn poll_flush(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
+        let last_write = std::mem::take(&mut self.unflushed);
+        let continues_burst = self.burst.bytes() > 0 && last_write != Unflushed::Nothing;
+        if continues_burst {
+            // h2 flushes whenever it is polled. So if no frame follows, the next poll ends the burst.
+            cx.waker().wake_by_ref();
+        }
+        if last_write == Unflushed::FullFrame {
+            return Poll::Ready(Ok(()));
+        }
         ready!(self.poll_write_all(cx, &[]))?;
-        // h2 flushes after each full frame of a long response. Without a yield between them, one
-        // stream carries about a tenth more watch events.
+        if self.burst.bytes() > 0 && !continues_burst {
+            self.buffer = Vec::new();
+            self.burst.set(0);
+        }
+        // Without a yield between the frames of a long response, one stream carries about a tenth more
+        // watch events.
         self.must_yield = !self.was_long;
         Pin::new(&mut self.stream).poll_flush(cx)
     }
@@ -107,11 +158,18 @@ mod tests {
     use std::pin::pin;
     use std::task::Waker;
 
+    use quorate_core::api::budget::Budget;
+
     use super::*;
 
-    /// Accepts at most 1,000 bytes per write, and counts the writes.
-    #[derive(Default)]
+    fn coalescing(max_write: usize, budget: usize) -> CoalescingStream<ShortWriter> {
+        let burst = Budget::new(budget).connect(0).unwrap().account().responses().charge(0);
+        CoalescingStream::new(ShortWriter { max_write, text: Vec::new(), writes: 0 }, burst)
+    }
+
+    /// Limits the length of each write, and counts the writes.
     struct ShortWriter {
+        max_write: usize,
         text: Vec<u8>,
         writes: usize,
     }
@@ -122,10 +180,18 @@ mod tests {
             _: &mut Context<'_>,
             bytes: &[u8],
         ) -> Poll<io::Result<usize>> {
-            let taken = bytes.len().min(1000);
+            let taken = bytes.len().min(self.max_write);
             self.text.extend_from_slice(&bytes[..taken]);
             self.writes += 1;
             Poll::Ready(Ok(taken))
+        }
+
+        fn poll_write_vectored(
+            self: Pin<&mut Self>,
+            cx: &mut Context<'_>,
+            slices: &[IoSlice<'_>],
+        ) -> Poll<io::Result<usize>> {
+            self.poll_write(cx, &Vec::from_iter(slices.iter().flat_map(|it| it.iter().copied())))
         }
 
         fn poll_flush(self: Pin<&mut Self>, _: &mut Context<'_>) -> Poll<io::Result<()>> {
@@ -140,7 +206,7 @@ mod tests {
     #[test]
     fn short_writes_yield_once_and_are_coalesced() {
         let mut cx = Context::from_waker(Waker::noop());
-        let mut stream = pin!(CoalescingStream::new(ShortWriter::default()));
+        let mut stream = pin!(coalescing(1000, 1 << 20));
         for round in 1..4 {
             assert!(stream.as_mut().poll_write(&mut cx, b"a").is_pending());
             assert!(stream.as_mut().poll_write(&mut cx, b"b").is_ready());
@@ -155,7 +221,7 @@ mod tests {
     #[test]
     fn frames_of_a_long_response_yield_only_once() {
         let mut cx = Context::from_waker(Waker::noop());
-        let mut stream = pin!(CoalescingStream::new(ShortWriter::default()));
+        let mut stream = pin!(coalescing(1000, 1 << 20));
         let frame = [0; MAX_BUFFERED_BYTES + 1];
         assert!(stream.as_mut().poll_write(&mut cx, &frame).is_pending());
         for bytes in [&frame[..], &frame, b"end"] {
@@ -165,10 +231,40 @@ mod tests {
         assert!(stream.as_mut().poll_write(&mut cx, b"next").is_pending());
     }
 
+    /// Writes and flushes frames as h2 does, and then flushes once more, as its next poll would.
+    fn write_full_frames(stream: &mut CoalescingStream<ShortWriter>, count: u8) {
+        let (mut cx, mut stream) = (Context::from_waker(Waker::noop()), Pin::new(stream));
+        assert!(stream.as_mut().poll_write(&mut cx, b"").is_pending());
+        let mut expected = Vec::new();
+        for frame in (0..count).map(|byte| [byte; 9 + (16 << 10)]) {
+            for bytes in [&frame[..1024], &frame[1024..]] {
+                let written = stream.as_mut().poll_write(&mut cx, bytes);
+                assert!(matches!(written, Poll::Ready(Ok(len)) if len == bytes.len()));
+            }
+            assert!(stream.as_mut().poll_flush(&mut cx).is_ready());
+            assert!(stream.buffer.capacity() <= stream.burst.bytes().max(MAX_BUFFERED_BYTES));
+            expected.extend(frame);
+        }
+        assert!(stream.as_mut().poll_flush(&mut cx).is_ready());
+        assert!(stream.stream.text == expected);
+        assert_eq!(stream.burst.bytes(), 0);
+    }
+
+    #[test]
+    fn four_full_frames_share_a_write_if_the_budget_has_room() {
+        for (budget, frames, writes) in
+            [(1 << 30, 1, 1), (1 << 30, 8, 2), (1 << 30, 9, 3), (1 << 10, 8, 8)]
+        {
+            let mut stream = coalescing(usize::MAX, budget);
+            write_full_frames(&mut stream, frames);
+            assert_eq!(stream.stream.writes, writes, "{frames} frames, a budget of {budget}");
+        }
+    }
+
     #[test]
     fn long_write_follows_buffered_bytes() {
         let mut cx = Context::from_waker(Waker::noop());
-        let mut stream = pin!(CoalescingStream::new(ShortWriter::default()));
+        let mut stream = pin!(coalescing(1000, 1 << 20));
         assert!(stream.as_mut().poll_write(&mut cx, b"").is_pending());
         let text: Vec<u8> = (0..20_000).map(|at| (at % 251) as u8).collect();
         let mut at = 0;
