@@ -101,7 +101,7 @@ fn read_with<E: From<DecodeError>>(
         let kv =
             kv.map_err(|error| corrupt(format!("the record of revision {}: {error}", id.0)))?;
         records.add(id, is_tombstone, kv).map_err(corrupt)?;
-        check_heap(records.memory_bytes())?;
+        check_heap(records.index_bytes())?;
     }
     for lease in read_bucket(&database, "lease")?.into_values() {
         let lease =
@@ -109,6 +109,7 @@ fn read_with<E: From<DecodeError>>(
         records.lease(lease.id, lease.ttl, lease.remaining_ttl);
     }
     let (keys, missing_leases) = records.finish().map_err(corrupt)?;
+    check_heap(keys.memory_bytes() - keys.lease_bytes())?;
 
     let auth = read_bucket(&database, "auth")?;
     let enabled = auth.get(&b"authEnabled"[..]).is_some_and(|on| *on == [1]);

@@ -196,8 +196,8 @@ fn write_keys<'a>(
         while let Some(record) = base.filter(is_change) {
             changes.pending.push(record);
             // Most keys have one record, and a lookup in the history would dominate the cost.
-            let change = state.history.get(record.position).filter(|_| record.earlier_records > 0);
-            base = change.and_then(|change| change.before());
+            let position = (record.earlier_records > 0).then_some(record.position);
+            base = position.and_then(|position| state.history.get(position)?.before());
         }
         let base = base.filter(|base| base.is_live());
         if base.is_none() && changes.pending.is_empty() {

@@ -207,10 +207,20 @@ impl KeyRecord {
     /// Creates a record with the same key and value. A long value is not read, and keeps its
     /// location and checksum.
     pub(super) fn with_same_value(&self, meta: RecordMeta, lease: i64) -> Self {
+        self.copy(meta, self.key_payload(), lease)
+    }
+
+    /// Returns this record as the change after `before`, with which it shares a long key.
+    pub(super) fn following(&self, before: &Self) -> Self {
+        let earlier_records = before.earlier_records.saturating_add(1);
+        self.copy(RecordMeta { earlier_records, ..**self }, before.key_payload(), self.lease())
+    }
+
+    fn copy(&self, meta: RecordMeta, key: Payload<'_>, lease: i64) -> Self {
         let Some(value) = self.long_value() else {
-            return Self::new(meta, self.key_payload(), self.value(), lease);
+            return Self::new(meta, key, self.value(), lease);
         };
-        let record = Self::new(meta, self.key_payload(), Payload::UNLOCATED, lease);
+        let record = Self::new(meta, key, Payload::UNLOCATED, lease);
         record.relocate(value.location());
         record
     }

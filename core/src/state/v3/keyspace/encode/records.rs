@@ -11,11 +11,10 @@ use thiserror::Error;
 
 use super::{KeyspaceDecodeError, MAX_REVISION};
 use crate::proto::kv::KeyValue;
-use crate::state::tree::Tree;
 use crate::state::v3::keyspace::builder::{KeyspaceBuilder, RecordDraft, Revisions};
 use crate::state::v3::keyspace::lease::{MAX_TTL, MISSING_TTL};
 use crate::state::v3::keyspace::record::{LONG_VALUE_LEN, Payload, RecordMeta};
-use crate::state::v3::keyspace::{KeyspaceImage, Lease};
+use crate::state::v3::keyspace::{KeyChange, KeyspaceImage, Lease};
 
 /// The highest revision, compacted revision or version that a snapshot can encode.
 const MAX_IMPORT_REVISION: i64 = MAX_REVISION.cast_signed() - 1;
@@ -71,9 +70,9 @@ impl RecordImporter {
         Self { is_exact: true, ..Self::new(compacted) }
     }
 
-    /// Returns the heap that the records so far need. See [`KeyspaceImage::memory_bytes`].
-    pub(crate) fn memory_bytes(&self) -> u64 {
-        self.builder.memory_bytes()
+    /// Returns the heap that the records so far need. See [`KeyspaceImage::index_bytes`].
+    pub(crate) const fn index_bytes(&self) -> u64 {
+        self.builder.index_bytes()
     }
 
     /// Adds the empty row with which `etcdutl snapshot restore --bump-revision` marks the raised
@@ -89,7 +88,7 @@ impl RecordImporter {
     /// Adds the next record. `id` is its revision and sub-revision. A tombstone uses only `kv.key`.
     ///
     /// # Errors
-    /// The record is invalid, or contradicts an earlier one. The importer must then be dropped.
+    /// The record is invalid, or out of order. The importer must then be dropped.
     pub fn add(
         &mut self,
         id: (i64, i64),
@@ -148,13 +147,7 @@ impl RecordImporter {
         if sub > 0 && previous != (revision, sub - 1) {
             return invalid("follows a missing one");
         }
-        let record = self.builder.add_change(draft);
-        let before = self.builder.predecessor(&record).filter(|before| before.is_live());
-        let before =
-            before.map_or((revision, 0), |before| (before.create_revision, before.version));
-        if !is_tombstone && (create_revision, version - 1) != before {
-            return invalid("does not follow the previous record of the same key");
-        }
+        self.builder.add_change(draft);
         Ok(())
     }
 
@@ -170,30 +163,39 @@ impl RecordImporter {
     /// expire in etcd, so their leases are recreated with the maximum TTL.
     ///
     /// # Errors
-    /// The compacted revision is out of range.
+    /// The compacted revision is out of range, or a record contradicts an earlier one.
     pub fn finish(self) -> Result<(KeyspaceImage, usize), RecordError> {
         let Self { compacted, builder, last, lacks_compacted, mut leases, is_exact } = self;
         if compacted > MAX_IMPORT_REVISION {
             return Err(RecordError::Record { revision: compacted, what: IMPOSSIBLE_REVISION });
         }
+        let mut records = builder.link();
+        if let Some(change) = records.changes().find(|change| !continues_its_key(change)) {
+            let what = "does not follow the previous record of the same key";
+            return Err(RecordError::Record { revision: change.revision(), what });
+        }
         let known = leases.len();
-        let mut attached = builder.keys_by_lease();
-        for id in attached.keys() {
+        for id in records.keys_by_lease.keys() {
             leases.entry(*id).or_insert((if is_exact { MISSING_TTL } else { MAX_TTL }, 0));
         }
         let missing = leases.len() - known;
-        let leases = leases.into_iter().map(|(id, (granted, remaining))| {
-            let keys = Tree::from_sorted(attached.remove(&id).unwrap_or_default());
-            Lease::new(id, granted, remaining, keys)
-        });
+        let lease = |(id, (granted, remaining))| {
+            Lease::new(id, granted, remaining, records.take_keys_of(id))
+        };
+        let leases = leases.into_iter().map(lease).collect();
         // The compaction may have removed the newest records.
         let last = last.0.max(compacted).max(1);
         let swept_revision = if lacks_compacted { compacted } else { compacted.max(0) - 1 };
-        Ok((
-            builder.finish(Revisions { last, compacted, swept_revision }, leases.collect()),
-            missing,
-        ))
+        Ok((records.finish(Revisions { last, compacted, swept_revision }, leases), missing))
     }
+}
+
+/// Whether a put has the create revision and the version that follow from the previous record.
+fn continues_its_key(change: &KeyChange) -> bool {
+    let (after, before) = (change.after(), change.before().filter(|before| before.is_live()));
+    let expected =
+        before.map_or((after.mod_revision, 1), |it| (it.create_revision, it.version + 1));
+    !after.is_live() || (after.create_revision, after.version) == expected
 }
 
 impl fmt::Debug for RecordImporter {

@@ -10,8 +10,7 @@ use bytes::Bytes;
 use siphasher::sip::SipHasher13;
 
 use super::{MAGIC, SegmentId, SegmentReader, SegmentRecord, dropped_filter, segment_id};
-use crate::state::tree::Tree;
-use crate::state::v3::keyspace::builder::{KeyspaceBuilder, RecordDraft, Revisions};
+use crate::state::v3::keyspace::builder::{KeyspaceBuilder, LinkedRecords, RecordDraft, Revisions};
 use crate::state::v3::keyspace::encode::MAX_REVISION;
 use crate::state::v3::keyspace::record::{
     KeyRecord, LONG_VALUE_LEN, Payload, RecordId, RecordMeta,
@@ -202,8 +201,7 @@ impl SegmentLoader {
             let record = if item.id >= history {
                 self.builder.add_change(draft)
             } else {
-                let record = self.builder.add_only_base(draft);
-                record.ok_or("a compacted record is not listed as dropped")?
+                self.builder.add_base(draft)
             };
             if let Some(location) = location {
                 record.relocate(location);
@@ -214,7 +212,21 @@ impl SegmentLoader {
 
     /// Sweeps any pending compaction, and returns the keyspace and the swept records.
     pub(crate) fn finish(self) -> Result<(KeyspaceImage, DroppedRecords), &'static str> {
-        let Outline { revision, compacted, swept_revision, leases, .. } = self.outline;
+        let records = self.builder.link();
+        if records.has_obsolete_base {
+            return Err("a compacted record is not listed as dropped");
+        }
+        self.outline.complete(records)
+    }
+}
+
+impl Outline {
+    /// See [`SegmentLoader::finish`].
+    fn complete(
+        self,
+        mut records: LinkedRecords,
+    ) -> Result<(KeyspaceImage, DroppedRecords), &'static str> {
+        let Self { revision, compacted, swept_revision, leases, .. } = self;
         if !(1..=MAX_REVISION.cast_signed()).contains(&revision)
             || !(-1..=revision).contains(&compacted)
         {
@@ -223,17 +235,14 @@ impl SegmentLoader {
         if !leases.is_sorted_by(|one, next| one.id < next.id) {
             return Err("the leases are out of order");
         }
-        let mut attached = self.builder.keys_by_lease();
         let lease = |Grant { id, granted_ttl, remaining_ttl }| {
-            let keys = Tree::from_sorted(attached.remove(&id).unwrap_or_default());
-            Lease::new(id, granted_ttl, remaining_ttl, keys)
+            Lease::new(id, granted_ttl, remaining_ttl, records.take_keys_of(id))
         };
         let leases = leases.into_iter().map(lease).collect();
-        if !attached.is_empty() {
+        if !records.keys_by_lease.is_empty() {
             return Err("a key has an unknown lease");
         }
-        let image =
-            self.builder.finish(Revisions { last: revision, compacted, swept_revision }, leases);
+        let image = records.finish(Revisions { last: revision, compacted, swept_revision }, leases);
         let mut keys = Keyspace::from_image(image);
         let mut dropped = DroppedRecords::default();
         keys.sweep_before(compacted, usize::MAX, |record| dropped.push(record));

@@ -160,7 +160,8 @@ fn missing_lease_is_recreated_with_max_ttl() {
     let refused = records.add((2, 0), false, kv.clone()).unwrap_err().to_string();
     assert_eq!(refused, "the record of revision 2 is out of order");
     let again = KeyValue { mod_revision: 3, ..kv.clone() };
-    let refused = records.add((3, 0), false, again).unwrap_err();
+    records.add((3, 0), false, again).unwrap();
+    let refused = records.finish().unwrap_err();
     assert!(refused.to_string().contains("does not follow"), "{refused}");
     let mut records = RecordImporter::new(-1);
     records.add((2, 0), false, kv).unwrap();
@@ -173,6 +174,27 @@ fn first_version(revision: i64, value: Bytes) -> KeyValue {
     let mod_revision = revision;
     let key = revision.to_string().into();
     KeyValue { key, create_revision, mod_revision, version: 1, value, lease: 0 }
+}
+
+/// etcd removes the compacted records in steps, so a snapshot may still have some.
+#[test]
+fn interrupted_compaction_is_completed() {
+    let mut keys = with_leases();
+    for (key, deletes) in [(0, false), (1, false), (0, true), (0, false), (2, true), (1, false)] {
+        write(&mut keys, key, deletes);
+    }
+    for compacted in 2..=keys.as_image().revision() {
+        let mut records = RecordImporter::new(compacted);
+        for record in keys.as_image().changes(0).map(KeyChange::after) {
+            let id = (record.mod_revision, record.sub.into());
+            records.add(id, !record.is_live(), record.to_kv()).unwrap();
+        }
+        let (image, _) = records.finish().unwrap();
+        let (complete, _) = read_from_etcd(&keys, compacted).unwrap();
+        image.recount();
+        assert_eq!(image.bytes(), complete.bytes());
+        check_equal(&image, &complete).unwrap();
+    }
 }
 
 #[test]

@@ -193,15 +193,16 @@ impl SalvageLoader {
     }
 
     /// Returns the keyspace. Its values must not be read before [`RecordDamage::remove_from`].
-    pub(crate) fn finish(mut self) -> Result<(KeyspaceImage, RecordDamage), &'static str> {
-        let leases = &mut self.loader.outline.leases;
+    pub(crate) fn finish(self) -> Result<(KeyspaceImage, RecordDamage), &'static str> {
+        let (mut outline, records) = (self.loader.outline, self.loader.builder.link());
+        let leases = &mut outline.leases;
         let placeholder = |id| Grant { id, granted_ttl: MISSING_TTL, remaining_ttl: 0 };
-        leases.extend(self.loader.builder.keys_by_lease().into_keys().map(placeholder));
+        leases.extend(records.keys_by_lease.keys().copied().map(placeholder));
         // The outline may be from a damaged snapshot, and a backup with this ID cannot be restored.
         leases.retain(|lease| lease.id != 0);
         leases.sort_by_key(|lease| lease.id);
         leases.dedup_by_key(|lease| lease.id);
-        Ok((self.loader.finish()?.0, self.damage))
+        Ok((outline.complete(records)?.0, self.damage))
     }
 }
 
