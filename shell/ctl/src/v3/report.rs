@@ -144,7 +144,7 @@ impl Printer {
             }
             WriteOut::Fields => fields::print(&mut out, report),
             WriteOut::Table => table::Table::of(report).map(|table| table.print(&mut out)),
-            WriteOut::Protobuf => protobuf(report).map(|message| out.push(message)),
+            WriteOut::Protobuf => print_protobuf(&mut out, report),
         };
         printed.ok_or_else(|| {
             error(UNSUPPORTED, format!("{} not supported as output format", self.format.name()))
@@ -161,9 +161,23 @@ impl Printer {
     }
 }
 
-fn protobuf(report: &Report<'_>) -> Option<Vec<u8>> {
-    Some(match report {
-        Report::Range { response, .. } => response.encode_to_vec(),
+/// The number of the field `kvs` in a range response.
+const KVS_TAG: u32 = 2;
+
+fn print_protobuf(out: &mut Output, report: &Report<'_>) -> Option<()> {
+    let message = match report {
+        // Concatenated messages are one message. So a large range needs no second copy in memory.
+        Report::Range { response, .. } => {
+            let RangeResponse { header, ref kvs, more, count } = **response;
+            out.push(RangeResponse { header, ..RangeResponse::default() }.encode_to_vec());
+            let mut field = Vec::new();
+            for kv in kvs {
+                field.clear();
+                prost::encoding::message::encode(KVS_TAG, kv, &mut field);
+                out.push(&field);
+            }
+            RangeResponse { more, count, ..RangeResponse::default() }.encode_to_vec()
+        }
         Report::Put(response) => response.encode_to_vec(),
         Report::Delete(response) => response.encode_to_vec(),
         Report::Txn(response) => response.encode_to_vec(),
@@ -193,7 +207,9 @@ fn protobuf(report: &Report<'_>) -> Option<Vec<u8>> {
         | Report::FileHash(_) => {
             return None;
         }
-    })
+    };
+    out.push(message);
+    Some(())
 }
 
 /// Returns the ID of the member that sent a response.
