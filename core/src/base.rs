@@ -41,6 +41,7 @@ pub mod safeguards;
 pub(crate) mod scan;
 pub mod secret;
 pub mod server_url;
+pub mod sha256;
 pub(crate) mod sparse;
 pub mod status;
 pub mod text;

@@ -66,7 +66,7 @@ pub struct BackupHeader {
     pub store_index: u64,
     /// When the backup was taken, by the member's clock.
     pub taken: WallTime,
-    /// The size of the encoded state, in bytes.
+    /// The size of the encoded state in bytes, or of the database in a snapshot of etcd.
     pub len: u64,
 }
 

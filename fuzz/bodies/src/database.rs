@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use bytes::Bytes;
+use quorate_core::base::sha256;
 use quorate_core::proto::bbolt::page::{HEADER_LEN, Meta};
 use quorate_core::proto::bbolt::write::{BucketRow, BucketSource, FileLayout};
 use quorate_core::state::v2::store::Store;
@@ -33,7 +34,9 @@ pub fn run(input: &[u8]) {
 
 /// Asserts that a readable file has the same contents after it is exported and read again.
 fn check_file(file: &[u8]) {
-    if let Ok(status) = with_alloc_limit(file.len(), || SnapshotStatus::of(file)) {
+    if let Ok(status) =
+        with_alloc_limit(file.len(), || SnapshotStatus::of(file, sha256::portable()))
+    {
         assert!(status.size <= file.len() as u64, "{status:?}");
     }
     let file = Bytes::copy_from_slice(file);

@@ -37,7 +37,7 @@ pub(crate) fn run(cli: &CommandLine) -> Result<Vec<String>, Refusal> {
     let new_dir = DataDirBuilder::new(to, wal_dir.as_deref(), "importing")?;
     let (imported, state) = etcd.read()?;
     let lines = describe(&imported, to);
-    new_dir.create(imported.into(), state)?;
+    new_dir.expecting(etcd.state_bytes()?).create(imported.into(), state)?;
     Ok(lines)
 }
 

@@ -38,8 +38,8 @@ pub(crate) struct DataDirBuilder<'a> {
     /// Whether `staging` is inside `dir`.
     is_nested: bool,
     layout: DirLayout,
-    /// The size of the encoded state, if it is known without a pass over all keys.
-    state_bytes: Option<u64>,
+    /// See [`expecting`](Self::expecting).
+    state_bytes: u64,
 }
 
 impl<'a> DataDirBuilder<'a> {
@@ -67,12 +67,12 @@ impl<'a> DataDirBuilder<'a> {
             require_empty(wal_dir, None, "log directory", "-wal-dir")?;
         }
         let layout = layout_of(Path::new(dir));
-        Ok(Self { dir, wal_dir, staging, is_nested, layout, state_bytes: None })
+        Ok(Self { dir, wal_dir, staging, is_nested, layout, state_bytes: 0 })
     }
 
     /// Sets about how many bytes the state has in its file, for the progress bar.
     pub(crate) fn expecting(self, state_bytes: u64) -> Self {
-        Self { state_bytes: Some(state_bytes), ..self }
+        Self { state_bytes, ..self }
     }
 
     /// Returns an existing directory on the file system that will hold the data.
@@ -115,8 +115,7 @@ impl<'a> DataDirBuilder<'a> {
     }
 
     fn write(&self, content: DataDirContent, state: Option<StateSnapshot>) -> Result<(), Refusal> {
-        let count_bytes = || state.as_ref().map_or(0, StateSnapshot::encoded_len);
-        let mut estimate = self.state_bytes.unwrap_or_else(count_bytes);
+        let mut estimate = self.state_bytes;
         // A log below the member's own directory moves into place with it.
         let inner = self.wal_dir.and_then(|wal_dir| relative_to(self.dir, wal_dir));
         let inner = inner.filter(|inner| inner.starts_with(self.layout.path(ROOT)));

@@ -13,6 +13,7 @@ mod relay;
 mod residency;
 mod resolver;
 mod self_wakes;
+mod sha256;
 mod socket;
 mod socket_file;
 #[cfg(test)]
@@ -38,6 +39,7 @@ use quorate_core::Config;
 use quorate_core::base::disk::DiskErrorKind;
 use quorate_core::base::dns::{self, DnsQuery};
 use quorate_core::base::note::RestartCause;
+use quorate_core::base::sha256::Sha256Hasher;
 use quorate_core::base::time::{Instant, Now, WallTime};
 use quorate_core::base::tls::TlsRole;
 use quorate_core::base::url::{Scheme, Url, is_socket_path};
@@ -401,6 +403,10 @@ impl Platform for TokioPlatform {
 
     fn prefetch(bytes: &[u8]) -> bool {
         residency::prefetch(bytes)
+    }
+
+    fn sha256() -> Box<dyn Sha256Hasher> {
+        Box::new(sha256::AwsLcSha256::new())
     }
 
     fn vitals(&self) -> Option<ProcessStats> {

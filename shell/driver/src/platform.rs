@@ -8,6 +8,7 @@ use std::time::Duration;
 use quorate_core::base::disk::{Op, OpResult};
 use quorate_core::base::dns::{self, DnsQuery};
 use quorate_core::base::note::RestartCause;
+use quorate_core::base::sha256::{self, Sha256Hasher};
 use quorate_core::base::time::{Instant, Now, WallTime};
 use quorate_core::base::tls::{Certificate, HandshakeError, TlsRole};
 use quorate_core::base::url::{Scheme, Url};
@@ -155,6 +156,11 @@ pub trait Platform: Clone + Send + Sync + 'static {
     /// reading them, without waiting.
     fn prefetch(_bytes: &[u8]) -> bool {
         true
+    }
+
+    /// Returns a hasher for the checksum of a snapshot in etcd's format.
+    fn sha256() -> Box<dyn Sha256Hasher> {
+        sha256::portable()
     }
 
     /// Returns the statistics of this process, if the system provides them.

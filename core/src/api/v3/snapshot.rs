@@ -1,13 +1,14 @@
 //! The `Snapshot` call, which streams the state as an etcd database file.
 
+use alloc::boxed::Box;
 use alloc::string::ToString as _;
 
 use bytes::BytesMut;
-use sha2::{Digest as _, Sha256};
 
 use super::RpcError;
 use super::response::RpcResponse;
 use crate::api::versions::STORAGE_VERSION;
+use crate::base::sha256::Sha256Hasher;
 use crate::interface::View;
 use crate::proto::maintenance::SnapshotResponse;
 use crate::storage::etcd_db::{DatabaseChunks, DatabaseFile};
@@ -38,19 +39,19 @@ pub struct SnapshotStream {
     buffer: BytesMut,
     /// The number of database bytes that have not been sent yet.
     remaining: u64,
-    digest: Option<Sha256>,
+    digest: Option<Box<dyn Sha256Hasher>>,
 }
 
 impl SnapshotStream {
     /// Creates the stream of responses for `file`.
-    pub fn new(file: DatabaseFile) -> Self {
+    pub fn new(file: DatabaseFile, hasher: Box<dyn Sha256Hasher>) -> Self {
         let remaining = file.size();
         Self {
             // `write` does no I/O: it returns an iterator that encodes the chunks on demand.
             chunks: file.write(),
             buffer: BytesMut::new(),
             remaining,
-            digest: Some(Sha256::new()),
+            digest: Some(hasher),
         }
     }
 }
@@ -66,7 +67,7 @@ impl Iterator for SnapshotStream {
         }
         let blob = self.buffer.split_to(BLOB_BYTES.min(self.buffer.len())).freeze();
         let blob = if blob.is_empty() {
-            self.digest.take()?.finalize().to_vec().into()
+            self.digest.take()?.finish().to_vec().into()
         } else {
             self.remaining = self.remaining.saturating_sub(blob.len() as u64);
             self.digest.as_mut()?.update(&blob);
@@ -84,8 +85,11 @@ impl Iterator for SnapshotStream {
 mod tests {
     use alloc::vec::Vec;
 
+    use sha2::{Digest as _, Sha256};
+
     use super::*;
     use crate::api::v2::fixture;
+    use crate::base::sha256;
 
     #[test]
     fn unconfirmed_state_is_sent_only_without_a_leader_and_only_if_the_client_accepts_that() {
@@ -102,7 +106,7 @@ mod tests {
         let size = file.size();
         let database = file.clone().write().collect::<Vec<_>>().concat();
         let mut sent = Vec::new();
-        for response in SnapshotStream::new(file) {
+        for response in SnapshotStream::new(file, sha256::portable()) {
             let RpcResponse::Snapshot(message) = response else { panic!("{response:?}") };
             sent.extend_from_slice(&message.blob);
             assert_eq!(message.version, "3.6.0");

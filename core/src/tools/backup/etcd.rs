@@ -3,15 +3,16 @@
 //! The file is a member's bbolt database followed by its SHA-256. etcd's own has only v3 data.
 //! Quorate's has the v2 store too, in a further bucket.
 
+use alloc::boxed::Box;
 use alloc::string::ToString as _;
 
 use bytes::Bytes;
-use sha2::{Digest as _, Sha256};
 
 use super::{BackupHeader, refusals};
 use crate::base::error::Refusal;
 use crate::base::failure::Remedy;
 use crate::base::id::{ClusterId, LogId, MemberId};
+use crate::base::sha256::Sha256Hasher;
 use crate::base::time::WallTime;
 use crate::config::Config;
 use crate::state::cluster::Cluster;
@@ -28,14 +29,13 @@ const HASH_LEN: usize = 32;
 const ALIGNMENT: usize = 512;
 
 /// Decodes an etcd snapshot. `name` is the file name, for messages. Long values borrow from `file`.
-/// The caller provides `sha256`, because portable code takes twice as long on a CPU without SHA instructions.
 ///
 /// # Errors
 /// The file is corrupt, or has no checksum.
-pub fn decode_etcd<H: AsRef<[u8]>>(
+pub fn decode_etcd(
     name: &str,
     file: &Bytes,
-    sha256: impl FnOnce(&[u8]) -> H,
+    hasher: Box<dyn Sha256Hasher>,
 ) -> Result<(BackupHeader, StateSnapshot), Refusal> {
     let (database, hash) = split_hash(file);
     if hash.is_empty() {
@@ -45,7 +45,7 @@ pub fn decode_etcd<H: AsRef<[u8]>>(
              take another one with 'etcdctl snapshot save'",
         ));
     }
-    if sha256(&database).as_ref() != hash {
+    if hasher.digest(&database) != *hash {
         return Err(damaged(name, "its checksum is wrong"));
     }
     decode_database(name, &database, &hash)
@@ -58,9 +58,10 @@ pub fn decode_etcd<H: AsRef<[u8]>>(
 pub fn decode_etcd_unverified(
     name: &str,
     file: &Bytes,
+    hasher: Box<dyn Sha256Hasher>,
 ) -> Result<(BackupHeader, StateSnapshot), Refusal> {
     let (database, _) = split_hash(file);
-    decode_database(name, &database, &Sha256::digest(&database))
+    decode_database(name, &database, &hasher.digest(&database))
 }
 
 /// Marks the state of an etcd snapshot as migrating, if `config` has `-migrate-from-etcd`. Members
@@ -128,7 +129,7 @@ fn decode_database(
         last: LogId { term: 1, index: imported.index.max(1) },
         store_index,
         taken: WallTime::from_unix_nanos(0),
-        len: dump.encoded_len(),
+        len: database.len() as u64,
     };
     Ok((header, dump))
 }

@@ -1,11 +1,12 @@
 //! Verifies and summarizes a snapshot in etcd's format: a bbolt database, followed by its SHA-256.
 
+use alloc::boxed::Box;
 use alloc::string::{String, ToString as _};
 use alloc::vec::Vec;
 
 use crc::{CRC_32_ISCSI, Crc, Table};
-use sha2::{Digest as _, Sha256};
 
+use crate::base::sha256::Sha256Hasher;
 use crate::proto::bbolt::read::{BoltError, Database};
 
 const CHECKSUM_LEN: usize = 32;
@@ -15,19 +16,23 @@ const ALIGNMENT: usize = 512;
 static CASTAGNOLI: Crc<u32, Table<16>> = Crc::<u32, Table<16>>::new(&CRC_32_ISCSI);
 
 /// Verifies the checksum of a snapshot incrementally, as its bytes arrive.
-#[derive(Clone, Debug, Default)]
 pub struct SnapshotVerifier {
-    hasher: Sha256,
+    hasher: Box<dyn Sha256Hasher>,
     /// The last bytes, which are not hashed yet because they may be the checksum.
     tail: Vec<u8>,
 }
 
 impl SnapshotVerifier {
+    /// Creates a verifier, with a hasher that has had no bytes yet.
+    pub fn new(hasher: Box<dyn Sha256Hasher>) -> Self {
+        Self { hasher, tail: Vec::new() }
+    }
+
     /// Adds the next bytes.
     pub fn push(&mut self, bytes: &[u8]) {
         let (body, end) = bytes.split_at(bytes.len().saturating_sub(CHECKSUM_LEN));
         let released = (self.tail.len() + end.len()).saturating_sub(CHECKSUM_LEN);
-        self.hasher.update(self.tail.drain(..released));
+        self.hasher.update(self.tail.drain(..released).as_slice());
         self.hasher.update(body);
         self.tail.extend_from_slice(end);
     }
@@ -37,7 +42,7 @@ impl SnapshotVerifier {
     /// # Errors
     /// The snapshot is truncated or corrupt.
     pub fn finish(self) -> Result<(), &'static str> {
-        let is_intact = self.hasher.finalize()[..] == self.tail[..];
+        let is_intact = self.hasher.finish()[..] == self.tail[..];
         if is_intact { Ok(()) } else { Err("it does not end with its checksum") }
     }
 }
@@ -61,10 +66,10 @@ impl SnapshotStatus {
     ///
     /// # Errors
     /// The file is no such database, or it is corrupt.
-    pub fn of(file: &[u8]) -> Result<Self, String> {
+    pub fn of(file: &[u8], hasher: Box<dyn Sha256Hasher>) -> Result<Self, String> {
         let database = Database::open(file).map_err(|error| error.to_string())?;
         if !file.len().is_multiple_of(ALIGNMENT) {
-            let mut verifier = SnapshotVerifier::default();
+            let mut verifier = SnapshotVerifier::new(hasher);
             verifier.push(file);
             verifier.finish()?;
         }
@@ -93,7 +98,10 @@ impl SnapshotStatus {
 
 #[cfg(test)]
 mod tests {
+    use sha2::{Digest as _, Sha256};
+
     use super::*;
+    use crate::base::sha256::portable;
     use crate::storage::etcd_db;
 
     fn snapshot() -> Vec<u8> {
@@ -105,7 +113,7 @@ mod tests {
     fn checksum_is_verified_in_chunks_of_any_size() {
         let file = snapshot();
         let verify = |file: &[u8], size| {
-            let mut verifier = SnapshotVerifier::default();
+            let mut verifier = SnapshotVerifier::new(portable());
             file.chunks(size).for_each(|chunk| verifier.push(chunk));
             verifier.finish()
         };
@@ -119,9 +127,10 @@ mod tests {
     #[test]
     fn status_refuses_a_snapshot_with_a_flipped_bit() {
         let mut file = snapshot();
+        let status = |file: &[u8]| SnapshotStatus::of(file, portable());
         let last = file.len() - CHECKSUM_LEN - 1;
-        assert_eq!(SnapshotStatus::of(&file).unwrap(), SnapshotStatus::of(&file[..=last]).unwrap());
+        assert_eq!(status(&file).unwrap(), status(&file[..=last]).unwrap());
         file[last] ^= 1;
-        assert_eq!(SnapshotStatus::of(&file), Err("it does not end with its checksum".into()));
+        assert_eq!(status(&file), Err("it does not end with its checksum".into()));
     }
 }

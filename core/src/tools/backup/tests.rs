@@ -14,6 +14,7 @@ use super::{
 };
 use crate::base::error::Refusal;
 use crate::base::id::{ClusterId, LogId, MemberId};
+use crate::base::sha256::portable;
 use crate::base::time::WallTime;
 use crate::config::{Config, Settings};
 use crate::proto::auth::RoleRequest;
@@ -302,8 +303,7 @@ fn header_is_displayed_as_one_line() {
 fn etcd_snapshot_is_restored_if_checksum_matches() {
     let database = include_bytes!("../../../tests/data/etcd-3.4.23/both/db");
     let mut file = [&database[..], &Sha256::digest(database)].concat();
-    let (header, state) =
-        decode_etcd("s", &Bytes::from(file.clone()), |it| Sha256::digest(it)).unwrap();
+    let (header, state) = decode_etcd("s", &Bytes::from(file.clone()), portable()).unwrap();
     assert!(header.to_string().contains("of etcd"), "{header}");
     let config =
         Config::validate(Settings::new().flag("initial-cluster", "default=http://a:1"), [1; 32]);
@@ -315,8 +315,7 @@ fn etcd_snapshot_is_restored_if_checksum_matches() {
     file[5000] ^= 1;
     for (len, cause) in [(file.len(), "checksum is wrong"), (database.len(), "checksum is missing")]
     {
-        let refusal = decode_etcd("s", &Bytes::from(file[..len].to_vec()), |it| Sha256::digest(it))
-            .unwrap_err();
+        let refusal = decode_etcd("s", &Bytes::from(file[..len].to_vec()), portable()).unwrap_err();
         assert!(refusal.message.contains(cause) && refusal.hints.len() == 2, "{refusal:?}");
     }
 }

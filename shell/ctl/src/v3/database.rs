@@ -11,6 +11,7 @@ use prost::Message as _;
 use quorate_core::proto::bbolt::read::Database;
 use quorate_core::proto::kv::KeyValue;
 use quorate_core::tools::backup::{SnapshotStatus, decode_etcd_unverified};
+use quorate_shell::Platform as _;
 
 use super::CommandLine;
 use super::error::{FAILED, error};
@@ -38,14 +39,18 @@ pub(super) fn status(
     printer.print(&Report::Snapshot { status: &status, keys, version })
 }
 
-pub(super) fn hash(line: &CommandLine, host: &impl Host, printer: Printer) -> Result<(), CliError> {
+pub(super) fn hash<H: Host>(
+    line: &CommandLine,
+    host: &H,
+    printer: Printer,
+) -> Result<(), CliError> {
     let [_] = line.arguments.as_slice() else {
         let cause = format!("accepts 1 arg(s), received {}", line.arguments.len());
         return Err(line.usage_error(&cause));
     };
     let path = file_argument(line, "")?;
     let (file, _) = open(path, host)?;
-    let (_, state) = decode_etcd_unverified(&path.to_string_lossy(), &file)
+    let (_, state) = decode_etcd_unverified(&path.to_string_lossy(), &file, H::Platform::sha256())
         .map_err(|it| it.hints.iter().fold(error(FAILED, &it.message), CliError::hint))?;
     let keys = state.v3.ok_or_else(|| unreadable(path, "it has no v3 keys"))?.keys;
     let hash = keys.hash_kv(line.flags.number("rev")).map_err(|cause| {
@@ -55,10 +60,10 @@ pub(super) fn hash(line: &CommandLine, host: &impl Host, printer: Printer) -> Re
 }
 
 /// Maps a file, and verifies its structure and its checksum, if it has one.
-fn open(path: &Path, host: &impl Host) -> Result<(Bytes, SnapshotStatus), CliError> {
+fn open<H: Host>(path: &Path, host: &H) -> Result<(Bytes, SnapshotStatus), CliError> {
     let file = File::open(path).and_then(|file| host.map(&file));
     let file = file.map_err(|cause| unreadable(path, cause))?;
-    let status = SnapshotStatus::of(&file).map_err(|cause| {
+    let status = SnapshotStatus::of(&file, H::Platform::sha256()).map_err(|cause| {
         unreadable(path, cause).hint("'quorate restore -check' verifies a file of 'quorate backup'")
     })?;
     Ok((file, status))

@@ -115,7 +115,7 @@ async fn receive<P: Platform>(
         false => failed(error),
     })?;
     progress.inc_length(first.remaining_bytes.saturating_add(first.blob.len() as u64));
-    let mut verifier = SnapshotVerifier::default();
+    let mut verifier = SnapshotVerifier::new(P::sha256());
     let mut next = Some(first);
     while let Some(SnapshotResponse { blob, .. }) = next {
         verifier.push(&blob);

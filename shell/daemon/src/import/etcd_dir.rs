@@ -70,6 +70,11 @@ impl EtcdDir {
         source.finish_with_state()
     }
 
+    /// Returns about the size of the state: that of the database, or of the largest v2 snapshot.
+    pub(super) fn state_bytes(&self) -> Result<u64, Refusal> {
+        Ok(list(&self.snap)?.iter().map(|file| file.len).max().unwrap_or(0))
+    }
+
     /// Fails if etcd holds a lock on a WAL segment. etcd 2.x locks writable segments with `flock`,
     /// later versions with an open file description lock.
     fn ensure_stopped(&self) -> Result<(), Refusal> {

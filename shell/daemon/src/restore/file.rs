@@ -4,15 +4,16 @@ use std::fs::File;
 use std::io::{self, Read, Write as _};
 use std::path::{Path, PathBuf};
 
-use aws_lc_rs::digest::{SHA256, digest};
 use bytes::Bytes;
 use quorate_core::base::error::Refusal;
 use quorate_core::proto::bbolt::read::Database;
 use quorate_core::storage::dump::StateSnapshot;
 use quorate_core::tools::backup::{self, BackupError, BackupHeader, BackupReader};
+use quorate_shell::Platform as _;
 
 use crate::mmap::map;
 use crate::new_dir::progress_bar;
+use crate::platform::TokioPlatform;
 use crate::repository::Repository;
 
 /// The number of bytes that are read at a time.
@@ -58,10 +59,8 @@ pub(super) fn read(
         bar.finish_and_clear();
         let map_original = || File::open(path).and_then(|file| map(&file)).map_err(unreadable);
         let file = spool.map()?.map_or_else(map_original, Ok)?;
-        let (header, state) = match skips_hash {
-            true => backup::decode_etcd_unverified(name, &file),
-            false => backup::decode_etcd(name, &file, |bytes| digest(&SHA256, bytes)),
-        }?;
+        let decode = if skips_hash { backup::decode_etcd_unverified } else { backup::decode_etcd };
+        let (header, state) = decode(name, &file, TokioPlatform::sha256())?;
         return Ok(LoadedBackup { header, state, etcd_file: Some(file) });
     }
     let (mut reader, mut total) = (BackupReader::keeping(), 0);

@@ -2,10 +2,10 @@
 //!
 //! Each recorded member has a lease, a compaction, a learner, a removed member and auth. It was
 //! restarted, served `auth status` and a put, and was killed before its database had those entries.
-use sha2::{Digest as _, Sha256};
 
 use super::*;
 use crate::base::id::MemberId;
+use crate::base::sha256::portable;
 use crate::peer::state::{decode_entry, encode_entry};
 use crate::state::cluster::Cluster;
 use crate::state::entry::conf_change::{ConfChange, ConfChangeKind};
@@ -178,7 +178,7 @@ fn later_storage_version_is_refused_by_name() {
     let mut files = killed_3_6();
     files[1].1 = with_storage_version(&files[1].1, "3.8.0");
     assert_refused(&files, "its storageVersion is 3.8.0");
-    let refusal = decode_etcd_unverified("db", &files[1].1).unwrap_err();
+    let refusal = decode_etcd_unverified("db", &files[1].1, portable()).unwrap_err();
     assert!(refusal.message.contains("its storageVersion is 3.8.0"), "{refusal:?}");
 }
 
@@ -234,13 +234,13 @@ fn restored_cluster_id_depends_on_the_data() {
 #[test]
 fn database_with_a_bumped_revision_and_no_checksum_is_restored_only_if_asked() {
     let database = &restored()[1].1;
-    let refusal = decode_etcd("db", database, |it| Sha256::digest(it)).unwrap_err();
+    let refusal = decode_etcd("db", database, portable()).unwrap_err();
     assert!(refusal.hints.iter().any(|hint| hint.contains("-skip-hash-check")), "{refusal:?}");
-    let (header, state) = decode_etcd_unverified("db", database).unwrap();
+    let (header, state) = decode_etcd_unverified("db", database, portable()).unwrap();
     let keys = state.v3.unwrap().keys;
     assert_eq!((keys.revision(), keys.compacted(), keys.len()), (1009, 1009, 5));
 
     let wrong_checksum = Bytes::from([&database[..], &[0; 32]].concat());
-    assert!(decode_etcd("db", &wrong_checksum, |it| Sha256::digest(it)).is_err());
-    assert_eq!(decode_etcd_unverified("db", &wrong_checksum).unwrap().0, header);
+    assert!(decode_etcd("db", &wrong_checksum, portable()).is_err());
+    assert_eq!(decode_etcd_unverified("db", &wrong_checksum, portable()).unwrap().0, header);
 }

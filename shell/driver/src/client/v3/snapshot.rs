@@ -76,7 +76,8 @@ impl<P: Platform> ClientPort<P> {
             "sending a snapshot for etcd: revision {revision}, {} bytes",
             file.size()
         );
-        let responses = ReadAhead::new(self.platform.clone(), snapshot::SnapshotStream::new(file))
+        let responses = snapshot::SnapshotStream::new(file, P::sha256());
+        let responses = ReadAhead::new(self.platform.clone(), responses)
             .yielding_to_writes(Arc::clone(&self.shared.published));
         let metrics = Arc::clone(&self.shared.metrics);
         Ok(SnapshotStream { responses, history, closer, metrics, _permit: permit })
