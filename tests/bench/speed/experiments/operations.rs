@@ -5,9 +5,11 @@ use std::path::PathBuf;
 use std::process::{Command, Stdio};
 use std::time::Instant;
 
-use quorate_core::api::v3::RpcRequest;
+use base64::prelude::{BASE64_STANDARD, Engine as _};
+use quorate_core::api::v3::{RpcMethod, RpcRequest};
 use quorate_core::proto::kv::{RangeRequest, SortOrder, SortTarget};
 use quorate_core::proto::maintenance::HashKvRequest;
+use serde_json::{Value, json};
 use ureq::Agent;
 
 use super::kubernetes::BenchResult;
@@ -26,6 +28,9 @@ use crate::wire;
 const DOCUMENT_LINES: usize = 12_000;
 const DOCUMENT_LINE: &str = "  {\"host\": \"web/1\", \"tags\": [\"a\", \"b\"]},\n";
 
+/// A prime, so its multiples reach every key.
+const KEY_STRIDE: u64 = 1_000_003;
+
 pub(super) fn all(settings: &BenchSettings) -> Vec<Experiment> {
     let keys = format_number(key_count(settings) as f64);
     let rows = |titles: &[&str]| {
@@ -36,6 +41,7 @@ pub(super) fn all(settings: &BenchSettings) -> Vec<Experiment> {
         titles.iter().map(row).collect()
     };
     let scans = rows(&[
+        "v3, {keys} keys with their values",
         "v3, {keys} keys without their values",
         "v3, the newest 10 of {keys} keys",
         "v3, {keys} keys sorted by value",
@@ -44,14 +50,20 @@ pub(super) fn all(settings: &BenchSettings) -> Vec<Experiment> {
     let gateway = rows(&["gateway, range of {keys} keys"]);
     let proxy = rows(&["v2 proxy, GET", "v2 proxy, recursive GET of {keys} keys"]);
     let document = rows(&["v2, PUT of a JSON document of 500 kB"]);
-    let restore = rows(&["command snapshot restore, {keys} keys"]);
+    let roles = rows(&["v3, a grant to one of a user's 100 roles, and then a get"]);
+    let commands = rows(&[
+        "command get -w protobuf, {keys} keys",
+        "command snapshot save, with the member, {keys} keys",
+        "command snapshot restore, {keys} keys",
+    ]);
     let tls = rows(&["command get, mutual TLS"]);
     vec![
         Experiment::new("operations-scans", scans, measure_scans).without_v2(),
         Experiment::new("operations-gateway", gateway, measure_gateway).without_v2(),
         Experiment::new("operations-proxy", proxy, measure_proxy),
         Experiment::new("operations-document", document, measure_document),
-        Experiment::new("operations-restore", restore, measure_restore).without_v2(),
+        Experiment::new("operations-roles", roles, measure_roles).without_v2(),
+        Experiment::new("operations-commands", commands, measure_commands).without_v2(),
         Experiment::new("operations-tls", tls, measure_tls_command).without_v2(),
     ]
 }
@@ -60,13 +72,19 @@ const fn key_count(settings: &BenchSettings) -> u64 {
     settings.keys / 20
 }
 
-fn start_filled(
-    contender: &Contender,
-    settings: &BenchSettings,
-    write: RequestKind,
-) -> BenchResult<BenchCluster> {
+/// Starts a member, and writes v3 keys in a scattered order. Ascending keys would be neighbours in memory,
+/// and hide the cache misses of a scan or a restore.
+fn start_filled(contender: &Contender, settings: &BenchSettings) -> BenchResult<BenchCluster> {
     let (servers, _) = BenchCluster::start(contender, 1, &[])?;
-    Load::fill(write, &servers.addresses(), 0..key_count(settings))?;
+    let mut client = Multiplexer::<()>::new();
+    let channel = client.connect(&servers.address(0).into(), RpcMethod::Put)?;
+    let (mut put, count) = (RequestKind::V3(V3CallKind::Put).request(), key_count(settings));
+    for batch in Vec::from_iter((0..count).map(|at| at * KEY_STRIDE % count)).chunks(256) {
+        for key in batch {
+            client.call(channel, (), put.for_key(*key));
+        }
+        client.await_messages(batch.len(), |(), _| Ok(()))?;
+    }
     Ok(servers)
 }
 
@@ -116,13 +134,14 @@ fn caller(
 }
 
 fn measure_scans(contender: &Contender, settings: &BenchSettings) -> MeasureResult {
-    let servers = start_filled(contender, settings, RequestKind::V3(V3CallKind::Put))?;
+    let servers = start_filled(contender, settings)?;
     let keys = key_count(settings) as usize;
     let sorted = |target: SortTarget, limit| {
         let (sort_target, sort_order) = (target.into(), SortOrder::Descend.into());
         RpcRequest::Range(RangeRequest { sort_target, sort_order, limit, ..all_keys() })
     };
     let scans = [
+        (RpcRequest::Range(all_keys()), keys * VALUE_BYTES),
         (RpcRequest::Range(RangeRequest { keys_only: true, ..all_keys() }), keys),
         (sorted(SortTarget::Mod, 10), 10 * VALUE_BYTES),
         (sorted(SortTarget::Value, 0), keys * VALUE_BYTES),
@@ -149,7 +168,7 @@ fn start_proxy(
 }
 
 fn measure_gateway(contender: &Contender, settings: &BenchSettings) -> MeasureResult {
-    let servers = start_filled(contender, settings, RequestKind::V3(V3CallKind::Put))?;
+    let servers = start_filled(contender, settings)?;
     let (gateway, address) = start_proxy(contender, |port| {
         let listen = format!("--listen-addr=127.0.0.1:{port}");
         vec![
@@ -175,7 +194,8 @@ fn discard_body(response: ureq::http::Response<ureq::Body>) -> BenchResult<()> {
 }
 
 fn measure_proxy(contender: &Contender, settings: &BenchSettings) -> MeasureResult {
-    let servers = start_filled(contender, settings, RequestKind::Put)?;
+    let (servers, _) = BenchCluster::start(contender, 1, &[])?;
+    Load::fill(RequestKind::Put, &servers.addresses(), 0..key_count(settings))?;
     let (proxy, address) = start_proxy(contender, |port| {
         vec![
             "--proxy=on".into(),
@@ -200,6 +220,41 @@ fn measure_document(contender: &Contender, settings: &BenchSettings) -> MeasureR
     Ok(vec![cpu_per_operation(settings, cpu_of(servers.pid(0)?), put)?])
 }
 
+fn measure_roles(contender: &Contender, settings: &BenchSettings) -> MeasureResult {
+    let (servers, _) = BenchCluster::start(contender, 1, &[])?;
+    let client = http_client();
+    let call = |path: &str, token: &str, body: Value| -> BenchResult<Value> {
+        let mut request = client.post(format!("http://{}/v3/{path}", servers.address(0)));
+        if !token.is_empty() {
+            request = request.header("Authorization", token);
+        }
+        Ok(serde_json::from_str(&request.send(body.to_string())?.body_mut().read_to_string()?)?)
+    };
+    let key = |role: usize, number: usize| BASE64_STANDARD.encode(format!("{role}/{number}"));
+    let grant = |token: &str, role: usize, number| {
+        let perm = json!({ "permType": "READ", "key": key(role, number) });
+        call("auth/role/grant", token, json!({ "name": role.to_string(), "perm": perm }))
+    };
+    for name in ["root", "app"] {
+        call("auth/user/add", "", json!({ "name": name, "password": name }))?;
+    }
+    call("auth/user/grant", "", json!({ "user": "root", "role": "root" }))?;
+    for role in 0..100_usize {
+        call("auth/role/add", "", json!({ "name": role.to_string() }))?;
+        (0..10).try_for_each(|number| grant("", role, number).map(drop))?;
+        call("auth/user/grant", "", json!({ "user": "app", "role": role.to_string() }))?;
+    }
+    call("auth/enable", "", json!({}))?;
+    let log_in = |name| -> BenchResult<String> {
+        let response = call("auth/authenticate", "", json!({ "name": name, "password": name }))?;
+        Ok(response["token"].as_str().ok_or("the login has no token")?.into())
+    };
+    let (root, app) = (log_in("root")?, log_in("app")?);
+    let operation =
+        || grant(&root, 0, 0).and_then(|_| call("kv/range", &app, json!({ "key": key(0, 0) })));
+    Ok(vec![cpu_per_operation(settings, cpu_of(servers.pid(0)?), || operation().map(drop))?])
+}
+
 /// Runs a command of the contender. Those of etcd are in the program `tool`, beside the server.
 fn run_command(contender: &Contender, tool: &str, arguments: &[&str]) -> BenchResult<()> {
     let program: PathBuf = match contender.is_etcd() {
@@ -210,12 +265,15 @@ fn run_command(contender: &Contender, tool: &str, arguments: &[&str]) -> BenchRe
     Ok(wire::ensure(output.status.success(), &String::from_utf8_lossy(&output.stderr))?)
 }
 
-fn measure_restore(contender: &Contender, settings: &BenchSettings) -> MeasureResult {
-    let servers = start_filled(contender, settings, RequestKind::V3(V3CallKind::Put))?;
+fn measure_commands(contender: &Contender, settings: &BenchSettings) -> MeasureResult {
+    let servers = start_filled(contender, settings)?;
     let path = |name| servers.data_dir().join(name).display().to_string();
     let (file, restored) = (path("snapshot.db"), path("restored"));
     let endpoints = format!("--endpoints={}", servers.address(0));
-    run_command(contender, "etcdctl", &["snapshot", "save", &file, &endpoints])?;
+    let get = ["get", "--prefix", "bench/", "-w", "protobuf", &endpoints];
+    let get = || run_command(contender, "etcdctl", &get);
+    let save = || run_command(contender, "etcdctl", &["snapshot", "save", &file, &endpoints]);
+    let member = cpu_of(servers.pid(0)?);
     // etcd 3.4 has no etcdutl, and 3.6 restores only with it.
     let has_etcdutl = contender.binary.with_file_name("etcdutl").is_file();
     let tool = if has_etcdutl { "etcdutl" } else { "etcdctl" };
@@ -223,7 +281,11 @@ fn measure_restore(contender: &Contender, settings: &BenchSettings) -> MeasureRe
         run_command(contender, tool, &["snapshot", "restore", &file, "--data-dir", &restored])?;
         Ok(std::fs::remove_dir_all(&restored)?)
     };
-    Ok(vec![cpu_per_operation(settings, cpu_of_commands, restore)?])
+    Ok(vec![
+        cpu_per_operation(settings, cpu_of_commands, get)?,
+        cpu_per_operation(settings, || Ok(cpu_of_commands()? + member()?), save)?,
+        cpu_per_operation(settings, cpu_of_commands, restore)?,
+    ])
 }
 
 fn measure_tls_command(contender: &Contender, settings: &BenchSettings) -> MeasureResult {
