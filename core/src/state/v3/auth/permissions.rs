@@ -1,6 +1,5 @@
 //! Checks v3 requests against the permissions of a user.
 
-use alloc::boxed::Box;
 use alloc::collections::BTreeSet;
 use alloc::vec;
 use alloc::vec::Vec;
@@ -97,18 +96,21 @@ impl UsersImage {
         if user.is_some_and(|user| user.has_role(ROOT)) {
             return Ok(UserPermissions(PermissionScope::All));
         }
-        let roles = user.into_iter().flat_map(|user| &user.roles);
-        let roles = roles.filter_map(|role| self.state().roles.get(role));
+        let roles = || {
+            let names = user.into_iter().flat_map(|user| &user.roles);
+            names.filter_map(|role| self.state().roles.get(role))
+        };
         let has_many = |user: &UserEntry| user.roles.size() > MAX_UNMERGED_ROLES;
+        let users =
+            || self.state().users.iter().filter(|(_, it)| has_many(it)).map(|(name, _)| name);
         // etcd's check of an inverted range depends on the order of the permissions.
-        let roles = if as_etcd.is_none() && user.is_some_and(has_many) {
-            let merged = self.state().merged_roles.0.get_or_init(|| {
-                let users = self.state().users.iter().filter(|(_, user)| has_many(user));
-                Box::new(users.map(|(name, _)| (name.clone(), Default::default())).collect())
-            });
-            vec![merged[name].get_or_init(|| Box::new(RoleEntry::union(roles)))]
+        let roles = if as_etcd.is_none()
+            && user.is_some_and(has_many)
+            && let Some(merged) = self.state().merged_roles.get(name, roles(), users)
+        {
+            vec![merged]
         } else {
-            roles.collect()
+            roles().collect()
         };
         Ok(UserPermissions(PermissionScope::Limited { name, user, roles, as_etcd }))
     }

@@ -5,6 +5,8 @@ use alloc::collections::BTreeMap;
 use alloc::string::String;
 use alloc::sync::Arc;
 use alloc::vec::Vec;
+use core::sync::atomic::AtomicUsize;
+use core::sync::atomic::Ordering::Relaxed;
 
 use archery::ArcTK;
 use bytes::Bytes;
@@ -67,7 +69,7 @@ impl RoleEntry {
     ///
     /// Any change of the users or roles discards it. So it is built from the ranges that the unchanged
     /// roles have kept.
-    pub(super) fn union<'a>(roles: impl Iterator<Item = &'a Self>) -> Self {
+    fn union<'a>(roles: impl Iterator<Item = &'a Self>) -> Self {
         let roles = Vec::from_iter(roles);
         let merged = |access| {
             let mut ranges = Vec::from_iter(roles.iter().flat_map(|role| &role.ranges(access).0));
@@ -149,7 +151,35 @@ impl RoleEntry {
 
 /// Caches the union of the roles of each user who has many, for one auth revision.
 #[derive(Clone, Default)]
-pub(super) struct MergedRoles(pub(super) Arc<OnceBox<BTreeMap<String, OnceBox<RoleEntry>>>>);
+pub(super) struct MergedRoles(Arc<MergeCache>);
+
+#[derive(Default)]
+struct MergeCache {
+    unmerged_checks: AtomicUsize,
+    by_user: OnceBox<BTreeMap<String, OnceBox<RoleEntry>>>,
+}
+
+/// A merge costs about as much as this many checks without it. So the first checks of a revision do not
+/// merge, or a script that changes one role after another would cause a merge with each step.
+const MAX_UNMERGED_CHECKS: usize = if cfg!(test) { 1 } else { 16 };
+
+impl MergedRoles {
+    /// Returns the union of the `roles` of the user `name`, once that pays off. `users` returns the names
+    /// of all users who may be passed.
+    pub(super) fn get<'a, U: Iterator<Item = &'a String>>(
+        &self,
+        name: &str,
+        roles: impl Iterator<Item = &'a RoleEntry>,
+        users: impl FnOnce() -> U,
+    ) -> Option<&RoleEntry> {
+        let MergeCache { unmerged_checks, by_user } = &*self.0;
+        if by_user.get().is_none() && unmerged_checks.fetch_add(1, Relaxed) < MAX_UNMERGED_CHECKS {
+            return None;
+        }
+        let empty = || Box::new(users().map(|name| (name.clone(), OnceBox::new())).collect());
+        Some(by_user.get_or_init(empty)[name].get_or_init(|| Box::new(RoleEntry::union(roles))))
+    }
+}
 
 impl PartialEq for MergedRoles {
     /// A cache is no part of the state.
