@@ -54,6 +54,8 @@ pub struct WatchStream {
     synced_to: i64,
     /// The minimum revision for the response to a pending progress request.
     progress_request: Option<i64>,
+    /// No watch starts after this revision, so a progress request seldom has to look at each.
+    max_start_revision: i64,
     /// The highest revision in any response so far. Progress is never reported below it.
     max_sent: i64,
     /// The watches that are due for a progress notification.
@@ -113,6 +115,7 @@ impl WatchStream {
             work: 0,
             synced_to: 0,
             progress_request: None,
+            max_start_revision: 0,
             max_sent: 0,
             progress_ids: BTreeSet::new(),
             compacted: 0,
@@ -201,6 +204,7 @@ impl WatchStream {
             progress_notify: request.progress_notify,
             idle: true,
         };
+        self.max_start_revision = self.max_start_revision.max(request.start_revision);
         self.watches.insert(id, watch);
         Some(id)
     }
@@ -381,7 +385,7 @@ impl WatchStream {
             }
             if self.progress_request.take_if(|_| reports_progress).is_some()
                 && !self.watches.is_empty()
-                && self.watches.values().all(|watch| watch.start_revision <= self.synced_to)
+                && self.have_all_started()
             {
                 return Some(new_response(NO_WATCH, self.synced_to));
             }
@@ -390,6 +394,15 @@ impl WatchStream {
             }
             self.sync_to(state);
         }
+    }
+
+    fn have_all_started(&mut self) -> bool {
+        // The watch with that start may be gone.
+        if self.max_start_revision > self.synced_to {
+            let starts = self.watches.values().map(|watch| watch.start_revision);
+            self.max_start_revision = starts.max().unwrap_or(0);
+        }
+        self.max_start_revision <= self.synced_to
     }
 
     /// Reads the next events of a watch, up to the revision `until`.

@@ -164,6 +164,9 @@ fn progress_follows_all_events() {
     stream.create(keys.as_image(), &later);
     stream.request_progress(keys.as_image());
     assert_eq!(summarize(&messages(&mut stream, keys.as_image())), [(3, 1, 0)]);
+    stream.cancel(keys.as_image(), 1);
+    stream.request_progress(keys.as_image());
+    assert_eq!(summarize(&messages(&mut stream, keys.as_image())), [(3, 1, 0), (3, -1, 0)]);
 }
 
 #[test]
