@@ -229,7 +229,7 @@ impl write::BucketRow for DatabaseRow {
 
     fn write_value(&self, out: &mut Vec<u8>) {
         match self {
-            Self::Key(row) => row.value().encode_raw(out),
+            Self::Key(row) => row.write_value(out),
             Self::Lease(lease) => lease.record.encode_raw(out),
             Self::Other(_, value) => out.extend_from_slice(value),
         }

@@ -4,7 +4,6 @@ use alloc::vec::Vec;
 use core::ops::ControlFlow;
 
 use crc::{CRC_32_ISCSI, Crc, Table};
-use prost::Message as _;
 use serde::{Deserialize, Serialize};
 
 use super::record::KeyRecord;
@@ -12,6 +11,10 @@ use super::{KeyspaceError, KeyspaceImage, KeyspaceState};
 use crate::state::span::KeySpan;
 
 const CASTAGNOLI: Crc<u32, Table<16>> = Crc::<u32, Table<16>>::new(&CRC_32_ISCSI);
+
+/// Rows are hashed together, because the last bytes of each call are hashed one by one. A batch fits
+/// into the CPU's first cache, beside the tables.
+const BATCH_BYTES: usize = 8 << 10;
 
 /// A checksum of the keyspace.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -39,12 +42,14 @@ impl KeyspaceImage {
             return Ok(KvHash { hash: digest.finalize(), revision, compacted: state.compacted });
         }
         let revision = state.resolve_revision(revision)?;
-        let mut row = Vec::new();
+        let mut rows = Vec::new();
         let mut add = |record: &KeyRecord| {
-            row.clear();
-            row.extend_from_slice(&record.row_key());
-            record.row_value().encode_raw(&mut row);
-            digest.update(&row);
+            rows.extend_from_slice(&record.row_key());
+            record.write_row_value(&mut rows);
+            if rows.len() >= BATCH_BYTES {
+                digest.update(&rows);
+                rows.clear();
+            }
         };
         for record in state.base_records(revision) {
             add(record);
@@ -53,6 +58,7 @@ impl KeyspaceImage {
         for change in changes.take_while(|change| change.revision() <= revision) {
             add(change.after());
         }
+        digest.update(&rows);
         Ok(KvHash { hash: digest.finalize(), revision, compacted: state.compacted })
     }
 

@@ -7,15 +7,19 @@ use core::ops::{ControlFlow, Deref};
 
 use bytes::Bytes;
 use prost::Message as _;
+use prost::encoding::{WireType, encode_key, encode_varint};
 
-use super::record::KeyRecord;
-use super::record::RecordId;
+use super::record::{KeyRecord, RecordId, RecordMeta};
 use super::{KeyChange, KeyspaceImage};
 use crate::proto::kv::KeyValue;
 use crate::state::span::KeySpan;
 use crate::state::tree::{Direction, SubtreeStats};
 
 const BATCH_RECORDS: usize = 4096;
+
+/// The numbers of two fields of [`KeyValue`].
+const KEY_TAG: u32 = 1;
+const VALUE_TAG: u32 = 5;
 
 /// A row of etcd's `key` bucket.
 #[derive(Clone)]
@@ -53,11 +57,31 @@ impl KeyRecord {
         self.create_revision == 0 && self.key().is_empty() && self.value_len() == 0
     }
 
-    pub(super) fn row_value(&self) -> KeyValue {
+    fn row_value(&self) -> KeyValue {
         if self.is_live() && !self.is_bump() {
             return self.to_kv();
         }
         KeyValue { key: Bytes::copy_from_slice(self.key()), ..KeyValue::default() }
+    }
+
+    /// Appends the encoding of the row's value. A [`KeyValue`] would cost more than the encoding itself,
+    /// because it allocates a copy of the key, and counts references to both fields.
+    pub(super) fn write_row_value(&self, out: &mut Vec<u8>) {
+        let write_bytes = |tag, bytes: &[u8], out: &mut Vec<u8>| {
+            if !bytes.is_empty() {
+                encode_key(tag, WireType::LengthDelimited, out);
+                encode_varint(bytes.len() as u64, out);
+                out.extend_from_slice(bytes);
+            }
+        };
+        write_bytes(KEY_TAG, self.key(), out);
+        if self.is_live() && !self.is_bump() {
+            let RecordMeta { create_revision, mod_revision, version, .. } = **self;
+            KeyValue { create_revision, mod_revision, version, ..KeyValue::default() }
+                .encode_raw(out);
+            write_bytes(VALUE_TAG, &self.value(), out);
+            KeyValue { lease: self.lease(), ..KeyValue::default() }.encode_raw(out);
+        }
     }
 }
 
@@ -70,6 +94,11 @@ impl KeyRow {
     /// Returns the row's value. For a tombstone, only `key` is set.
     pub fn value(&self) -> KeyValue {
         self.record.row_value()
+    }
+
+    /// Appends the encoding of [`value`](Self::value).
+    pub(crate) fn write_value(&self, out: &mut Vec<u8>) {
+        self.record.write_row_value(out);
     }
 
     /// Returns the encoded length of [`value`](Self::value), without reading from disk.
