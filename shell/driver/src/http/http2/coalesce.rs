@@ -20,8 +20,11 @@ const MAX_BUFFERED_BYTES: usize = 4096;
 /// frames usually follow it.
 const FULL_FRAME_BYTES: usize = 15 << 10;
 
-/// Maximum number of bytes that are held back with full frames: three, and the start of the fourth.
-const MAX_BURST_BYTES: usize = 52 << 10;
+/// Maximum number of bytes that are held back with full frames: seven, and the start of the eighth.
+const MAX_BURST_BYTES: usize = 116 << 10;
+
+/// During a burst, a write of this length counts as part of a long response. A shorter one is not delayed.
+const MIN_DEFERRED_BYTES: usize = 1 << 10;
 
 /// A stream adapter that yields once before writing, and buffers short writes.
 pub(super) struct CoalescingStream<S> {
@@ -42,8 +45,8 @@ pub(super) struct CoalescingStream<S> {
 enum Unflushed {
     #[default]
     Nothing,
-    /// A full frame that is in the buffer, and stays there at the next flush.
-    FullFrame,
+    /// Part of a burst, which stays in the buffer at the next flush.
+    Deferred,
     Other,
 }
 
@@ -112,8 +115,8 @@ impl<S: AsyncWrite + Unpin> AsyncWrite for CoalescingStream<S> {
         ready!(self.poll_yield(cx));
         let has_room = self.make_room(bytes.len());
         self.was_long = !has_room || bytes.len() > MAX_BUFFERED_BYTES;
-        let holds_frame = has_room && bytes.len() >= FULL_FRAME_BYTES;
-        self.unflushed = if holds_frame { Unflushed::FullFrame } else { Unflushed::Other };
+        let is_deferred = has_room && self.burst.bytes() > 0 && bytes.len() >= MIN_DEFERRED_BYTES;
+        self.unflushed = if is_deferred { Unflushed::Deferred } else { Unflushed::Other };
         if has_room {
             self.buffer.extend_from_slice(bytes);
             return Poll::Ready(Ok(bytes.len()));
@@ -133,7 +136,7 @@ impl<S: AsyncWrite + Unpin> AsyncWrite for CoalescingStream<S> {
             // h2 flushes whenever it is polled. So if no frame follows, the next poll ends the burst.
             cx.waker().wake_by_ref();
         }
-        if last_write == Unflushed::FullFrame {
+        if last_write == Unflushed::Deferred {
             return Poll::Ready(Ok(()));
         }
         ready!(self.poll_write_all(cx, &[]))?;
@@ -251,9 +254,9 @@ mod tests {
     }
 
     #[test]
-    fn four_full_frames_share_a_write_if_the_budget_has_room() {
+    fn eight_full_frames_share_a_write_if_the_budget_has_room() {
         for (budget, frames, writes) in
-            [(1 << 30, 1, 1), (1 << 30, 8, 2), (1 << 30, 9, 3), (1 << 10, 8, 8)]
+            [(1 << 30, 1, 1), (1 << 30, 16, 2), (1 << 30, 17, 3), (1 << 10, 8, 8)]
         {
             let mut stream = coalescing(usize::MAX, budget);
             write_full_frames(&mut stream, frames);
