@@ -9,6 +9,9 @@ use base64::prelude::{BASE64_STANDARD, Engine as _};
 use quorate_core::api::v3::{RpcMethod, RpcRequest};
 use quorate_core::proto::kv::{RangeRequest, SortOrder, SortTarget};
 use quorate_core::proto::maintenance::HashKvRequest;
+use quorate_core::proto::watch::{
+    WatchCreateRequest, WatchProgressRequest, WatchRequest, WatchRequestUnion,
+};
 use serde_json::{Value, json};
 use ureq::Agent;
 
@@ -19,7 +22,7 @@ use crate::contender::{Contender, url};
 use crate::load::Load;
 use crate::metric::{Comparison, MetricSpec, MetricUnit, format_number};
 use crate::process::{Process, ResourceUsage};
-use crate::request::{RequestKind, V3CallKind, VALUE_BYTES, framed};
+use crate::request::{RequestKind, V3CallKind, VALUE_BYTES, framed, framed_watch};
 use crate::servers::{BenchCluster, await_success, free_port};
 use crate::settings::BenchSettings;
 use crate::wire;
@@ -51,6 +54,7 @@ pub(super) fn all(settings: &BenchSettings) -> Vec<Experiment> {
     let proxy = rows(&["v2 proxy, GET", "v2 proxy, recursive GET of {keys} keys"]);
     let document = rows(&["v2, PUT of a JSON document of 500 kB"]);
     let roles = rows(&["v3, a grant to one of a user's 100 roles, and then a get"]);
+    let progress = rows(&["v3, progress request of a stream with {keys} watches"]);
     let commands = rows(&[
         "command get -w protobuf, {keys} keys",
         "command snapshot save, with the member, {keys} keys",
@@ -63,6 +67,7 @@ pub(super) fn all(settings: &BenchSettings) -> Vec<Experiment> {
         Experiment::new("operations-proxy", proxy, measure_proxy),
         Experiment::new("operations-document", document, measure_document),
         Experiment::new("operations-roles", roles, measure_roles).without_v2(),
+        Experiment::new("operations-progress", progress, measure_progress).without_v2(),
         Experiment::new("operations-commands", commands, measure_commands).without_v2(),
         Experiment::new("operations-tls", tls, measure_tls_command).without_v2(),
     ]
@@ -253,6 +258,26 @@ fn measure_roles(contender: &Contender, settings: &BenchSettings) -> MeasureResu
     let operation =
         || grant(&root, 0, 0).and_then(|_| call("kv/range", &app, json!({ "key": key(0, 0) })));
     Ok(vec![cpu_per_operation(settings, cpu_of(servers.pid(0)?), || operation().map(drop))?])
+}
+
+fn measure_progress(contender: &Contender, settings: &BenchSettings) -> MeasureResult {
+    let (servers, _) = BenchCluster::start(contender, 1, &[])?;
+    let mut client = Multiplexer::<()>::new();
+    let channel = client.connect(&servers.address(0).into(), RpcMethod::Watch)?;
+    let stream = client.open_stream(channel, ());
+    for batch in Vec::from_iter(0..key_count(settings)).chunks(256) {
+        for key in batch.iter().map(|key| key.to_string().into()) {
+            client.send(stream, &framed_watch(WatchCreateRequest { key, ..Default::default() }));
+        }
+        client.await_messages(batch.len(), |(), response| wire::check_watch_created(response))?;
+    }
+    let request_union = Some(WatchRequestUnion::ProgressRequest(WatchProgressRequest {}));
+    let request = framed(&RpcRequest::Watch(WatchRequest { request_union }));
+    let operation = || {
+        client.send(stream, &request);
+        Ok(client.await_messages(1, |(), _| Ok(()))?)
+    };
+    Ok(vec![cpu_per_operation(settings, cpu_of(servers.pid(0)?), operation)?])
 }
 
 /// Runs a command of the contender. Those of etcd are in the program `tool`, beside the server.
