@@ -508,6 +508,34 @@ bugs! {
     NeverMarkDown,
     /// Under backpressure, a deletion overtakes a waiting put.
     DeleteBeforePut,
+    /// A process with a new name becomes one more voter beside a silent one.
+    GrowBesideSilentVoter,
+    /// A successor is admitted without waiting for the silence to last.
+    SucceedAtOnce,
+    /// A process succeeds a silent voter that its own list names.
+    SucceedListedVoter,
+    /// The leader removes a silent member before its successor has caught up.
+    RemoveBeforeCatchUp,
+    /// The leader promotes a successor without removing its predecessor.
+    PromoteBesidePredecessor,
+    /// The leader removes a member that has responded since its successor was added.
+    ReplaceReturnedMember,
+    /// A successor that never catches up blocks the next one.
+    AwaitStuckSuccessor,
+    /// A process whose place another has taken joins as a further member, whatever its list says.
+    GrowAfterDisplacement,
+    /// A process that has waited for the place of a voter joins beside that once it returns.
+    GrowBesideReturnedVoter,
+    /// A leader counts the time for which it was paused as the silence of its peers.
+    CountPauseAsSilence,
+    /// A member asks for the peer URL in its flags, although that has not changed.
+    PublishUnchangedFlag,
+    /// The leader publishes a new peer URL at which it has not reached the member.
+    PublishUnreachedUrl,
+    /// The leader publishes a new peer URL, although the member responds at the listed one.
+    MoveReachedMember,
+    /// A member that has moved, and that no peer reaches, passes its health check.
+    HealthyOutOfReach,
     @regressions
     /// After each quorum check, a leader regards all followers as silent until they respond again.
     ForgetFollowersAtCheck,
@@ -587,34 +615,6 @@ bugs! {
     AwaitLostDirectory,
     /// The status says that a cluster works, although its leader commits nothing.
     HideStalledCommits,
-    /// A process with a new name becomes one more voter beside a silent one.
-    GrowBesideSilentVoter,
-    /// A successor is admitted without waiting for the silence to last.
-    SucceedAtOnce,
-    /// A process succeeds a silent voter that its own list names.
-    SucceedListedVoter,
-    /// The leader removes a silent member before its successor has caught up.
-    RemoveBeforeCatchUp,
-    /// The leader promotes a successor without removing its predecessor.
-    PromoteBesidePredecessor,
-    /// The leader removes a member that has responded since its successor was added.
-    ReplaceReturnedMember,
-    /// A successor that never catches up blocks the next one.
-    AwaitStuckSuccessor,
-    /// A process whose place another has taken joins as a further member, whatever its list says.
-    GrowAfterDisplacement,
-    /// A process that has waited for the place of a voter joins beside that once it returns.
-    GrowBesideReturnedVoter,
-    /// A leader counts the time for which it was paused as the silence of its peers.
-    CountPauseAsSilence,
-    /// A member asks for the peer URL in its flags, although that has not changed.
-    PublishUnchangedFlag,
-    /// The leader publishes a new peer URL at which it has not reached the member.
-    PublishUnreachedUrl,
-    /// The leader publishes a new peer URL, although the member responds at the listed one.
-    MoveReachedMember,
-    /// A member that has moved, and that no peer reaches, passes its health check.
-    HealthyOutOfReach,
 }
 
 /// 0 for none, else one more than the position of the bug in [`Bug`].

@@ -117,9 +117,8 @@ impl StoreHistory {
         recursive: bool,
         since: u64,
     ) -> Result<Option<Arc<StoreEvent>>, StoreError> {
-        let is_cleared = since < self.start;
-        plant!(SkipCleared, let is_cleared = false);
-        if is_cleared {
+        plant!(SkipCleared, let since = since.max(self.start));
+        if since < self.start {
             return Err(self.cleared_error(since));
         }
         plant!(MissFirstEvent, let since = since + 1);
