@@ -152,7 +152,11 @@ impl Migration<'_> {
         let is_unavailable = result.as_ref().is_err_and(|status| {
             matches!(status.code, GrpcCode::Unavailable | GrpcCode::DeadlineExceeded)
         });
-        let reply = Some(if is_unavailable { Reply::Failed } else { Reply::Served });
+        let reply = Some(match call.request {
+            _ if is_unavailable => Reply::Failed,
+            RpcRequest::AuthEnable(_) => Reply::AuthEnabled,
+            _ => Reply::Served,
+        });
         let (times, describe) = ((call.called, self.world.time), || brief(&call.request));
         if let Err(violation) =
             self.world.oracles.service.on_reply(call.host, times, reply, describe)
