@@ -16,7 +16,7 @@ use core::mem;
 use super::lazy::LazyArc;
 use bounds::PackedKeys;
 use leaf::Leaf;
-pub(crate) use leaf::common_prefix_len;
+pub(crate) use leaf::{common_prefix_len, leading_bytes};
 pub(crate) use walk::{Direction, SubtreeStats};
 
 /// The maximum number of items in a node. Larger nodes slow down writes, which copy every node on

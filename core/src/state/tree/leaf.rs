@@ -171,13 +171,17 @@ pub(crate) fn common_prefix_len(a: &[u8], b: &[u8]) -> usize {
     a.iter().zip(b).take_while(|(a, b)| a == b).count()
 }
 
-/// Up to eight bytes of `key` after the prefix, as a number with the same ordering.
+/// The leading bytes of `key` after the prefix.
 fn key_hint(key: &[u8], prefix_len: usize) -> u64 {
-    let rest = key.get(prefix_len..).unwrap_or_default();
-    if let Some(bytes) = rest.first_chunk() {
-        return u64::from_be_bytes(*bytes);
+    leading_bytes(key.get(prefix_len..).unwrap_or_default())
+}
+
+/// The first eight bytes as a number, padded with zeros. A lower number implies lower bytes.
+pub(crate) fn leading_bytes(bytes: &[u8]) -> u64 {
+    if let Some(leading) = bytes.first_chunk() {
+        return u64::from_be_bytes(*leading);
     }
-    let mut bytes = [0; 8];
-    bytes[..rest.len()].copy_from_slice(rest);
-    u64::from_be_bytes(bytes)
+    let mut padded = [0; 8];
+    padded[..bytes.len()].copy_from_slice(bytes);
+    u64::from_be_bytes(padded)
 }

@@ -10,6 +10,7 @@ use super::range::limit_of;
 use super::record::KeyRecord;
 use super::value::LongValue;
 use crate::proto::kv::{RangeRequest, SortOrder, SortTarget};
+use crate::state::tree::leading_bytes;
 
 /// Keeps the first records in the order of a request. Its memory grows with the request's limit, not
 /// with the range.
@@ -76,13 +77,6 @@ impl Sorter {
         self.heap.capacity() * size_of::<SortedRecord>()
             + self.reversed.capacity() * size_of::<KeyRecord>()
     }
-}
-
-/// The first eight bytes as a number, padded with zeros. A lower number implies lower bytes.
-fn leading_bytes(bytes: &[u8]) -> u64 {
-    let mut leading = [0; 8];
-    leading.iter_mut().zip(bytes).for_each(|(to, from)| *to = *from);
-    u64::from_be_bytes(leading)
 }
 
 impl SortedRecord {

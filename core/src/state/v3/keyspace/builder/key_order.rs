@@ -6,6 +6,8 @@
 use alloc::vec;
 use alloc::vec::Vec;
 
+use crate::state::tree::leading_bytes;
+
 /// The key bytes in a digit. Its last byte holds their count, or one more if the key continues.
 const DIGIT_BYTES: usize = 7;
 
@@ -52,10 +54,7 @@ impl KeyOrder {
 
 /// Returns a number that has the order of `bytes`, as far as their beginning decides it.
 fn digit(bytes: &[u8]) -> u64 {
-    let mut digit = [0; DIGIT_BYTES + 1];
-    digit.iter_mut().zip(bytes).for_each(|(to, from)| *to = *from);
-    digit[DIGIT_BYTES] = bytes.len().min(DIGIT_BYTES + 1) as u8;
-    u64::from_be_bytes(digit)
+    (leading_bytes(bytes) & !0xff) | bytes.len().min(DIGIT_BYTES + 1) as u64
 }
 
 #[cfg(test)]

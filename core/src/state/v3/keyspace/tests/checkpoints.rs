@@ -182,6 +182,9 @@ proptest! {
         let observe = |image: &KeyspaceImage| {
             let events = image.changes(image.compacted()).map(|change| change.event(false));
             let rows: Vec<_> = image.rows_for_watches().map(|row| row.value()).collect();
+            let mut written = Vec::new();
+            image.rows_for_watches().for_each(|row| row.write_value(&mut written));
+            assert_eq!(written, Vec::from_iter(rows.iter().flat_map(prost::Message::encode_to_vec)));
             (image.hash_kv(0), image.quota_bytes(), rows, events.collect::<Vec<_>>())
         };
         for (steps, purge_steps, restarts) in rounds {
