@@ -40,9 +40,10 @@ pub const STATUS_PATHS: [&str; 7] = {
 /// How `/debug/vars` prints an absent member ID.
 pub(super) const NO_MEMBER: &str = "0";
 
-/// The reasons in `/health` for an alarm. etcd defines these texts, so they are protocol.
+/// Reasons in `/health`. etcd defines these texts, so they are protocol.
 const ALARM_CORRUPT: &str = "ALARM CORRUPT";
 const ALARM_NOSPACE: &str = "ALARM NOSPACE";
+const RAFT_NO_LEADER: &str = "RAFT NO LEADER";
 
 /// The outcome of querying one URL.
 #[derive(Clone, Debug)]
@@ -265,14 +266,19 @@ impl Responses {
             .with(HealthProblem::DiskFull, condition.is_some_and(|it| !it.disk_full.is_empty()))
             .with(HealthProblem::AlarmCorrupt, self.health.reason == ALARM_CORRUPT)
             .with(HealthProblem::AlarmNospace, self.has_nospace_alarm())
-            .with(HealthProblem::NoLeader, raft.lead == NO_MEMBER)
+            .with(HealthProblem::NoLeader, raft.lead == NO_MEMBER || self.has_lost_leader())
             .with(HealthProblem::DataLost, has_lost_data)
     }
 
     /// Whether the member is in contact with a leader. A member that may not campaign, such as a
     /// learner, keeps naming a leader that has long been silent.
     pub(super) fn has_leader(&self) -> bool {
-        self.vars.raft.knows_leader() && !self.vars.health.problems.has(HealthProblem::NoLeader)
+        self.vars.raft.knows_leader() && !self.verdict().has(HealthProblem::NoLeader)
+    }
+
+    /// The health check waits for a quorum, so its response may be seconds newer than the others.
+    fn has_lost_leader(&self) -> bool {
+        self.health.reason == RAFT_NO_LEADER
     }
 
     /// Whether the member has loaded a log. An empty member, and one that waits for a repair, has not.

@@ -110,7 +110,8 @@ pub(super) fn check(
     }
     let writes_stop = writes_fail
         || check_stalled_followers(&voters, members, found)
-        || check_stalled_commits(&voters, members, found);
+        || check_stalled_commits(&voters, members, found)
+        || lacks_working_disks(&voters, members);
     for member in report.members.iter().filter(|member| member.role == MemberRole::Silent) {
         let silent = report.silent.iter().find(|silent| silent.url == member.url);
         let cause = match silent {
@@ -233,12 +234,10 @@ fn check_stalled_commits(
     let Some((leader, own)) = leader else { return false };
     let Some(progress) = &own.progress else { return false };
     let Some(seconds) = progress.stalled_seconds else { return false };
-    let faulty =
-        members.iter().filter(|(it, own)| it.votes && own.verdict().disk_fault().is_some());
-    let (present, half) = (voters.iter().filter(|it| it.is_reachable()).count(), voters.len() / 2);
-    if present > half && present - faulty.count() <= half {
+    if lacks_working_disks(voters, members) {
         return false;
     }
+    let (present, half) = (voters.iter().filter(|it| it.is_reachable()).count(), voters.len() / 2);
     // A read may have confirmed a quorum of which this client reaches too few.
     let present = voters.iter().filter(|member| member.is_reachable() || present <= half);
     let lags = |it: &FollowerStatus| it.matched.unwrap_or(0) <= progress.committed;
@@ -256,6 +255,14 @@ fn check_stalled_commits(
     found
         .add_quorum_loss(problem, QuorumRemedy::UnblockCommits(CommitObstacle::Followers(lagging)));
     true
+}
+
+/// Whether a quorum responds, but too few of those voters can write their logs.
+fn lacks_working_disks(voters: &[&MemberReport], members: &[Respondent<'_>]) -> bool {
+    let faulty =
+        members.iter().filter(|(it, own)| it.votes && own.verdict().disk_fault().is_some());
+    let (present, half) = (voters.iter().filter(|it| it.is_reachable()).count(), voters.len() / 2);
+    present > half && present - faulty.count() <= half
 }
 
 /// The voters that another voter knows with an earlier data directory. That record is durable, and

@@ -272,3 +272,22 @@ fn cluster_does_not_work_while_its_leader_commits_nothing() {
     assert!(what.ends_with("the leader infra1 has committed none for 12 s"), "{what}");
     assert!(remedy.starts_with("start each member that is down"), "{remedy}");
 }
+
+#[test]
+fn leader_that_steps_down_during_its_health_check_does_not_count() {
+    let survey = crawl(Survey::new(&[url(1)]), |member| {
+        let mut all = responses(member, 1, &healthy_condition());
+        all[3] = response(503, r#"{"health":"false","reason":"RAFT NO LEADER"}"#);
+        if member == 1 { Ok(all) } else { Err(connection_refused()) }
+    });
+    let status = survey.status(now());
+    assert_eq!(status.headline, "The cluster does not work");
+    assert!(status.report.members.iter().all(|member| !member.heard), "{:?}", status.report);
+
+    let survey = crawl(Survey::new(&[url(1)]), |member| {
+        let mut all = responses(member, 1, &healthy_condition());
+        all[3] = response(503, r#"{"health":"false","reason":"RAFT NO LEADER"}"#);
+        Ok(all)
+    });
+    assert_eq!(survey.status(now()).headline, "The cluster does not work");
+}
