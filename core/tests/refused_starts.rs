@@ -87,6 +87,7 @@ fn flags_are_not_saved_if_identity_is_corrupt() {
     let before = disk.files.clone();
     let refusal = start(&mut disk, no_fault).expect("the start is refused");
     assert!(refusal.message.contains("identity"), "{refusal:?}");
+    assert!(refusal.hints[0].contains("away, and start again"), "{refusal:?}");
     assert!(disk.files == before, "a start was refused and changed the directory");
 }
 

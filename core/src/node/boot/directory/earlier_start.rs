@@ -86,7 +86,13 @@ impl EarlierStartReader {
     /// # Errors
     /// The identity is damaged, or from a later release.
     pub(crate) fn check_identity(&self, config: &Config) -> Result<(), Failure> {
-        Identity::next(self.identity.as_deref(), &config.entropy).map(drop)
+        match Identity::next(self.identity.as_deref(), &config.entropy) {
+            Err(failure) if failure.is_damage() => Err(failure.hint(format!(
+                "there is no log; if this member has never run, move {} away, and start again",
+                config.data_dir
+            ))),
+            result => result.map(drop),
+        }
     }
 
     /// Whether the earlier start is known to have used neither a discovery service nor DNS.
