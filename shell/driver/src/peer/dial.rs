@@ -167,6 +167,10 @@ async fn attempt<P: Platform>(
     let opening = async {
         let stream = platform.connect(&Endpoint::of(url, TlsRole::Peer), connect_timeout).await;
         let stream = stream.map_err(HttpClientError::Connect)?;
+        // A peer that has returned to this URL would conclude that it need not ask for another move.
+        if !link.urls.get().contains(url) {
+            return Err("the peer has moved meanwhile".to_owned());
+        }
         let mut headers = local.stream_headers(link.peer);
         headers.extend(link.secret_header(&view));
         headers.extend(mismatched.then(|| local.member_list_header()));
