@@ -127,8 +127,9 @@ pub(crate) fn time_out(world: &mut impl Liveness, healthy: &[usize], why: &str) 
     let has_leader = healthy.iter().any(|host| world.is_leader(*host));
     let is_linked = !has_retired_url(world, healthy);
     let WorldParts { host_states, oracles, stats, network, .. } = world.parts();
-    // Repairs of all logs can leave none that may lead.
-    let is_intact = is_linked && (has_leader || !host_states.shares_damage);
+    // Repairs of all logs can leave none that may lead. But each of them must end without an operator.
+    let awaits_repair = healthy.iter().any(|host| host_states[*host].repair.awaits_peers);
+    let is_intact = is_linked && (has_leader || !host_states.shares_damage || awaits_repair);
     let configs = oracles.committed_log().configurations();
     let mut remaining = healthy.to_vec();
     remaining.retain(|host| {
