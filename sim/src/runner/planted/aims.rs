@@ -82,7 +82,9 @@ pub(super) fn suits(bug: Bug, it: &Options) -> bool {
             has_segments && it.damaged_files > 0
         }
         VoteAfterReset | VoteWithLostEnd | TakeDamageForCrash | IgnoreDurableMarker
-        | FetchNoEntries | IgnoreMissingFile | ForgetResetAtRestart => it.damaged_files > 0,
+        | IgnoreMissingFile | ForgetResetAtRestart => it.damaged_files > 0,
+        // A quorum would restore the member instead, so the logs of all members need damage.
+        FetchNoEntries => it.members == 3 && it.damaged_files > 2 && !has_segments,
         HashOnlyKeys => it.divergence > 2,
         OutvoteWithoutMajority | ForgetQuarantine => it.divergence > 0,
         RenewDuringRevocation | AdoptAfterSnapshot => it.slow_apply_ms > 0,
