@@ -58,6 +58,14 @@ impl Releases {
         view
     }
 
+    /// Ends the pretence in a view that has outlasted the upgrade, because its member is idle.
+    pub(crate) fn upgrade(&self, view: &mut Arc<View>, now: u64) {
+        if self.old.is_some_and(|(_, until)| now >= until) && view.personality.server == OLD_RELEASE
+        {
+            Arc::make_mut(view).personality.server = VersionProfile::V3_4.server;
+        }
+    }
+
     pub(super) fn on_start(&mut self, node: usize) {
         if let Some(process) = self.processes.get_mut(node) {
             *process = Process::default();

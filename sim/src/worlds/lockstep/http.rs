@@ -225,6 +225,9 @@ impl World {
         {
             return Ok(Some(to_response(refusal)));
         }
+        if let Some(view) = self.hosts[to].running.as_mut().and_then(|it| it.view.as_mut()) {
+            self.oracles.releases.upgrade(view, self.time);
+        }
         let view = self.hosts[to].view().ok_or("connection reset")?;
         // Only a dial of absent founders is a call for a stream, and every process refuses that.
         if direct.head.path.starts_with(STREAM_PREFIX) {
