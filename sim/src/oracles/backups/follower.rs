@@ -54,6 +54,8 @@ pub(crate) struct FollowerOracle {
     pub(super) durable: Catalog,
     /// Whether the operator has deleted a file, so that the directory may have a hole.
     pub(super) has_lost_file: bool,
+    /// The last index and the time of the position before the last deletion.
+    deleted_position: Option<(u64, i64)>,
     process: ProcessState,
 }
 
@@ -90,11 +92,21 @@ impl FollowerOracle {
     pub(crate) fn new(hosts: usize, keep_for: Duration, limits: FollowerLimits) -> Self {
         let keep_for = i64::try_from(keep_for.as_nanos()).unwrap_or(i64::MAX);
         let (durable, process) = Default::default();
-        Self { hosts, keep_for, limits, durable, has_lost_file: false, process }
+        Self {
+            hosts,
+            keep_for,
+            limits,
+            durable,
+            has_lost_file: false,
+            deleted_position: None,
+            process,
+        }
     }
 
     /// Records that the operator has deleted a file.
     pub(crate) fn on_deletion(&mut self, files: &ArchiveCopy) -> Result<(), String> {
+        let position = self.durable.position.as_ref().map(|batch| (batch.last, batch.until));
+        self.deleted_position = position.or(self.deleted_position);
         (self.durable, self.has_lost_file) = (Catalog::of(files)?, true);
         Ok(())
     }
@@ -210,6 +222,8 @@ impl FollowerOracle {
                 let idle =
                     if it.is_empty() { self.limits.idle_interval.as_nanos() as i64 } else { 0 };
                 let allowed = expected - idle..=expected;
+                // In that time, it does not notice that the file was deleted either.
+                let position = position.or_else(|| self.deleted_position.filter(|_| it.is_empty()));
                 let is_at =
                     |(last, until)| last == it.last && (allowed.contains(&until) || !is_current);
                 if !is_stored || !position.is_some_and(is_at) {
