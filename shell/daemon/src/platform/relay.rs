@@ -19,10 +19,6 @@ use super::socket::Socket;
 /// The size of a connection's buffer in each direction. So many bytes at once are a sign of bulk data.
 const BUFFER_BYTES: usize = 16 << 10;
 
-/// So many short reads in a row end the bulk data. A few lie between the batches of one response, such as the
-/// acknowledgements of pings.
-const SHORT_READS: u8 = 8;
-
 /// The default of `fs.pipe-max-size`.
 const PIPE_BYTES: usize = 1 << 20;
 
@@ -47,14 +43,14 @@ pub(super) async fn run(one: &Socket, other: &Socket) -> io::Result<()> {
 }
 
 async fn forward(from: &Socket, to: &Socket) -> io::Result<()> {
-    let (mut buffer, mut short_reads) = (Vec::with_capacity(BUFFER_BYTES), SHORT_READS);
+    let (mut buffer, mut is_bulk) = (Vec::with_capacity(BUFFER_BYTES), false);
     loop {
-        let read = || Received::read(from, &mut buffer, short_reads < SHORT_READS);
+        let read = || Received::read(from, &mut buffer, is_bulk);
         let received = from.async_io(Interest::READABLE, read).await?;
         if received.len == 0 {
             return Ok(shutdown(to, Shutdown::Write)?);
         }
-        short_reads = if received.len < BUFFER_BYTES { short_reads.saturating_add(1) } else { 0 };
+        is_bulk = received.len >= BUFFER_BYTES;
         let mut sent = 0;
         while sent < received.len {
             sent += to.async_io(Interest::WRITABLE, || received.write(to, &buffer, sent)).await?;
