@@ -4,7 +4,7 @@ use alloc::vec::Vec;
 use core::ops::{Bound, ControlFlow, RangeInclusive};
 use core::slice;
 
-use super::leaf::Slot;
+use super::leaf::{Leaf, Slot};
 use super::{BTreeNode, Child, PackedKeys, Tree, TreeEntry, warm_all};
 use crate::state::span::KeySpan;
 
@@ -95,10 +95,26 @@ impl<E: TreeEntry> Tree<E> {
         enter: impl Fn(SubtreeStats) -> bool,
         mut visit: impl FnMut(&'a E) -> ControlFlow<()>,
     ) -> ControlFlow<()> {
-        if span.is_empty() {
-            return ControlFlow::Continue(());
-        }
-        walk(&self.root, span, direction, &enter, &mut visit)
+        walk(&self.root, span, direction, &enter, &mut |leaf, span| {
+            let mut entries = leaf.within(span);
+            warm_all(entries.clone());
+            match direction {
+                Direction::Forward => entries.try_for_each(&mut visit),
+                Direction::Backward => entries.rev().try_for_each(&mut visit),
+            }
+        })
+    }
+
+    /// Lists the live entries of a span in order, and some of the others. It reads none of them, because
+    /// a long list would leave the CPU's cache again before the caller gets to its start.
+    pub(crate) fn locate_live(&self, span: KeySpan<'_>) -> Vec<&E> {
+        let mut found = Vec::new();
+        let has_live = |subtree: SubtreeStats| subtree.live > 0;
+        let _ = walk(&self.root, span, Direction::Forward, &has_live, &mut |leaf, span| {
+            found.extend(leaf.within(span));
+            ControlFlow::Continue(())
+        });
+        found
     }
 }
 
@@ -146,23 +162,20 @@ fn count<E: TreeEntry>(child: &Child<E>, span: KeySpan<'_>) -> usize {
     }
 }
 
+/// Visits each leaf that overlaps the span, with the part of the span that concerns it.
 fn walk<'a, E: TreeEntry>(
     child: &'a Child<E>,
     span: KeySpan<'_>,
     direction: Direction,
     enter: &impl Fn(SubtreeStats) -> bool,
-    visit: &mut impl FnMut(&'a E) -> ControlFlow<()>,
+    visit: &mut impl FnMut(&'a Leaf<E>, KeySpan<'_>) -> ControlFlow<()>,
 ) -> ControlFlow<()> {
-    if !enter(SubtreeStats { live: child.live, max_rev: child.max_rev }) {
+    if span.is_empty() || !enter(SubtreeStats { live: child.live, max_rev: child.max_rev }) {
         return ControlFlow::Continue(());
     }
     let backwards = direction == Direction::Backward;
     match &*child.node {
-        BTreeNode::Leaf(entries) => {
-            let mut entries = entries.within(span);
-            warm_all(entries.clone());
-            if backwards { entries.rev().try_for_each(visit) } else { entries.try_for_each(visit) }
-        }
+        BTreeNode::Leaf(leaf) => visit(leaf, span),
         BTreeNode::Inner { bounds, children } => {
             let overlap = overlap(bounds, span);
             children.get(overlap.clone()).into_iter().flatten().for_each(|child| child.node.warm());

@@ -3,7 +3,6 @@
 //! Only grants, attached keys and checkpoints of the remaining TTL are replicated. The leader keeps
 //! the time, and proposes to revoke expired leases.
 
-use alloc::vec::Vec;
 use core::ops::Bound;
 
 use bytes::Bytes;
@@ -186,13 +185,13 @@ impl Keyspace {
     ) -> Result<WriteSummary<LeaseRevokeResponse>, KeyspaceError> {
         let lease = self.image.lease(request.id).ok_or(KeyspaceError::LeaseNotFound)?;
         let keys = lease.keys.clone();
-        let len = keys.live_count();
-        plant!(RevokeLeavesKey, let len = len.saturating_sub(1));
+        let records = &keys.locate_live(KeySpan::ALL)[..];
+        plant!(RevokeLeavesKey, let records = &records[..records.len().saturating_sub(1)]);
         let state = self.image.state_mut();
         // Remove the lease first, so that its keys need not be detached one by one.
         state.leases.remove(&sort_key(request.id));
         let mut writer = WriteTxn::new(state, 0);
-        writer.delete(&Vec::from_iter(keys.iter().take(len)), None);
+        writer.delete(records, None);
         Ok(writer.finish(LeaseRevokeResponse::default()))
     }
 

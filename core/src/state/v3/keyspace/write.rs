@@ -2,7 +2,6 @@
 
 use alloc::sync::Arc;
 use alloc::vec::Vec;
-use core::ops::ControlFlow;
 
 use prost::Message as _;
 
@@ -14,7 +13,6 @@ use crate::base::thresholds::Threshold;
 use crate::proto::kv::{DeleteRangeRequest, DeleteRangeResponse, PutRequest, PutResponse};
 use crate::state::span::KeySpan;
 use crate::state::tree;
-use crate::state::tree::{Direction, SubtreeStats};
 
 /// Writing or deleting a key takes about as long as visiting this many.
 pub(super) const VISITS_PER_CHANGE: usize = 16;
@@ -145,19 +143,14 @@ impl<'a> WriteTxn<'a> {
     pub(super) fn delete_range(&mut self, request: &DeleteRangeRequest) -> DeleteRangeResponse {
         let span = KeySpan::new(&request.key, &request.range_end);
         let (single, keys);
-        let mut found = Vec::new();
-        if let Some(key) = span.single() {
+        let found = if let Some(key) = span.single() {
             single = self.state.keys.get(key).cloned();
-            found.extend(&single);
+            Vec::from_iter(&single)
         } else {
             // This copy keeps the records, so that the search need not touch them.
             keys = self.state.keys.clone();
-            let has_keys = |subtree: SubtreeStats| subtree.live > 0;
-            let _ = keys.walk(span, Direction::Forward, has_keys, |record| {
-                found.push(record);
-                ControlFlow::Continue(())
-            });
-        }
+            keys.locate_live(span)
+        };
         self.state.thresholds.record_work(found.len());
         let returned = found.iter().copied().filter(|record| request.prev_kv && record.is_live());
         request_all(self.state.prefetch, returned.clone());
