@@ -2,6 +2,7 @@
 
 use std::collections::BTreeSet;
 use std::future::poll_fn;
+use std::sync::Arc;
 
 use http_body_util::BodyExt as _;
 use hyper::body::{Body as _, Frame};
@@ -21,6 +22,7 @@ use tracing::{debug, info, warn};
 use super::codec::{StreamDecoder, read_intro, removal_event};
 use super::handle::{LinkHandle, OpenStream, build_request};
 use super::probe::start_probe;
+use super::registry::StreamSlots;
 use super::{REDIAL_DELAY, REMOVED_REDIAL_DELAY};
 use crate::concurrency::timer::{DeadlineTimer, with_timeout};
 use crate::http::checksum::{report_mismatch, verify_response};
@@ -44,8 +46,13 @@ enum DialOutcome {
     ClusterMismatch(HttpError),
 }
 
-/// Keeps one stream open for the lifetime of the link, redialing as needed.
-pub(super) async fn dial_loop<P: Platform>(link: LinkHandle<P>, kind: StreamKind) {
+/// Keeps one stream open for the lifetime of the link, redialing as needed. `slots` has the streams
+/// that the peer has dialed.
+pub(super) async fn dial_loop<P: Platform>(
+    link: LinkHandle<P>,
+    kind: StreamKind,
+    slots: Arc<StreamSlots>,
+) {
     let mut errors = DialErrors::default();
     let mut mismatched = false;
     loop {
@@ -60,6 +67,7 @@ pub(super) async fn dial_loop<P: Platform>(link: LinkHandle<P>, kind: StreamKind
             Err(cause) => DialOutcome::Failed(cause),
         };
         mismatched = matches!(outcome, DialOutcome::ClusterMismatch(_));
+        let awaits_peer = matches!(outcome, DialOutcome::Failed(_) | DialOutcome::PeerNotReady(_));
         let delay = match outcome {
             DialOutcome::PeerNotReady(cause) if errors.tolerate_not_ready() => {
                 debug!(
@@ -108,7 +116,12 @@ pub(super) async fn dial_loop<P: Platform>(link: LinkHandle<P>, kind: StreamKind
                 REMOVED_REDIAL_DELAY
             }
         };
-        link.context.platform.sleep(delay).await;
+        if awaits_peer {
+            // A peer that opens its own stream has become ready, and an election may wait for this one.
+            with_timeout(&link.context.platform, delay, slots.get(kind).attached()).await;
+        } else {
+            link.context.platform.sleep(delay).await;
+        }
     }
 }
 

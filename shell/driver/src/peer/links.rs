@@ -160,13 +160,15 @@ impl Link {
         let (urls, urls_rx) = watch_channel(urls.into());
         let (snapshots, snapshots_rx) = mpsc::channel(SNAPSHOT_QUEUE_LEN);
         let handle = LinkHandle::new(context, peer, urls_rx);
-        handle.spawn(dial::dial_loop(handle.clone(), StreamKind::MsgApp));
-        handle.spawn(dial::dial_loop(handle.clone(), StreamKind::Message));
+        let slots = Arc::<StreamSlots>::default();
+        for kind in [StreamKind::MsgApp, StreamKind::Message] {
+            handle.spawn(dial::dial_loop(handle.clone(), kind, Arc::clone(&slots)));
+        }
 
         let reserved = handle.context.shared.options.queues.stream;
         let pipeline = open_pipeline(&handle, reserved);
         handle.spawn(snapshot::run_worker(handle.clone(), snapshots_rx));
-        Self { slots: Arc::default(), pipeline, reserved, snapshots, urls }
+        Self { slots, pipeline, reserved, snapshots, urls }
     }
 
     fn send(&self, message: Message) -> Result<(), LinkEvent> {

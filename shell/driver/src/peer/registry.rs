@@ -8,8 +8,8 @@ use quorate_core::base::peer_secret::PeerSecret;
 use quorate_core::base::url::Url;
 use quorate_core::peer::headers::StreamKind;
 use quorate_core::raft::Message;
-use tokio::sync::mpsc;
 use tokio::sync::mpsc::error::TrySendError;
+use tokio::sync::{Notify, mpsc};
 
 use crate::concurrency::sync::lock;
 
@@ -36,7 +36,10 @@ pub(super) struct StreamSlots {
 
 /// Holds the queue of a stream while one is attached.
 #[derive(Debug, Default)]
-pub(super) struct StreamSlot(Mutex<Option<mpsc::Sender<Message>>>);
+pub(super) struct StreamSlot {
+    queue: Mutex<Option<mpsc::Sender<Message>>>,
+    attachments: Notify,
+}
 
 /// The result of sending a message through a [`StreamSlot`].
 pub(super) enum SendResult {
@@ -94,16 +97,22 @@ impl StreamSlot {
     /// Attaches a stream with a queue of `capacity` messages, closing any previous stream.
     pub(super) fn attach(&self, capacity: usize) -> mpsc::Receiver<Message> {
         let (sender, receiver) = mpsc::channel(capacity);
-        *lock(&self.0) = Some(sender);
+        *lock(&self.queue) = Some(sender);
+        self.attachments.notify_one();
         receiver
     }
 
+    /// Waits until a stream has been attached since the last wait.
+    pub(super) async fn attached(&self) {
+        self.attachments.notified().await;
+    }
+
     fn detach(&self) {
-        *lock(&self.0) = None;
+        *lock(&self.queue) = None;
     }
 
     pub(super) fn send(&self, message: Message) -> SendResult {
-        let mut attached = lock(&self.0);
+        let mut attached = lock(&self.queue);
         let Some(sender) = &*attached else { return SendResult::Detached(message) };
         match sender.try_send(message) {
             Ok(()) => SendResult::Queued,
