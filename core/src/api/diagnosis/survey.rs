@@ -249,6 +249,9 @@ impl Survey {
             let describe = |listed| member_report(listed, best, &self.results, leader);
             report.members = best.members.iter().map(describe).collect();
             report.members.sort_by(|a, b| (&a.name, &a.id).cmp(&(&b.name, &b.id)));
+            // All founders vote. A joiner's list may be of another cluster than the one that responds.
+            report.formed |=
+                !best.vars.wait.is_joining && report.members.iter().any(|it| !it.votes);
         } else {
             report.waiting =
                 successes(&self.results).filter_map(|(url, state)| waiting(url, state)).collect();

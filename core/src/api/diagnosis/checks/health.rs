@@ -22,8 +22,8 @@ pub(super) fn check(
     for (member, responses) in members {
         check_member(member, responses, has_quorum, found);
     }
-    if has_quorum {
-        check_disk_quorum(report, members, found);
+    if has_quorum && lacks_working_disks(report, members) {
+        report_faulty_disks(report, members, found);
     }
     check_clocks(report, members, found);
     // This is advice, because a rolling upgrade or a migration waits for a clean status, and ends it.
@@ -180,22 +180,37 @@ pub(super) fn check_strays(results: &[EndpointResult], found: &mut FindingList) 
     }
 }
 
-/// A voter that responds, but cannot write its log, does not help to commit.
-fn check_disk_quorum(report: &ClusterReport, members: &[Respondent<'_>], found: &mut FindingList) {
+/// The voters that respond, but cannot write their logs. They do not help to commit.
+fn faulty_voters<'a>(members: &[Respondent<'a>]) -> Vec<&'a str> {
     let faulty =
         members.iter().filter(|(it, own)| it.votes && own.verdict().disk_fault().is_some());
-    let faulty: Vec<&str> = faulty.map(|(member, _)| member.label()).collect();
+    faulty.map(|(member, _)| member.label()).collect()
+}
+
+/// How many voters respond and have a working disk, and how many voters there are.
+fn count_working_disks(report: &ClusterReport, members: &[Respondent<'_>]) -> (usize, usize) {
     let voters = report.members.iter().filter(|member| member.votes);
-    let working = voters.clone().filter(|member| member.is_reachable()).count() - faulty.len();
-    let voters = voters.count();
-    if working <= voters / 2 {
-        found.cannot_commit = true;
-        found.add(
-            Severity::Error,
-            format!("{working} of {voters} voters have a working disk, so writes fail or wait"),
-            format!("follow the remedy for {}", faulty.join(" and ")),
-        );
-    }
+    let present = voters.clone().filter(|member| member.is_reachable()).count();
+    (present - faulty_voters(members).len(), voters.count())
+}
+
+pub(super) fn lacks_working_disks(report: &ClusterReport, members: &[Respondent<'_>]) -> bool {
+    let (working, voters) = count_working_disks(report, members);
+    working <= voters / 2
+}
+
+fn report_faulty_disks(
+    report: &ClusterReport,
+    members: &[Respondent<'_>],
+    found: &mut FindingList,
+) {
+    let (working, voters) = count_working_disks(report, members);
+    found.cannot_commit = true;
+    found.add(
+        Severity::Error,
+        format!("{working} of {voters} voters have a working disk, so writes fail or wait"),
+        format!("follow the remedy for {}", faulty_voters(members).join(" and ")),
+    );
 }
 
 /// Reports the clocks as the member sees them that agrees with the most peers.

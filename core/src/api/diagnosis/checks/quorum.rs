@@ -4,6 +4,7 @@ use alloc::format;
 use alloc::string::{String, ToString as _};
 use alloc::vec::Vec;
 
+use super::health::lacks_working_disks;
 use super::{FindingList, Severity, has_joiner};
 use crate::api::diagnosis::remedy::{
     CommitObstacle, NamedMember, QuorumRemedy, Survivor, endpoint_remedy, labels,
@@ -110,8 +111,9 @@ pub(super) fn check(
     }
     let writes_stop = writes_fail
         || check_stalled_followers(&voters, members, found)
-        || check_stalled_commits(&voters, members, found)
-        || lacks_working_disks(&voters, members);
+        // A faulty disk explains stalled commits better, and has a finding of its own.
+        || present >= majority && lacks_working_disks(report, members)
+        || check_stalled_commits(&voters, members, found);
     for member in report.members.iter().filter(|member| member.role == MemberRole::Silent) {
         let silent = report.silent.iter().find(|silent| silent.url == member.url);
         let cause = match silent {
@@ -222,8 +224,7 @@ fn check_stalled_followers(
     true
 }
 
-/// Reports a leader that has long committed nothing, and returns whether there is one. A faulty disk
-/// explains that better, and has a finding of its own.
+/// Reports a leader that has long committed nothing, and returns whether there is one.
 fn check_stalled_commits(
     voters: &[&MemberReport],
     members: &[Respondent<'_>],
@@ -234,9 +235,6 @@ fn check_stalled_commits(
     let Some((leader, own)) = leader else { return false };
     let Some(progress) = &own.progress else { return false };
     let Some(seconds) = progress.stalled_seconds else { return false };
-    if lacks_working_disks(voters, members) {
-        return false;
-    }
     let (present, half) = (voters.iter().filter(|it| it.is_reachable()).count(), voters.len() / 2);
     // A read may have confirmed a quorum of which this client reaches too few.
     let present = voters.iter().filter(|member| member.is_reachable() || present <= half);
@@ -255,14 +253,6 @@ fn check_stalled_commits(
     found
         .add_quorum_loss(problem, QuorumRemedy::UnblockCommits(CommitObstacle::Followers(lagging)));
     true
-}
-
-/// Whether a quorum responds, but too few of those voters can write their logs.
-fn lacks_working_disks(voters: &[&MemberReport], members: &[Respondent<'_>]) -> bool {
-    let faulty =
-        members.iter().filter(|(it, own)| it.votes && own.verdict().disk_fault().is_some());
-    let (present, half) = (voters.iter().filter(|it| it.is_reachable()).count(), voters.len() / 2);
-    present > half && present - faulty.count() <= half
 }
 
 /// The voters that another voter knows with an earlier data directory. That record is durable, and

@@ -274,6 +274,22 @@ fn cluster_does_not_work_while_its_leader_commits_nothing() {
 }
 
 #[test]
+fn cluster_with_an_empty_learner_has_formed() {
+    let report = survey(|member| {
+        let mut all = responses(1, 0, &healthy_condition());
+        let mut vars: Value = serde_json::from_slice(&all[1].body).unwrap();
+        vars["raft.status"] = json!({"id": "1", "lead": "0"});
+        vars["quorate.log"] = json!({"last": {"term": 0, "index": 0}, "learners": ["1"]});
+        all[1] = response(200, &vars.to_string());
+        if member == 1 { Ok(all) } else { Err(connection_refused()) }
+    });
+    let Finding { what, remedy, .. } = &report.findings[0];
+    assert!(what.starts_with("there is no leader, so writes fail: 0 of 2 voters"), "{what}");
+    assert!(remedy.starts_with("start infra2 and infra3"), "{remedy}");
+    assert!(!remedy.contains("-force-new-cluster"), "{remedy}");
+}
+
+#[test]
 fn leader_that_steps_down_during_its_health_check_does_not_count() {
     let survey = crawl(Survey::new(&[url(1)]), |member| {
         let mut all = responses(member, 1, &healthy_condition());
