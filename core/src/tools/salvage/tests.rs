@@ -24,7 +24,9 @@ use crate::state::machine::fixture::{TestState, txn};
 use crate::state::v2::store::{Command, Verb};
 use crate::state::v3::keyspace::tests::checkpoints::{Member, OWNER};
 use crate::storage::checkpoint::CheckpointLimits;
+use crate::storage::disk_state::IDENTITY;
 use crate::storage::dump::StateSnapshot;
+use crate::storage::layout::DirLayout;
 use crate::storage::wal::{MIN_SEGMENT_BYTES, SnapshotMark, Wal, WalBatch};
 use crate::tools::backup::BackupReader;
 
@@ -306,6 +308,16 @@ fn random_damage_never_yields_a_wrong_value_or_a_silent_loss() {
         }
     }
     assert_eq!(reached, [true; 5]);
+}
+
+#[test]
+fn damaged_identity_is_named_once_by_its_real_path() {
+    let mut files = four_puts().files();
+    *files.get_mut(IDENTITY).unwrap().last_mut().unwrap() ^= 1;
+    let verification = open(&files).verify().unwrap();
+    let text = String::from_iter(verification.lines(|path| DirLayout::Member.path(path)));
+    assert!(text.starts_with("damaged: member/identity: "), "{text}");
+    assert_eq!(text.matches("/identity").count(), 1, "{text}");
 }
 
 /// Returns the keys in the backup, and the report.

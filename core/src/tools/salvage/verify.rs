@@ -7,6 +7,7 @@ use alloc::vec::Vec;
 
 use super::files::MemberFiles;
 use crate::base::error::Refusal;
+use crate::base::failure::Text;
 use crate::base::id::{LogId, LogOwner};
 use crate::storage::checkpoint::listed_segments;
 use crate::storage::disk_state::{IDENTITY, OUT_OF_SERVICE, WAL};
@@ -31,7 +32,7 @@ pub enum DirHealth {
 #[derive(Debug)]
 pub struct Verification {
     /// The path and a description of each damage.
-    damage: Vec<(String, String)>,
+    damage: Vec<(String, Text)>,
     can_serve: bool,
 }
 
@@ -48,7 +49,12 @@ impl Verification {
     /// Describes each damage. `locate` turns a path in the data directory into the real one.
     pub fn lines(&self, locate: impl Fn(&str) -> String) -> impl Iterator<Item = String> {
         let class = if self.can_serve { "damaged, not needed" } else { "damaged" };
-        self.damage.iter().map(move |(path, cause)| format!("{class}: {}: {cause}", locate(path)))
+        self.damage.iter().map(move |(path, cause)| {
+            let (path, cause) = (locate(path), cause.render(&locate));
+            // The causes that a start reports begin with their file.
+            let cause = cause.strip_prefix(&format!("{path}: ")).unwrap_or(&cause);
+            format!("{class}: {path}: {cause}")
+        })
     }
 }
 
@@ -60,7 +66,8 @@ impl MemberFiles {
     pub fn verify(&self) -> Result<Verification, Refusal> {
         let log = self.read_log(u64::MAX);
         let owner = self.owner(&log)?;
-        let mut damage = [log.damage, self.damage.clone()].concat();
+        let log_damage = log.damage.into_iter().map(|(path, cause)| (path, cause.into()));
+        let mut damage = Vec::from_iter(log_damage.chain(self.damage.clone()));
         if self.is_out_of_service {
             damage.push((OUT_OF_SERVICE.into(), "the member differs from the majority".into()));
         }
@@ -74,7 +81,7 @@ impl MemberFiles {
         let can_serve = failure.is_none() && !self.is_out_of_service && !self.has_lost_data();
         // Intact files may still not fit together.
         if let Some(failure) = failure.filter(|_| damage.is_empty()) {
-            damage.push((WAL.into(), failure.into_refusal().message));
+            damage.push((WAL.into(), failure.message));
         }
         Ok(Verification { damage, can_serve })
     }
