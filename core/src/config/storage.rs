@@ -100,10 +100,7 @@ impl StorageConfig {
             },
             snapshot_catch_up_entries: settings.number("snapshot-catchup-entries"),
             snapshots: count("max-snapshots").max(MIN_SNAPSHOTS),
-            wal_segment_bytes: wal_segment_bytes(
-                settings.host.memory,
-                settings.host.smallest_disk(),
-            ),
+            wal_segment_bytes: wal_segment_bytes(settings.host.smallest_disk()),
             segments: count("max-wals"),
             quota: quota_bytes(settings.given_quota(), settings.host.memory, settings.host.disk),
             has_default_quota: settings.given_quota() == 0,
@@ -128,8 +125,8 @@ const QUOTA_DIVISOR: u64 = 4;
 /// of them (`vm.max_map_count`).
 const MAX_DISK_QUOTA: u64 = 64 << 30;
 
-/// The disk space for four files of the log, and for the reserve.
-const DISK_OVERHEAD: u64 = 5 * wal::SEGMENT_BYTES;
+/// The disk space for the log since the last two checkpoints, and for the reserves.
+const DISK_OVERHEAD: u64 = 320 << 20;
 
 /// Locked files get the usable memory divided by this. The heap of the store and the clients may
 /// take 65 %, and the kernel cannot reclaim any of the three.
@@ -145,15 +142,13 @@ fn quota_bytes(given: i64, memory: Option<u64>, disk: Option<u64>) -> Option<u64
     }
 }
 
-/// The size in bytes of new log files, given the usable `memory` and the size of their file system.
+/// The size in bytes of new log files, given the size of their file system.
 ///
-/// A start has one file and the entries of several on the heap, and the disk must hold four beside the
-/// store. So they are smaller below 1 GiB of either.
-pub fn wal_segment_bytes(memory: Option<u64>, disk: Option<u64>) -> u64 {
+/// The disk must hold four beside the store, so they are smaller on a disk below 256 MiB.
+pub fn wal_segment_bytes(disk: Option<u64>) -> u64 {
     const MIB: u64 = 1 << 20;
-    let share = |bytes: Option<u64>| bytes.map_or(u64::MAX, |bytes| bytes / 16 / MIB * MIB);
-    let by_disk = share(disk.filter(|size| *size > 0)).max(MIB);
-    share(memory).clamp(16 * MIB, wal::SEGMENT_BYTES).min(by_disk)
+    let share = disk.filter(|size| *size > 0).map_or(u64::MAX, |size| size / 16 / MIB * MIB);
+    share.clamp(MIB, wal::SEGMENT_BYTES)
 }
 
 /// The default quota of 0.2.0, which may exceed the disk.

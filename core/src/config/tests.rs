@@ -57,7 +57,7 @@ fn defaults_form_a_single_member_cluster() {
     assert_eq!(config.election_timeout, Duration::from_secs(1));
     assert_eq!(config.storage.snapshot_count, 10_000);
     assert_eq!(config.storage.snapshot_catch_up_entries, 5_000);
-    assert_eq!(config.storage.wal_segment_bytes, 64 << 20);
+    assert_eq!(config.storage.wal_segment_bytes, 16 << 20);
     assert_eq!(config.entropy, [7; 32]);
     let bootstrap = config.bootstrap().unwrap();
     assert_eq!(bootstrap.members, MemberSource::New("default=http://localhost:2380".into()));

@@ -60,8 +60,8 @@ pub(crate) const SPARE_NAME: &str = "spare.tmp";
 /// The minimum length of a segment, in bytes.
 pub const MIN_SEGMENT_BYTES: u64 = 16 * 1024;
 
-/// The default length of a segment, in bytes.
-pub const SEGMENT_BYTES: u64 = 64 * 1024 * 1024;
+/// The default length of a segment, in bytes. A start has a whole segment on the heap beside its store.
+pub const SEGMENT_BYTES: u64 = 16 * 1024 * 1024;
 
 /// The number of snapshot marks that the log keeps, and so of retained snapshot files.
 pub(crate) const MAX_MARKS: usize = 3;

@@ -125,7 +125,7 @@ impl<'a> DataDirBuilder<'a> {
         let mut executor = DiskExecutor::new(files);
         let mut pending = DiskOps::default();
         let disk = LocalHost.disk_space(wal_dir.unwrap_or(self.dir)).map(|disk| disk.size);
-        let segment_bytes = wal_segment_bytes(LocalHost.memory(), disk);
+        let segment_bytes = wal_segment_bytes(disk);
         let mut writer =
             DataDirWriter::begin(content, TokioPlatform::random(), segment_bytes, &mut pending)
                 .with_log_in(self.wal_dir)

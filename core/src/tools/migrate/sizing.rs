@@ -5,7 +5,6 @@ use serde::Serialize;
 use super::observation::{KeyCounts, Observation, ObservedMember};
 use crate::config::store_memory_limit;
 use crate::state::v3::keyspace::{deletion_reserve, estimate_size};
-use crate::storage::wal;
 
 /// What a row of etcd's database takes besides key and value: the element's header, the revision,
 /// and the protobuf fields. In bytes.
@@ -14,9 +13,8 @@ const ROW_OVERHEAD: u64 = 48;
 const HEADROOM_PERCENT: u64 = 80;
 /// The memory for the log and the clients of a member with an empty store, in bytes.
 const MIN_MEMORY: u64 = 256 << 20;
-/// The log files that a member keeps at once: the current one, the next, and those since the last
-/// two checkpoints.
-const WAL_SEGMENTS: u64 = 4;
+/// The disk space for the log since the last two checkpoints and for its next file, in bytes.
+const LOG_BYTES: u64 = 256 << 20;
 
 /// The size of the store in Quorate, and the resources that each member needs for it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
@@ -66,7 +64,7 @@ impl Sizing {
             disk_bytes: (store_bytes / 70)
                 .saturating_mul(100)
                 .saturating_add(file)
-                .saturating_add(WAL_SEGMENTS * wal::SEGMENT_BYTES),
+                .saturating_add(LOG_BYTES),
         })
     }
 }

@@ -17,7 +17,7 @@ use crate::node::replica::durable_file::free_reserved_disk_space;
 use crate::storage::disk_state::RESERVE;
 use crate::storage::wal::location;
 
-/// The size of a WAL segment divided by the size of the reserve: 64 MiB to 1 MiB.
+/// The size of a WAL segment divided by the size of the reserve: 16 MiB to 256 KiB.
 const RESERVE_DIVISOR: u64 = 64;
 
 #[derive(Clone, Debug, Serialize, Deserialize)]
