@@ -10,7 +10,7 @@ use bytes::Bytes;
 
 use crate::base::disk::DirEntry;
 use crate::base::error::Refusal;
-use crate::base::failure::{Failure, Text};
+use crate::base::failure::Failure;
 use crate::base::id::{LogId, LogOwner};
 use crate::node::boot::directory::dry_run::DirImage;
 use crate::raft::Snapshot;
@@ -77,7 +77,7 @@ pub struct MemberFiles {
 
     pub(super) is_out_of_service: bool,
     /// The path and a description of each damage that shows in a single file, except in the log.
-    pub(super) damage: Vec<(String, Text)>,
+    pub(super) damage: Vec<(String, String)>,
 }
 
 pub(super) struct FoundSnapshot {
@@ -134,9 +134,9 @@ impl MemberFiles {
                 .hint("it was written by a later release of quorate: use that release")
         };
         self.image.files.insert(path.into(), content.clone());
-        let mut report = |cause: Text| self.damage.push((path.into(), cause));
+        let mut report = |cause: String| self.damage.push((path.into(), cause));
         if unreadable > 0 {
-            report(format!("the disk cannot read {unreadable} bytes").into());
+            report(format!("the disk cannot read {unreadable} bytes"));
         }
         match FileKind::of(path) {
             Some(FileKind::Log(..)) if wal::has_later_format(&content) => {
@@ -156,7 +156,7 @@ impl MemberFiles {
                 let content = content.filter(|(_, snapshot)| snapshot.last == id);
                 let is_intact = has_crc && content.is_some();
                 if !is_intact {
-                    report(SnapError::Damaged.to_string().into());
+                    report(SnapError::Damaged.to_string());
                 }
                 self.snapshots
                     .insert((id.index, id.term), FoundSnapshot { id, content, is_intact });
@@ -167,13 +167,13 @@ impl MemberFiles {
                     _ if segment.is_intact => {}
                     _ if !segment.is_verified => report("checksum mismatch".into()),
                     0 => report("it is damaged outside its keys and values".into()),
-                    count => report(format!("it is damaged in {count} of its values").into()),
+                    count => report(format!("it is damaged in {count} of its values")),
                 }
                 self.segments.insert(id, segment);
             }
             Some(FileKind::OutOfService) => self.is_out_of_service = true,
             Some(FileKind::Metadata(decode)) => match decode(&content) {
-                Some(failure) if failure.is_damage() => report(failure.message),
+                Some(failure) if failure.is_damage() => report("its content is invalid".into()),
                 Some(_) => return Err(later_release()),
                 None => {}
             },

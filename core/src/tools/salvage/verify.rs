@@ -50,10 +50,7 @@ impl Verification {
     pub fn lines(&self, locate: impl Fn(&str) -> String) -> impl Iterator<Item = String> {
         let class = if self.can_serve { "damaged, not needed" } else { "damaged" };
         self.damage.iter().map(move |(path, cause)| {
-            let (path, cause) = (locate(path), cause.render(&locate));
-            // The causes that a start reports begin with their file.
-            let cause = cause.strip_prefix(&format!("{path}: ")).unwrap_or(&cause);
-            format!("{class}: {path}: {cause}")
+            format!("{class}: {}: {}", locate(path), cause.render(&locate))
         })
     }
 }
@@ -66,8 +63,8 @@ impl MemberFiles {
     pub fn verify(&self) -> Result<Verification, Refusal> {
         let log = self.read_log(u64::MAX);
         let owner = self.owner(&log)?;
-        let log_damage = log.damage.into_iter().map(|(path, cause)| (path, cause.into()));
-        let mut damage = Vec::from_iter(log_damage.chain(self.damage.clone()));
+        let found = log.damage.into_iter().chain(self.damage.clone());
+        let mut damage = Vec::from_iter(found.map(|(path, cause)| (path, Text::from(cause))));
         if self.is_out_of_service {
             damage.push((OUT_OF_SERVICE.into(), "the member differs from the majority".into()));
         }
