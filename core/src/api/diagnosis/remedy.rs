@@ -183,8 +183,8 @@ impl fmt::Display for QuorumRemedy {
                     write!(f, "start {}. If no leader is elected then, ", labels(missing))?;
                 }
                 f.write_str(
-                    "the members cannot reach each other: check their peer URLs (quorate member \
-                     list), and firewalls between them",
+                    "the members cannot reach each other: their logs name the cause. Check their \
+                     peer URLs (quorate member list), and firewalls between them",
                 )
             }
             Self::ChooseLog([one, other]) => write!(
