@@ -116,6 +116,15 @@ impl Raft {
         }
     }
 
+    /// Handles a new connection to a peer, which has probably missed the earlier vote requests.
+    pub(crate) fn handle_peer_connected(&mut self, now: Instant, peer: MemberId) {
+        if let RaftRole::Candidate(candidate) = &mut self.role
+            && !candidate.votes.contains_key(&peer)
+        {
+            candidate.retry_at = now;
+        }
+    }
+
     /// Resends vote requests when due. Otherwise one lost message would cost an election timeout.
     pub(super) fn retry_vote_requests(&mut self, now: Instant) {
         if let RaftRole::Candidate(candidate) = &mut self.role

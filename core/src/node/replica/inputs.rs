@@ -273,7 +273,7 @@ impl Replica {
             LinkEvent::Unreachable => cx.raft.unreachable(peer),
             LinkEvent::SnapshotDelivered => cx.raft.snapshot_ended(peer, true),
             LinkEvent::SnapshotFailed => cx.raft.snapshot_ended(peer, false),
-            LinkEvent::Connected => {}
+            LinkEvent::Connected => cx.raft.handle_peer_connected(cx.now, peer),
             LinkEvent::SaysRemoved => self.lifecycle.stop.mark_removed(cx.now),
             LinkEvent::SaysReplaced => self.peers.handle_replaced(cx, peer),
         }

@@ -126,6 +126,19 @@ fn lost_vote_request_is_retried() {
 }
 
 #[test]
+fn vote_request_is_repeated_when_a_peer_connects() {
+    let mut net = Network::new(3);
+    let now = net.now;
+    net.raft(1).campaign(now);
+    net.flush(1);
+    net.wire.clear();
+    net.raft(1).handle_peer_connected(now, id(2));
+    net.raft(1).tick(now);
+    net.run_until_idle();
+    assert_eq!(net.leaders(), [1]);
+}
+
+#[test]
 fn leadership_is_transferred_to_a_follower() {
     let mut net = Network::new(3);
     net.elect(1);
