@@ -6,9 +6,11 @@ use alloc::string::String;
 use super::error::{V2Code, V2Error};
 use crate::api::corruption::out_of_service;
 use crate::api::not_serving::not_serving_cause;
+use crate::api::readiness::CallNeeds;
 use crate::base::http::Reply;
 use crate::interface::response::failure_message;
 use crate::interface::{RequestFailure, Response, View};
+use crate::state::v2::store::Watch;
 
 /// A possibly stale read that bypasses the log. Children are always listed in sorted order.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -46,6 +48,16 @@ impl LocalRead {
     }
 }
 
+/// Returns the head and the event of a watch that `view` completes. Such a watch is only a read, like each
+/// poll of a client that catches up. Any other must go to the node.
+pub fn past_event(view: &View, watch: &Watch) -> Option<(Response, Response)> {
+    if watch.stream || !CallNeeds::V2_CLUSTER.are_met(view) {
+        return None;
+    }
+    let event = watch.find_in(view.store.history()).ok()??;
+    Some((Response::Watching { stamp: view.stamp }, Response::Event((*event).clone())))
+}
+
 /// Returns whether non-quorum reads are served yet. They wait until the member is ready, so that a
 /// restarted member never returns older data than it returned before the restart.
 pub const fn admit(view: &View) -> bool {
@@ -75,6 +87,29 @@ mod tests {
     use super::*;
     use crate::api::v2::fixture::{text, view, with_cluster};
     use crate::base::id::MemberId;
+    use crate::state::v2::store::{Command, Store, Verb};
+
+    #[test]
+    fn only_a_single_event_from_the_history_is_served_from_the_view() {
+        let mut store = Store::new();
+        for path in ["/1/a", "/1/b", "/1/a"] {
+            let _ = store.apply(&Command::new(Verb::Put, path));
+        }
+        let view = View { store: store.image(), ..view() };
+        let last = view.store.history().last();
+        let index = |view: &View, since, stream| {
+            let watch = Watch { path: "/1//a".into(), recursive: false, stream, since };
+            match past_event(view, &watch)? {
+                (Response::Watching { .. }, Response::Event(event)) => Some(event.index),
+                other => panic!("{other:?}"),
+            }
+        };
+        assert_eq!(index(&view, last - 2, false), Some(last - 2));
+        assert_eq!(index(&view, last - 1, false), Some(last));
+        assert_eq!([0, last + 1].map(|since| index(&view, since, false)), [None; 2]);
+        assert_eq!(index(&view, last, true), None);
+        assert_eq!(index(&View { ready: false, ..view }, last, false), None);
+    }
 
     #[test]
     fn unready_member_reports_what_it_waits_for() {

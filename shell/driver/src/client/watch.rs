@@ -8,6 +8,7 @@ use bytes::Bytes;
 use quorate_core::api::Rendered;
 use quorate_core::api::budget::{Account, Reservation};
 use quorate_core::api::v2::keys;
+use quorate_core::api::v2::read::past_event;
 use quorate_core::api::watch_guard::WatchGuard;
 use quorate_core::interface::Request;
 use quorate_core::state::v2::store::Watch;
@@ -21,7 +22,8 @@ use crate::http::{BodyError, BodyStream, ServerResponse};
 use crate::platform::Platform;
 
 struct WatchBody<P: Platform> {
-    events: ResponseReceiver,
+    /// `None` if the backlog has the only event.
+    events: Option<ResponseReceiver>,
     port: ClientPort<P>,
     guard: Box<WatchGuard>,
     /// Events that were dequeued while the client was not reading. `reservation` covers them.
@@ -50,11 +52,12 @@ impl<P: Platform> BodyStream for WatchBody<P> {
                 }
                 None => {
                     assert_eq!(self.reservation.bytes(), 0, "an empty backlog holds no memory");
-                    ready!(self.events.poll_next(cx))
+                    let Some(events) = &mut self.events else { return Poll::Ready(None) };
+                    ready!(events.poll_next(cx))
                 }
             };
             let Some(event) = next else {
-                if !self.events.is_truncated() {
+                if !self.events.as_ref().is_some_and(ResponseReceiver::is_truncated) {
                     return Poll::Ready(None);
                 }
                 return self.abort(BodyError::too_slow, cx);
@@ -82,7 +85,7 @@ impl<P: Platform> BodyStream for WatchBody<P> {
 
     /// Charges queued events to the budget. The queue is short, but its events can be large.
     fn check_budget(&mut self) -> Result<(), BodyError> {
-        while let Some(event) = self.events.try_next() {
+        while let Some(event) = self.events.as_mut().and_then(ResponseReceiver::try_next) {
             self.reservation.grow(text_bytes(&event))?;
             self.backlog.push_back(event);
         }
@@ -90,7 +93,7 @@ impl<P: Platform> BodyStream for WatchBody<P> {
     }
 
     fn is_shared(&self) -> bool {
-        true
+        self.events.is_some()
     }
 }
 
@@ -110,7 +113,7 @@ fn text_bytes(event: &StreamItem) -> usize {
     }
 }
 
-/// Starts a watch. The head is sent as soon as the node has accepted the watch.
+/// Starts a watch. The head is sent as soon as the watch is accepted.
 pub(super) async fn start_watch<P: Platform>(
     port: &ClientPort<P>,
     watch: Watch,
@@ -121,14 +124,19 @@ pub(super) async fn start_watch<P: Platform>(
         let limit = port.shared.options.limits.watchers;
         return keys::too_many_watches(limit, port.cluster_id()).into();
     };
-    let mut events = port.node.request_stream(Request::Watch(watch), WATCH_QUEUE_LEN).await;
-    let first = events.first().await;
+    let past = port.shared.published.with_view(|view| past_event(view, &watch)).flatten();
+    let (first, events, backlog) = if let Some((first, event)) = past {
+        (first, None, VecDeque::from([StreamItem::Other(Box::new(event))]))
+    } else {
+        let mut events = port.node.request_stream(Request::Watch(watch), WATCH_QUEUE_LEN).await;
+        (events.first().await, Some(events), VecDeque::new())
+    };
     let Rendered::Head(head) = port.render(&first) else { return port.render_reply(&first).into() };
     let body = WatchBody {
         events,
         port: port.clone(),
         guard,
-        backlog: VecDeque::new(),
+        backlog,
         reservation: account.responses().charge(0),
         abort_reason: None,
         _permit: permit,

@@ -53,6 +53,7 @@ pub(super) fn all(settings: &BenchSettings) -> Vec<Experiment> {
     let gateway = rows(&["gateway, range of {keys} keys"]);
     let proxy = rows(&["v2 proxy, GET", "v2 proxy, recursive GET of {keys} keys"]);
     let document = rows(&["v2, PUT of a JSON document of 500 kB"]);
+    let past_event = rows(&["v2, watch from a past index"]);
     let roles = rows(&["v3, a grant to one of a user's 100 roles, and then a get"]);
     let progress = rows(&["v3, progress request of a stream with {keys} watches"]);
     let commands = rows(&[
@@ -66,6 +67,7 @@ pub(super) fn all(settings: &BenchSettings) -> Vec<Experiment> {
         Experiment::new("operations-gateway", gateway, measure_gateway).without_v2(),
         Experiment::new("operations-proxy", proxy, measure_proxy),
         Experiment::new("operations-document", document, measure_document),
+        Experiment::new("operations-past-event", past_event, measure_past_event),
         Experiment::new("operations-roles", roles, measure_roles).without_v2(),
         Experiment::new("operations-progress", progress, measure_progress).without_v2(),
         Experiment::new("operations-commands", commands, measure_commands).without_v2(),
@@ -223,6 +225,16 @@ fn measure_document(contender: &Contender, settings: &BenchSettings) -> MeasureR
     let key = format!("http://{}/v2/keys/document", servers.address(0));
     let put = || discard_body(client.put(&key).send_form([("value", &document)])?);
     Ok(vec![cpu_per_operation(settings, cpu_of(servers.pid(0)?), put)?])
+}
+
+fn measure_past_event(contender: &Contender, settings: &BenchSettings) -> MeasureResult {
+    let (servers, _) = BenchCluster::start(contender, 1, &[])?;
+    Load::fill(RequestKind::Put, &servers.addresses(), 0..500)?;
+    let client = http_client();
+    let url =
+        format!("http://{}/v2/keys/?wait=true&recursive=true&waitIndex=250", servers.address(0));
+    let poll = || discard_body(client.get(&url).call()?);
+    Ok(vec![cpu_per_operation(settings, cpu_of(servers.pid(0)?), poll)?])
 }
 
 fn measure_roles(contender: &Contender, settings: &BenchSettings) -> MeasureResult {

@@ -27,6 +27,23 @@ pub struct Watch {
     pub since: u64,
 }
 
+impl Watch {
+    /// Returns the first event in `history` that this watch matches.
+    ///
+    /// # Errors
+    /// `EventIndexCleared` (401) if the watch needs events that are no longer kept.
+    pub(crate) fn find_in(
+        &self,
+        history: &StoreHistory,
+    ) -> Result<Option<Arc<StoreEvent>>, StoreError> {
+        history.scan(&path::clean(&self.path), self.recursive, self.first_index(history))
+    }
+
+    fn first_index(&self, history: &StoreHistory) -> u64 {
+        if self.since == 0 { history.last() + 1 } else { self.since }
+    }
+}
+
 /// The result of registering a watch.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum WatchStart {
@@ -91,11 +108,10 @@ impl<W: Copy + Ord> WatchHub<W> {
         watch: &Watch,
         history: &StoreHistory,
     ) -> Result<WatchStart, StoreError> {
-        let path = path::clean(&watch.path);
-        let since = if watch.since == 0 { history.last() + 1 } else { watch.since };
-        if let Some(event) = history.scan(&path, watch.recursive, since)? {
+        if let Some(event) = watch.find_in(history)? {
             return Ok(WatchStart::Found(event));
         }
+        let (path, since) = (path::clean(&watch.path), watch.first_index(history));
         let path: Arc<str> = match self.by_path.get_key_value(&*path) {
             Some((path, _)) => path.clone(),
             None => path.into(),

@@ -1,4 +1,5 @@
-//! The watches of the v2 API. Those of the v3 API read the published view instead.
+//! The watches of the v2 API. Those of the v3 API read the published view instead, and so do most polls for
+//! a past event.
 
 use alloc::boxed::Box;
 use alloc::vec::Vec;
