@@ -55,6 +55,8 @@ pub(super) async fn dial_loop<P: Platform>(
 ) {
     let mut errors = DialErrors::default();
     let mut mismatched = false;
+    // Only one delay is cut short. Two peers whose dials fail late would wake each other without a pause.
+    let mut has_hurried = false;
     loop {
         let outcome = match link.url().await {
             Ok(url) => {
@@ -116,9 +118,10 @@ pub(super) async fn dial_loop<P: Platform>(
                 REMOVED_REDIAL_DELAY
             }
         };
-        if awaits_peer {
+        if awaits_peer && !has_hurried {
             // A peer that opens its own stream has become ready, and an election may wait for this one.
-            with_timeout(&link.context.platform, delay, slots.get(kind).attached()).await;
+            let attached = slots.get(kind).attached();
+            has_hurried = with_timeout(&link.context.platform, delay, attached).await.is_some();
         } else {
             link.context.platform.sleep(delay).await;
         }
