@@ -49,6 +49,8 @@ struct Operator {
     rng: SimRng,
     /// Whether the members are still the founders.
     has_founders: bool,
+    /// Until this time, a member that was cut off or frozen may use a connection that its peer will give up.
+    stale_until: u64,
 }
 
 impl World {
@@ -60,7 +62,8 @@ impl World {
         self.begin_discovery(&platform, &deployment);
         let rng = SimRng::new(self.lock().scenario.seed, RngStream::Routines);
         let (world, spawner) = (self.clone(), platform.spawner.clone());
-        let mut operator = Operator { world, platform, deployment, rng, has_founders: true };
+        let mut operator =
+            Operator { world, platform, deployment, rng, has_founders: true, stale_until: 0 };
         drop(spawner.spawn(async move {
             let verdict = operator.run().await;
             let state = &mut *operator.world.lock();

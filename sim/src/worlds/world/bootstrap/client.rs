@@ -47,7 +47,7 @@ impl Operator {
         let writes = self.guide(|guide| guide.writes.clone());
         let listing = self.request(host, "GET /v2/keys/log?quorum=true", "", &[200]).await?;
         writes.check(&listing).map_err(at(host))?;
-        let deadline = self.deadline();
+        let deadline = self.retry_deadline();
         loop {
             match self.read_v3(host).await {
                 Some(id) => {
@@ -75,7 +75,7 @@ impl Operator {
     /// Writes through a host. A read-only proxy must refuse that.
     pub(super) async fn write(&mut self, host: usize) -> Verdict {
         let (expected, deadline) =
-            (if self.is_readonly(host) { 501 } else { 201 }, self.deadline());
+            (if self.is_readonly(host) { 501 } else { 201 }, self.retry_deadline());
         loop {
             match self.try_write(host, TIMEOUT).await {
                 Some((status, _)) if status == expected => return Ok(()),
@@ -114,7 +114,7 @@ impl Operator {
         body: &str,
         statuses: &[u16],
     ) -> Verdict<Value> {
-        let (mut accepted, deadline) = (&statuses[..1], self.deadline());
+        let (mut accepted, deadline) = (&statuses[..1], self.retry_deadline());
         loop {
             match self.send(host, line, body, TIMEOUT).await {
                 Some((status, body)) if accepted.contains(&status) => return Ok(body),
@@ -126,9 +126,15 @@ impl Operator {
         }
     }
 
+    /// Until when a request that begins now may be repeated.
+    ///
     /// Faults have late effects: a connection to a machine that has lost power breaks only when it is used.
+    fn retry_deadline(&self) -> u64 {
+        if self.has_faults() || self.now() < self.stale_until { self.deadline() } else { 0 }
+    }
+
     async fn before_retry(&self, host: usize, deadline: u64, failure: String) -> Verdict {
-        if !self.has_faults() || self.now() > deadline {
+        if self.now() > deadline {
             return Err(at(host)(failure));
         }
         self.sleep(REQUEST_INTERVAL).await;

@@ -19,6 +19,10 @@ use crate::worlds::hosts::liveness::{FOREVER_US, Liveness as _};
 /// How long an operator waits for a change that may be unsafe. It covers most elections.
 const PATIENCE: Duration = Duration::from_millis(1500);
 
+/// The default of `-raft-read-timeout`. A write that a member forwards on a stream is lost if the stream
+/// times out before TCP has sent it again.
+const PEER_READ_TIMEOUT: u64 = 5000 * MS;
+
 /// The members by their parts.
 #[derive(Clone, Copy)]
 struct Roles {
@@ -126,8 +130,11 @@ impl Operator {
         None
     }
 
-    pub(super) fn bring_back(&self, host: usize, flags: Option<Flags>) {
+    pub(super) fn bring_back(&mut self, host: usize, flags: Option<Flags>) {
         self.record(|| format!("bring back n{host}"));
+        if flags.is_none() {
+            self.stale_until = self.now() + PEER_READ_TIMEOUT;
+        }
         let state = &mut *self.world.lock();
         state.network.heal_all();
         match flags {

@@ -160,8 +160,6 @@ impl Operator {
         // Its last request must not arrive after the voter has returned.
         self.write_until(self.now() + LAST_MESSAGE).await;
         self.bring_back(victim, stopped);
-        // A write that it forwards before it has reconnected is lost.
-        self.write_until(self.now() + SETTLE_TIME).await;
         Ok(())
     }
 
