@@ -48,7 +48,7 @@ pub(crate) const fn port_limits(limits: &ClientLimits) -> PortLimits {
 pub(crate) const PIPELINE_WORKERS: usize = 4;
 /// Interval of the link heartbeats that keep the reader of a stream from timing out.
 const HEARTBEAT_INTERVAL: Duration = Duration::from_millis(1600);
-pub(crate) const REDIAL_DELAY: Duration = Duration::from_millis(100);
+const REDIAL_DELAY: Duration = Duration::from_millis(100);
 /// Delay after a peer reported that this member was removed. The peer may be wrong, so it is
 /// dialed again.
 const REMOVED_REDIAL_DELAY: Duration = Duration::from_secs(10);

@@ -55,7 +55,7 @@ pub(super) async fn dial_loop<P: Platform>(
 ) {
     let mut errors = DialErrors::default();
     let mut mismatched = false;
-    // Only one delay is cut short. Two peers whose dials fail late would wake each other without a pause.
+    // Only one delay is cut short. Otherwise two peers could wake each other without a pause.
     let mut has_hurried = false;
     loop {
         let outcome = match link.url().await {
@@ -69,7 +69,8 @@ pub(super) async fn dial_loop<P: Platform>(
             Err(cause) => DialOutcome::Failed(cause),
         };
         mismatched = matches!(outcome, DialOutcome::ClusterMismatch(_));
-        let awaits_peer = matches!(outcome, DialOutcome::Failed(_) | DialOutcome::PeerNotReady(_));
+        // After any other failure, the node needs the delay to choose another URL.
+        let awaits_peer = matches!(outcome, DialOutcome::PeerNotReady(_));
         let delay = match outcome {
             DialOutcome::PeerNotReady(cause) if errors.tolerate_not_ready() => {
                 debug!(

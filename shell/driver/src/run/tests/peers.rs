@@ -5,7 +5,6 @@ use std::time::Duration;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 
 use super::script::{RunningNode, Script, client_port, peer_port, start};
-use crate::peer::REDIAL_DELAY;
 use crate::testing::Network;
 
 /// The script for member 1 or 2 of a two-member cluster.
@@ -62,18 +61,6 @@ async fn restarted_member_is_reconnected() {
     one.inputs.wait("link 2 Unreachable", 1).await;
     start(&network, pair(2));
     one.inputs.wait("link 2 Connected", 4).await;
-}
-
-#[tokio::test(start_paused = true)]
-async fn late_peer_is_dialed_as_soon_as_it_dials() {
-    let network = Network::default();
-    let one = start(&network, pair(1));
-    // Each tries a dead URL first. So the second member gets through soon after a failure of the first.
-    tokio::time::sleep(REDIAL_DELAY * 11 / 10).await;
-    let two = start(&network, pair(2));
-    two.inputs.wait("link 1 Connected", 2).await;
-    tokio::time::sleep(REDIAL_DELAY / 10).await;
-    assert_eq!(one.inputs.count("link 2 Connected"), 2);
 }
 
 #[tokio::test(start_paused = true)]
