@@ -39,6 +39,19 @@ proptest! {
 }
 
 #[test]
+fn write_without_entries_commits_no_overwritten_entry() {
+    let mut net = Network::with_logs(&[&[1, 3, 3], &[1, 2, 2]]);
+    let all = entries(LogId::default(), &[1, 3, 3]);
+    let body = Body::Append { prev: all[0].id(), entries: all[1..].to_vec(), commit: 3 };
+    let now = net.now;
+    net.raft(2).step(now, Message { from: id(1), to: id(2), term: 4, body });
+    assert_eq!(net.raft(2).commit(), 3);
+    assert_eq!(net.raft(2).hard_state_without_entries().commit, 1);
+    net.flush(2);
+    assert_eq!(net.raft(2).hard_state_without_entries().commit, 3);
+}
+
+#[test]
 fn leader_accepts_more_proposals_once_entries_are_committed() {
     let mut net = Network::new(3);
     net.elect(1);

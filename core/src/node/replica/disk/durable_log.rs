@@ -113,7 +113,7 @@ impl DurableLog {
         ops: &mut DiskOps,
     ) -> Ticket {
         let batch = wal::WalBatch {
-            hard_state: Some(cx.raft.hard_state()),
+            hard_state: Some(cx.raft.hard_state_without_entries()),
             entries: &[],
             mark: Some(mark),
         };
