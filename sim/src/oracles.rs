@@ -233,6 +233,7 @@ impl Oracles {
         self.store_model.log.set_on(options.v2_wide > 0);
         self.v3.model.log.set_on(options.v3_wide > 0);
         self.releases = releases::Releases::new(options);
+        self.raises = raise::Raises::new(options);
         self.backups = backups::BackupHistory::new(options);
         self.v3.set_features(options);
         self.v3.set_drift(options.drift_ppm);

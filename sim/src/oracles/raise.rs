@@ -10,6 +10,7 @@ use quorate_core::raft::Entry;
 use quorate_core::state::entry::safeguard::SafeguardEntry;
 
 use super::Violation;
+use crate::options::Options;
 
 pub(super) const NAME: &str = "raise";
 
@@ -17,6 +18,8 @@ pub(super) const MIN_RAISE: u64 = 1_000_000_000;
 
 #[derive(Debug, Default)]
 pub(super) struct Raises {
+    /// Whether the run logs the version 3.5.0. Before the nonce, that begins a migration from etcd.
+    may_migrate: bool,
     /// The highest v3 revision and v2 index in any view.
     highest: (i64, u64),
     /// The hosts whose process has lost data, and is not restored yet.
@@ -26,6 +29,10 @@ pub(super) struct Raises {
 }
 
 impl Raises {
+    pub(super) fn new(options: &Options) -> Self {
+        Self { may_migrate: options.imported > 0, ..Self::default() }
+    }
+
     pub(super) fn on_start(&mut self, node: usize) {
         self.lost.remove(&node);
         self.expected.retain(|(host, _)| *host != node);
@@ -37,6 +44,10 @@ impl Raises {
             Note::BroughtBack => drop(self.lost.remove(&node)),
             Note::Forced { removed } if !removed.is_empty() => {
                 self.expected.push((node, self.highest));
+            }
+            // etcd could not apply a raise.
+            Note::ForcedWithoutRaise if self.may_migrate => {
+                self.expected.retain(|(host, _)| *host != node);
             }
             _ => {}
         }
