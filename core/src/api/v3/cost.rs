@@ -20,7 +20,7 @@ const ELEMENT_BYTES: usize = 640;
 
 /// The measured cost of a watch besides its keys: its entries in the stream and in two indexes, whose nodes
 /// are half full, as the allocator rounds them up.
-const WATCH_BYTES: usize = 850;
+const WATCH_BYTES: usize = 600;
 
 /// The decoder refuses messages that are nested deeper.
 const MAX_DEPTH: u32 = 100;

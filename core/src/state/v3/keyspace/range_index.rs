@@ -8,9 +8,8 @@ use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::sync::Arc;
 use core::cmp::Ordering;
 
-use bytes::Bytes;
-
 use crate::base::rng::scramble;
+use crate::proto::watch::WatchCreateRequest;
 use crate::state::span::KeySpan;
 
 #[derive(Clone, Debug)]
@@ -21,10 +20,11 @@ pub(super) struct RangeIndex<W> {
     additions: u64,
 }
 
+/// The keys of a watch. They are copies, so that a long-lived watch does not keep the request's buffer alive.
 #[derive(Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct WatchedRange {
-    key: Bytes,
-    range_end: Bytes,
+    pub(super) key: Box<[u8]>,
+    pub(super) range_end: Box<[u8]>,
 }
 
 type Subtree<W> = Option<Box<RangeNode<W>>>;
@@ -42,8 +42,17 @@ pub(super) struct RangeNode<W> {
 }
 
 impl WatchedRange {
+    pub(super) fn of(request: &WatchCreateRequest) -> Arc<Self> {
+        let key = if request.key.is_empty() { b"\0" } else { &request.key[..] };
+        Arc::new(Self { key: key.into(), range_end: request.range_end[..].into() })
+    }
+
+    pub(super) fn span(&self) -> KeySpan<'_> {
+        KeySpan::new(&self.key, &self.range_end)
+    }
+
     fn ends_after(&self, key: &[u8]) -> bool {
-        KeySpan::new(&self.key, &self.range_end).is_before_end(key)
+        self.span().is_before_end(key)
     }
 
     /// Orders ranges by their end: whether it is unbounded, its key, and whether that is included.
@@ -61,9 +70,8 @@ impl<W: Copy + Ord> RangeIndex<W> {
     }
 
     /// Adds a watch, replacing any watch with the same ID.
-    pub(super) fn add(&mut self, watch: W, key: Bytes, range_end: Bytes) {
+    pub(super) fn add(&mut self, watch: W, range: Arc<WatchedRange>) {
         self.remove(watch);
-        let range = Arc::new(WatchedRange { key, range_end });
         self.additions += 1;
         insert(&mut self.root, &range, watch, scramble(self.additions));
         self.ranges.insert(watch, range);

@@ -13,6 +13,7 @@ mod read;
 use alloc::boxed::Box;
 use alloc::collections::{BTreeMap, BTreeSet, VecDeque};
 use alloc::string::{String, ToString as _};
+use alloc::sync::Arc;
 use alloc::vec::Vec;
 use core::task::Poll;
 
@@ -21,14 +22,12 @@ use prost::Message as _;
 pub use self::events::DeferredEvents;
 use self::events::EventFilter;
 use self::queue::WatchQueue;
-use super::range_index::RangeIndex;
-use super::watch_index::watched_range;
+use super::range_index::{RangeIndex, WatchedRange};
 use super::{KeyspaceError, KeyspaceImage, KeyspaceState, Prefetch};
 use crate::base::thresholds::Threshold;
 use crate::proto::ResponseHeader;
 use crate::proto::kv::Event;
 use crate::proto::watch::{WatchCreateRequest, WatchResponse};
-use crate::state::span::KeySpan;
 
 /// The watch ID in responses that belong to no watch, or to all watches.
 const NO_WATCH: i64 = -1;
@@ -152,12 +151,12 @@ impl WatchStream {
     /// revision is compacted. In both cases, [`next`](Self::next) returns the response. The caller
     /// must have checked the client's read permission.
     pub fn create(&mut self, image: &KeyspaceImage, request: &WatchCreateRequest) -> Option<i64> {
-        let (key, range_end) = watched_range(request);
+        let range = WatchedRange::of(request);
         if request.start_revision < 0 {
             self.refuse(image, ["etcdserver: ", &KeyspaceError::Compacted.to_string()].concat());
             return None;
         }
-        if KeySpan::new(&key, &range_end).is_empty() {
+        if range.span().is_empty() {
             self.refuse(image, "mvcc: watcher range is empty".into());
             return None;
         }
@@ -185,12 +184,11 @@ impl WatchStream {
         }
         let unsynced =
             (next <= image.revision().max(self.synced_to)).then(|| self.unsynced.push_back(id));
-        self.index.add(id, key.clone(), range_end.clone());
+        self.index.add(id, Arc::clone(&range));
         let prev_kv_after = if request.prev_kv { image.compacted() } else { i64::MAX };
         plant!(CompactedPrevKv if request.prev_kv, let prev_kv_after = 0);
         let filter = EventFilter {
-            key,
-            range_end,
+            range,
             no_put: request.filters.contains(&0),
             no_delete: request.filters.contains(&1),
             prev_kv_after,
@@ -233,7 +231,7 @@ impl WatchStream {
     ) {
         let watches = self.watches.iter();
         let refused = watches.filter_map(|(id, watch)| {
-            Some((*id, reason(&watch.filter.key, &watch.filter.range_end)?))
+            Some((*id, reason(&watch.filter.range.key, &watch.filter.range.range_end)?))
         });
         for (id, reason) in refused.collect::<Vec<_>>() {
             self.cancel_with_reason(image, id, reason);

@@ -2,10 +2,8 @@
 
 use alloc::collections::BTreeSet;
 
-use bytes::Bytes;
-
 use super::KeyspaceImage;
-use super::range_index::RangeIndex;
+use super::range_index::{RangeIndex, WatchedRange};
 use crate::base::thresholds::Threshold;
 use crate::proto::watch::WatchCreateRequest;
 
@@ -30,8 +28,7 @@ impl<S: Copy + Ord> WatchIndex<S> {
 
     /// Adds a new watch. Wake its stream afterwards, because it may have missed a change.
     pub fn add(&mut self, stream: S, watch: i64, request: &WatchCreateRequest) {
-        let (key, range_end) = watched_range(request);
-        self.index.add((stream, watch), key, range_end);
+        self.index.add((stream, watch), WatchedRange::of(request));
     }
 
     /// Removes a canceled watch.
@@ -89,13 +86,6 @@ impl<S: Copy + Ord> WatchIndex<S> {
         self.compacted = image.compacted();
         woken
     }
-}
-
-/// Returns the `key` and `range_end` of a watch. They are copied, so that a long-lived watch does
-/// not keep the request's buffer alive.
-pub(super) fn watched_range(request: &WatchCreateRequest) -> (Bytes, Bytes) {
-    let key = if request.key.is_empty() { b"\0" } else { &request.key[..] };
-    (Bytes::copy_from_slice(key), Bytes::copy_from_slice(&request.range_end))
 }
 
 #[cfg(test)]

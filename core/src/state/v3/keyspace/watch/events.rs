@@ -1,16 +1,16 @@
 //! Selects the changes that a watch reports, and builds their events in batches.
 
 use alloc::collections::VecDeque;
+use alloc::sync::Arc;
 use alloc::vec::Vec;
 use core::ops::{ControlFlow, Range};
-
-use bytes::Bytes;
 
 use crate::base::thresholds::Threshold;
 use crate::proto::kv::Event;
 use crate::state::span::KeySpan;
 use crate::state::tree::Direction;
 use crate::state::v3::keyspace::prefetch::request_all;
+use crate::state::v3::keyspace::range_index::WatchedRange;
 use crate::state::v3::keyspace::record::KeyRecord;
 use crate::state::v3::keyspace::scan::{BYTES_PER_VISIT, Slice, held_bytes};
 use crate::state::v3::keyspace::{KeyChange, KeyspaceImage, KeyspaceState};
@@ -21,8 +21,7 @@ const RECORD_OVERHEAD: usize = 64;
 /// Which changes a watch reports, and with which records.
 #[derive(Clone, Debug)]
 pub(super) struct EventFilter {
-    pub(super) key: Bytes,
-    pub(super) range_end: Bytes,
+    pub(super) range: Arc<WatchedRange>,
     pub(super) no_put: bool,
     pub(super) no_delete: bool,
     /// Events after this revision carry `prev_kv`. Older previous values were already compacted
@@ -33,7 +32,7 @@ pub(super) struct EventFilter {
 
 impl EventFilter {
     pub(super) fn span(&self) -> KeySpan<'_> {
-        KeySpan::new(&self.key, &self.range_end)
+        self.range.span()
     }
 
     pub(super) fn matches(&self, change: &KeyChange) -> bool {

@@ -1,5 +1,7 @@
+use alloc::sync::Arc;
 use alloc::vec::Vec;
 
+use bytes::Bytes;
 use proptest::collection::vec as many;
 use proptest::prelude::*;
 
@@ -39,7 +41,7 @@ proptest! {
     ) {
         let mut index = RangeIndex::new();
         for (id, ((key, end), _)) in ranges.iter().enumerate() {
-            index.add(id, key.clone(), end.clone());
+            index.add(id, Arc::new(WatchedRange { key: key[..].into(), range_end: end[..].into() }));
         }
         let (ended, left): (Vec<_>, Vec<_>) =
             ranges.iter().enumerate().partition(|(_, (_, ended))| *ended);
