@@ -6,7 +6,6 @@ use alloc::string::String;
 use super::error::{V2Code, V2Error};
 use crate::api::corruption::out_of_service;
 use crate::api::not_serving::not_serving_cause;
-use crate::api::readiness::CallNeeds;
 use crate::base::http::Reply;
 use crate::interface::response::failure_message;
 use crate::interface::{RequestFailure, Response, View};
@@ -51,11 +50,17 @@ impl LocalRead {
 /// Returns the head and the event of a watch that `view` completes. Such a watch is only a read, like each
 /// poll of a client that catches up. Any other must go to the node.
 pub fn past_event(view: &View, watch: &Watch) -> Option<(Response, Response)> {
-    if watch.stream || !CallNeeds::V2_CLUSTER.are_met(view) {
+    if watch.stream || !admit(view) || view.phase().is_starting() {
         return None;
     }
     let event = watch.find_in(view.store.history()).ok()??;
     Some((Response::Watching { stamp: view.stamp }, Response::Event((*event).clone())))
+}
+
+/// The cost of rendering a watch's response in the [budget](crate::api::budget). Its buffer grows by doubling.
+pub fn event_cost(response: &Response) -> usize {
+    let Response::Event(event) = response else { return 0 };
+    2 * event.data_bytes()
 }
 
 /// Returns whether non-quorum reads are served yet. They wait until the member is ready, so that a

@@ -8,7 +8,7 @@ use bytes::Bytes;
 use quorate_core::api::Rendered;
 use quorate_core::api::budget::{Account, Reservation};
 use quorate_core::api::v2::keys;
-use quorate_core::api::v2::read::past_event;
+use quorate_core::api::v2::read::{event_cost, past_event};
 use quorate_core::api::watch_guard::WatchGuard;
 use quorate_core::interface::Request;
 use quorate_core::state::v2::store::Watch;
@@ -47,7 +47,7 @@ impl<P: Platform> BodyStream for WatchBody<P> {
             }
             let next = match self.backlog.pop_front() {
                 Some(event) => {
-                    self.reservation.release(text_bytes(&event));
+                    self.reservation.release(cost(&event));
                     Some(event)
                 }
                 None => {
@@ -86,7 +86,7 @@ impl<P: Platform> BodyStream for WatchBody<P> {
     /// Charges queued events to the budget. The queue is short, but its events can be large.
     fn check_budget(&mut self) -> Result<(), BodyError> {
         while let Some(event) = self.events.as_mut().and_then(ResponseReceiver::try_next) {
-            self.reservation.grow(text_bytes(&event))?;
+            self.reservation.grow(cost(&event))?;
             self.backlog.push_back(event);
         }
         if self.backlog.len() > WATCH_QUEUE_LEN { Err(BodyError::too_slow()) } else { Ok(()) }
@@ -106,10 +106,10 @@ impl<P: Platform> WatchBody<P> {
     }
 }
 
-fn text_bytes(event: &StreamItem) -> usize {
+fn cost(event: &StreamItem) -> usize {
     match event {
         StreamItem::Event(text) => text.len(),
-        StreamItem::Other(_) => 0,
+        StreamItem::Other(response) => event_cost(response),
     }
 }
 
@@ -125,6 +125,10 @@ pub(super) async fn start_watch<P: Platform>(
         return keys::too_many_watches(limit, port.cluster_id()).into();
     };
     let past = port.shared.published.with_view(|view| past_event(view, &watch)).flatten();
+    // Without room for a copy of its own, the client shares the node's.
+    let account = account.responses();
+    let past = past.filter(|(_, event)| account.fits(event_cost(event)));
+    let reservation = account.charge(past.as_ref().map_or(0, |(_, event)| event_cost(event)));
     let (first, events, backlog) = if let Some((first, event)) = past {
         (first, None, VecDeque::from([StreamItem::Other(Box::new(event))]))
     } else {
@@ -137,7 +141,7 @@ pub(super) async fn start_watch<P: Platform>(
         port: port.clone(),
         guard,
         backlog,
-        reservation: account.responses().charge(0),
+        reservation,
         abort_reason: None,
         _permit: permit,
     };
