@@ -237,6 +237,7 @@ impl Replica {
         plant!(ReadTooEarly, replica.cx.ready = true);
         replica.repair.entry_offer.files = booted.repairs.entries;
         replica.repair.entry_offer.roster_nonce = booted.repairs.roster_nonce;
+        replica.secret.has_roster = booted.repairs.roster_nonce.is_some();
         if let Some(roster) = &booted.repairs.unsaved_roster {
             replica.repair.roster.write(roster, fx.ops);
         }

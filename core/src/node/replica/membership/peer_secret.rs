@@ -38,6 +38,8 @@ pub(crate) struct SecretKeeper {
     port: Option<(PeerSecret, bool)>,
     /// The hash that the roster requires. It stands in for the state until this member has caught up.
     roster_hash: Option<SecretHash>,
+    /// Whether the start has found a roster that lists this member.
+    pub(crate) has_roster: bool,
     file: DurableFile,
     /// The secret in the file.
     saved: Option<PeerSecret>,
@@ -68,6 +70,7 @@ impl SecretKeeper {
             status: SecretStatus { withholds_records: true, ..booted.status() },
             port: None,
             roster_hash: booted.roster_hash,
+            has_roster: false,
             file: DurableFile::new(DurableFileKind::PeerSecret, Retry::default()),
             saved: booted.saved,
             written: None,
@@ -142,8 +145,11 @@ impl SecretKeeper {
             self.first_rollout_ends = rollout_ends;
         }
         // A joiner replays keys before the entries that protect them, and before its own addition.
+        // A member that has lost its commit index applies nothing either, but its roster knows the secret,
+        // and there may be no leader until it has repaired its peers.
+        let is_joiner = local.is_none() && (!self.has_roster || cx.raft.leader().is_some());
         let withholds_records =
-            local.is_none() || cx.restricts_clients() && cx.now < self.first_rollout_ends;
+            is_joiner || cx.restricts_clients() && cx.now < self.first_rollout_ends;
         let obstacle = self.obstacle(cx, peers);
         let status = SecretStatus { held, required, withholds_records, report, obstacle };
         if status.obstacle != self.status.obstacle {
