@@ -521,8 +521,7 @@ impl Raft {
     /// The hard state for a write without entries. The disk may still have other entries in place of the
     /// unwritten ones, and a start would apply those if the commit index covered them.
     pub(crate) fn hard_state_without_entries(&self) -> HardState {
-        let submitted = self.log.last().index - self.log.unwritten().0 as u64;
-        HardState { commit: self.commit.min(submitted), ..self.hard_state() }
+        HardState { commit: self.commit.min(self.log.submitted()), ..self.hard_state() }
     }
 
     /// This member.

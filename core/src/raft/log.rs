@@ -222,6 +222,11 @@ impl Log {
         self.entries.iter_mut()
     }
 
+    /// The index of the last entry that was submitted to the disk.
+    pub(crate) const fn submitted(&self) -> u64 {
+        self.submitted
+    }
+
     /// The number and data size of the entries that were not yet submitted to the disk.
     pub fn unwritten(&self) -> (usize, usize) {
         let count = usize::try_from(self.last().index - self.submitted).unwrap_or(usize::MAX);
