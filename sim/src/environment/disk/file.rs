@@ -33,6 +33,8 @@ pub(super) struct File {
     page_cache: Option<FileContent>,
     /// Whether a fault has corrupted durable bytes.
     corrupt: bool,
+    /// The checksum of the durable content before the first such fault.
+    intact_checksum: Option<u32>,
 }
 
 impl File {
@@ -70,6 +72,11 @@ impl File {
         let differing = before.iter().zip(&after).enumerate().filter(|(_, (old, new))| old != new);
         // Bytes that a pending write replaces cannot go bad.
         if differing.clone().all(|(at, _)| self.is_overwritten(at as u64)) {
+            return false;
+        }
+        // A misplaced sector can equal the one that an earlier fault has destroyed. That is no damage.
+        let intact = *self.intact_checksum.get_or_insert_with(|| crc32fast::hash(&before));
+        if self.corrupt && crc32fast::hash(&after) == intact {
             return false;
         }
         for (at, (_, new)) in differing {

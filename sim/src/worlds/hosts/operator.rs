@@ -38,7 +38,8 @@ const SECOND: u64 = 1_000_000_000;
 /// How long the operator waits for a remedy to work. An election takes less.
 const REMEDY_TIMEOUT: u64 = 5 * SECOND;
 
-/// How long it waits for a forced start, which first asks the peers.
+/// How long it waits for a forced start, which first asks its own URLs, and then the peers. Each of the two
+/// takes longer by what the election timeout has above its default.
 const FORCE_TIMEOUT: u64 = 10 * SECOND;
 
 /// The time for all remedies, beyond that of the liveness phase. A forced start may fail once or
@@ -438,12 +439,13 @@ fn force(world: &mut impl Liveness, host: usize) {
 }
 
 fn stop_others(world: &mut impl Liveness, forced: ForcedStart) {
-    let WorldParts { host_states, oracles, .. } = world.parts();
+    let WorldParts { options, host_states, oracles, .. } = world.parts();
     let (count, now) = (host_states.count(), oracles.time());
+    let slack = (options.election_ms * 1_000_000).saturating_sub(SECOND);
     oracles.expect_forced_start();
     update(world, |recovery| {
         recovery.forced_start = Some(forced);
-        recovery.next_reading = Some(now + FORCE_TIMEOUT);
+        recovery.next_reading = Some(now + FORCE_TIMEOUT + 2 * slack);
     });
     world.set_healthy(&[forced.host]);
     (0..count).filter(|host| *host != forced.host).for_each(|host| stop(world, host));
