@@ -1,6 +1,6 @@
 //! Tests that no client can exhaust a member's memory, and that large legitimate loads are served.
 
-use std::io::Write as _;
+use std::io::{Read as _, Write as _};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
@@ -328,6 +328,7 @@ fn member_with_1_gib_holds_200_000_watches_of_one_stream() {
     block_on(async {
         let client = GrpcClient::connect(&cluster.url(0, ""), "").await.unwrap();
         let mut call = client.open(RpcMethod::Watch).await.unwrap();
+        let before = cluster.process(0).heap_bytes();
         for batch in 0..200 {
             for key in (0..1000).map(|key| format!("{batch:016}{key:016}")) {
                 call.send(&watch(WatchCreateRequest { key: key.into(), ..Default::default() }));
@@ -340,6 +341,9 @@ fn member_with_1_gib_holds_200_000_watches_of_one_stream() {
                 );
             }
         }
+        let growth = cluster.process(0).heap_bytes() - before;
+        let counted = metric(&cluster, "quorate_client_memory_bytes");
+        assert!(growth <= counted, "the watches count {counted} bytes, but take {growth}");
     });
     assert_restart_keeps_data(&mut cluster);
 }
@@ -499,6 +503,27 @@ fn v2_history_and_stalled_v2_watches_keep_few_large_values() {
         assert_eq!(since(indexes[0]).at("/errorCode"), 401);
         assert_eq!(since(indexes[10]).at("/node/modifiedIndex"), indexes[10]);
         assert_restart_keeps_data(&mut cluster);
+    }
+}
+
+#[test]
+#[ignore = "slow"]
+fn stalled_polls_of_a_past_v2_event_stay_within_the_budget() {
+    let mut cluster = member_with_1_gib(&["-max-client-memory-bytes", "80000000"]);
+    let index = cluster.put(0, "/a", &"x".repeat(8 * MB)).index();
+    let before = cluster.process(0).heap_bytes();
+    let request = format!("GET /v2/keys/a?wait=true&waitIndex={index} HTTP/1.0\r\n\r\n");
+    let polls = Vec::from_iter((0..50).map(|_| {
+        let mut poll = raw::connect(&cluster.url(0, ""));
+        poll.write_all(request.as_bytes()).unwrap();
+        // More than the head, so the event has been rendered.
+        poll.read_exact(&mut [0; 1000]).unwrap();
+        poll
+    }));
+    let growth = cluster.process(0).heap_bytes().saturating_sub(before);
+    assert!(growth < 100 * MB, "the polls take {growth} bytes");
+    for poll in polls {
+        assert_eq!(raw::read_to_end(poll).len().div_ceil(MB), 8);
     }
 }
 
