@@ -89,11 +89,14 @@ impl Process {
     /// Waits until the output has a line with `text`, and returns that line.
     ///
     /// # Panics
-    /// If the process exits meanwhile.
+    /// If the process exits without such a line.
     pub(crate) fn await_log(&mut self, text: &str) -> String {
         wait_for(&format!("the process logs {text:?}"), || {
-            assert!(self.is_running(), "the process exited before it logged {text:?}");
-            self.log().lines().find(|line| line.contains(text)).map(str::to_owned)
+            // The line may be the last one before an exit.
+            let was_running = self.is_running();
+            let line = self.log().lines().find(|line| line.contains(text)).map(str::to_owned);
+            assert!(was_running || line.is_some(), "the process exited before it logged {text:?}");
+            line
         })
     }
 
