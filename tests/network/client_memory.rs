@@ -508,22 +508,24 @@ fn v2_history_and_stalled_v2_watches_keep_few_large_values() {
 
 #[test]
 #[ignore = "slow"]
-fn stalled_polls_of_a_past_v2_event_stay_within_the_budget() {
+fn stalled_polls_of_past_v2_events_share_their_values() {
     let mut cluster = member_with_1_gib(&["-max-client-memory-bytes", "80000000"]);
-    let index = cluster.put(0, "/a", &"x".repeat(8 * MB)).index();
+    // JSON takes six bytes for each of these characters.
+    let indexes = ["/a", "/b"].map(|key| cluster.put(0, key, &"<".repeat(2 * MB)).index());
     let before = cluster.process(0).heap_bytes();
-    let request = format!("GET /v2/keys/a?wait=true&waitIndex={index} HTTP/1.0\r\n\r\n");
-    let polls = Vec::from_iter((0..50).map(|_| {
+    let polls = Vec::from_iter(indexes.iter().cycle().take(30).map(|index| {
         let mut poll = raw::connect(&cluster.url(0, ""));
-        poll.write_all(request.as_bytes()).unwrap();
-        // More than the head, so the event has been rendered.
+        let query = format!("wait=true&recursive=true&waitIndex={index}");
+        write!(poll, "GET /v2/keys?{query} HTTP/1.0\r\n\r\n").unwrap();
+        // This is more than the head, so the member has begun to render the event.
         poll.read_exact(&mut [0; 1000]).unwrap();
         poll
     }));
     let growth = cluster.process(0).heap_bytes().saturating_sub(before);
-    assert!(growth < 100 * MB, "the polls take {growth} bytes");
+    assert!(growth < 40 * MB, "the polls take {growth} bytes");
+    cluster.put(0, "/c", "1").ok();
     for poll in polls {
-        assert_eq!(raw::read_to_end(poll).len().div_ceil(MB), 8);
+        assert_eq!(raw::read_to_end(poll).len().div_ceil(MB), 12);
     }
 }
 

@@ -1,5 +1,7 @@
 //! Serves v2 watches as long polls: the head is sent at once, and events follow in the body.
 
+mod past_event;
+
 use std::collections::VecDeque;
 use std::sync::Arc;
 use std::task::{Context, Poll, ready};
@@ -8,7 +10,6 @@ use bytes::Bytes;
 use quorate_core::api::Rendered;
 use quorate_core::api::budget::{Account, Reservation};
 use quorate_core::api::v2::keys;
-use quorate_core::api::v2::read::{event_cost, past_event};
 use quorate_core::api::watch_guard::WatchGuard;
 use quorate_core::interface::Request;
 use quorate_core::state::v2::store::Watch;
@@ -22,8 +23,7 @@ use crate::http::{BodyError, BodyStream, ServerResponse};
 use crate::platform::Platform;
 
 struct WatchBody<P: Platform> {
-    /// `None` if the backlog has the only event.
-    events: Option<ResponseReceiver>,
+    events: ResponseReceiver,
     port: ClientPort<P>,
     guard: Box<WatchGuard>,
     /// Events that were dequeued while the client was not reading. `reservation` covers them.
@@ -47,17 +47,16 @@ impl<P: Platform> BodyStream for WatchBody<P> {
             }
             let next = match self.backlog.pop_front() {
                 Some(event) => {
-                    self.reservation.release(cost(&event));
+                    self.reservation.release(text_bytes(&event));
                     Some(event)
                 }
                 None => {
                     assert_eq!(self.reservation.bytes(), 0, "an empty backlog holds no memory");
-                    let Some(events) = &mut self.events else { return Poll::Ready(None) };
-                    ready!(events.poll_next(cx))
+                    ready!(self.events.poll_next(cx))
                 }
             };
             let Some(event) = next else {
-                if !self.events.as_ref().is_some_and(ResponseReceiver::is_truncated) {
+                if !self.events.is_truncated() {
                     return Poll::Ready(None);
                 }
                 return self.abort(BodyError::too_slow, cx);
@@ -85,15 +84,15 @@ impl<P: Platform> BodyStream for WatchBody<P> {
 
     /// Charges queued events to the budget. The queue is short, but its events can be large.
     fn check_budget(&mut self) -> Result<(), BodyError> {
-        while let Some(event) = self.events.as_mut().and_then(ResponseReceiver::try_next) {
-            self.reservation.grow(cost(&event))?;
+        while let Some(event) = self.events.try_next() {
+            self.reservation.grow(text_bytes(&event))?;
             self.backlog.push_back(event);
         }
         if self.backlog.len() > WATCH_QUEUE_LEN { Err(BodyError::too_slow()) } else { Ok(()) }
     }
 
     fn is_shared(&self) -> bool {
-        self.events.is_some()
+        true
     }
 }
 
@@ -106,10 +105,10 @@ impl<P: Platform> WatchBody<P> {
     }
 }
 
-fn cost(event: &StreamItem) -> usize {
+fn text_bytes(event: &StreamItem) -> usize {
     match event {
         StreamItem::Event(text) => text.len(),
-        StreamItem::Other(response) => event_cost(response),
+        StreamItem::Other(_) => 0,
     }
 }
 
@@ -117,31 +116,25 @@ fn cost(event: &StreamItem) -> usize {
 pub(super) async fn start_watch<P: Platform>(
     port: &ClientPort<P>,
     watch: Watch,
-    guard: Box<WatchGuard>,
+    mut guard: Box<WatchGuard>,
     account: &Account,
 ) -> ServerResponse {
     let Ok(permit) = Arc::clone(&port.v2_watches).try_acquire_owned() else {
         let limit = port.shared.options.limits.watchers;
         return keys::too_many_watches(limit, port.cluster_id()).into();
     };
-    let past = port.shared.published.with_view(|view| past_event(view, &watch)).flatten();
-    // Without room for a copy of its own, the client shares the node's.
-    let account = account.responses();
-    let past = past.filter(|(_, event)| account.fits(event_cost(event)));
-    let reservation = account.charge(past.as_ref().map_or(0, |(_, event)| event_cost(event)));
-    let (first, events, backlog) = if let Some((first, event)) = past {
-        (first, None, VecDeque::from([StreamItem::Other(Box::new(event))]))
-    } else {
-        let mut events = port.node.request_stream(Request::Watch(watch), WATCH_QUEUE_LEN).await;
-        (events.first().await, Some(events), VecDeque::new())
-    };
+    if let Some(response) = past_event::respond(port, &watch, &mut guard, account) {
+        return response;
+    }
+    let mut events = port.node.request_stream(Request::Watch(watch), WATCH_QUEUE_LEN).await;
+    let first = events.first().await;
     let Rendered::Head(head) = port.render(&first) else { return port.render_reply(&first).into() };
     let body = WatchBody {
         events,
         port: port.clone(),
         guard,
-        backlog,
-        reservation,
+        backlog: VecDeque::new(),
+        reservation: account.responses().charge(0),
         abort_reason: None,
         _permit: permit,
     };
