@@ -27,6 +27,8 @@ pub(crate) struct ClusterTruth {
     pub(crate) config: Option<Configuration>,
     /// Increases with each change, so that a state that comes back differs from the earlier one.
     pub(crate) changes: u64,
+    /// The hosts that have each other's data. No list leads to a member at such a host.
+    pub(crate) swapped: Vec<usize>,
 }
 
 /// The state of one process. Without a log, it has term 0.
@@ -210,6 +212,7 @@ impl StatusCheck<'_> {
             |id| self.respondents().any(|it| it.term > 0 && it.config.voters.contains(&id));
         let is_missed = |host: &&usize| {
             matches!(self.contacts[**host], Contact::NotAsked | Contact::NoResponse)
+                && !self.truth.swapped.contains(host)
                 && self.truth.processes[**host]
                     .as_ref()
                     .and_then(|it| it.member)

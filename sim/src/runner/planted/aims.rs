@@ -42,6 +42,8 @@ pub(super) fn suits(bug: Bug, it: &Options) -> bool {
     let has_sick_disks =
         it.lasting_faults > 0 && it.operations + it.divergence + it.v3_tenants == 0;
     match bug {
+        // Only a run without faults gives a member a second name.
+        MoveReachedMember => it.scaling > 1 && it.safety_ms == 0,
         _ if needs_scaling(bug) => it.scaling > 0,
         SkipUnresolvable => it.srv > 0,
         RegisterTwice => it.discovery > 0 && it.http_fail_ppm > 0,

@@ -197,6 +197,7 @@ pub(super) fn truth(world: &mut impl Liveness) -> ClusterTruth {
     let changes = host_states.shown_changes + stats.restarts + stats.pauses;
     let config = oracles.committed_log().configurations().latest().cloned();
     let impostors = Vec::from_iter(host_states.all.iter().map(|it| it.impersonates.is_some()));
+    let swapped = Vec::from_iter((0..host_states.count()).filter(|it| host_states.is_swapped(*it)));
     let process = |(host, is_impostor)| {
         if world.is_paused(host) {
             return None;
@@ -207,5 +208,5 @@ pub(super) fn truth(world: &mut impl Liveness) -> ClusterTruth {
         })?
     };
     let processes = impostors.into_iter().enumerate().map(process).collect();
-    ClusterTruth { processes, config, changes }
+    ClusterTruth { processes, config, changes, swapped }
 }
