@@ -57,12 +57,6 @@ pub fn past_event(view: &View, watch: &Watch) -> Option<(Response, Response)> {
     Some((Response::Watching { stamp: view.stamp }, Response::Event((*event).clone())))
 }
 
-/// The cost of rendering a watch's response in the [budget](crate::api::budget). Its buffer grows by doubling.
-pub fn event_cost(response: &Response) -> usize {
-    let Response::Event(event) = response else { return 0 };
-    2 * event.data_bytes()
-}
-
 /// Returns whether non-quorum reads are served yet. They wait until the member is ready, so that a
 /// restarted member never returns older data than it returned before the restart.
 pub const fn admit(view: &View) -> bool {

@@ -72,14 +72,6 @@ pub struct StoreEvent {
     pub refresh: bool,
 }
 
-impl StoreEvent {
-    /// The size of the paths and values of a change.
-    pub(crate) fn data_bytes(&self) -> usize {
-        let nodes = [Some(&self.node), self.prev.as_ref()].into_iter().flatten();
-        nodes.map(|node| node.path.len() + node.value.as_ref().map_or(0, Bytes::len)).sum()
-    }
-}
-
 /// A node of the tree as clients see it.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct NodeView {

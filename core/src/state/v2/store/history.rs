@@ -5,7 +5,7 @@ use alloc::format;
 use alloc::sync::Arc;
 use alloc::vec::Vec;
 
-use super::{Action, StoreError, StoreErrorCode, StoreEvent, path};
+use super::{Action, NodeView, StoreError, StoreErrorCode, StoreEvent, path};
 
 /// The maximum number of events. etcd cannot read a dump with another capacity.
 pub(crate) const CAPACITY: u64 = 1000;
@@ -36,7 +36,7 @@ pub struct StoreHistory {
     start: u64,
     /// The index of the latest event, retained or not.
     last: u64,
-    /// The total [size](StoreEvent::data_bytes) of the retained events.
+    /// The total [`event_bytes`] of the retained events.
     bytes: u64,
     max_bytes: u64,
 }
@@ -135,9 +135,9 @@ impl StoreHistory {
     /// Appends an event. Panics if its index does not follow the last one.
     pub(crate) fn push(&mut self, event: Arc<StoreEvent>) {
         assert!(event.index == self.last + 1, "each index has one event");
-        self.bytes += event.data_bytes() as u64;
+        self.bytes += event_bytes(&event);
         if event.index - self.start >= CAPACITY {
-            self.bytes -= self.event(self.start).map_or(0, |oldest| oldest.data_bytes() as u64);
+            self.bytes -= self.event(self.start).map_or(0, |oldest| event_bytes(oldest));
             self.start += 1;
         }
         self.last = event.index;
@@ -165,7 +165,7 @@ impl StoreHistory {
     pub(super) fn recount(&self) {
         let events =
             (self.start..=self.last).map(|index| self.event(index).expect("it is retained"));
-        let bytes: u64 = events.map(|event| event.data_bytes() as u64).sum();
+        let bytes: u64 = events.map(|event| event_bytes(event)).sum();
         assert_eq!(self.bytes, bytes, "the bytes of the history are counted");
     }
 
@@ -177,10 +177,16 @@ impl StoreHistory {
             let full_chunks = Arc::make_mut(&mut self.full_chunks);
             let chunk = full_chunks.get_mut(at / CHUNK_EVENTS).unwrap_or(&mut self.tail);
             let oldest = Arc::make_mut(chunk)[at % CHUNK_EVENTS].take();
-            self.bytes -= oldest.map_or(0, |oldest| oldest.data_bytes() as u64);
+            self.bytes -= oldest.map_or(0, |oldest| event_bytes(&oldest));
             self.start += 1;
         }
     }
+}
+
+fn event_bytes(event: &StoreEvent) -> u64 {
+    let nodes = [Some(&event.node), event.prev.as_ref()].into_iter().flatten();
+    let len = |node: &NodeView| node.path.len() + node.value.as_ref().map_or(0, |it| it.len());
+    nodes.map(len).sum::<usize>() as u64
 }
 
 /// Returns the ring buffer slot of the event with this index.
