@@ -212,7 +212,9 @@ fn cause_outage(world: &mut impl Liveness, outage: Outage) {
             hosts.truncate(voters.len().div_ceil(2));
             for host in hosts {
                 let WorldParts { host_states, oracles, .. } = world.parts();
-                if host_states.may_lose_quorum(host, oracles) {
+                if host_states.may_lose_quorum(host, oracles)
+                    && host_states.keeps_state_without(host, oracles)
+                {
                     data::erase(world, host, 0);
                 }
             }
@@ -369,6 +371,15 @@ impl HostStates {
     fn is_quorum_with_data(&self, hosts: &[usize], oracles: &Oracles) -> bool {
         let has_data = |host: &usize| !self[*host].data_lost || self[*host].recovered;
         self.is_current_quorum(&Vec::from_iter(hosts.iter().copied().filter(has_data)), oracles)
+    }
+
+    /// Whether an intact voter besides `host` has the state of each damaged member. Otherwise only a salvage
+    /// could help after a wipe, and this operator makes none.
+    fn keeps_state_without(&self, host: usize, oracles: &Oracles) -> bool {
+        let applied = |host: usize| oracles.committed_log().max_applied(host);
+        let damaged = (0..self.count()).filter(|it| *it != host && self[*it].unrepaired.is_some());
+        damaged.map(applied).max()
+            <= self.healthy_voters(Some(host), oracles).into_iter().map(applied).max()
     }
 
     fn host_of_named(&self, member: &NamedMember) -> Option<usize> {
