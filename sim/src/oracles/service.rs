@@ -231,7 +231,9 @@ impl Service {
             return Ok(());
         }
         let limit = if self.is_prompt { PROMPT } else { self.liveness_ms * MS };
-        let limit = limit + if reply == Reply::AuthEnabled { self.election_timeout } else { 0 };
+        // A follower repeats a renewal that a low limit at the leader has refused, once per heartbeat.
+        let may_wait = reply == Reply::AuthEnabled || self.has_low_limits;
+        let limit = limit + if may_wait { self.election_timeout } else { 0 };
         let is_expected = match reply {
             Reply::Served | Reply::AuthEnabled => true,
             Reply::Refused => self.has_low_limits,

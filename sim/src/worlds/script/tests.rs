@@ -66,7 +66,8 @@ fn check_demands_the_named_oracle() {
 
 #[test]
 fn role_goes_to_the_host_that_fires_its_trigger() {
-    let script = script("members a b leader\nwait leader note BecameLeader\nkill leader");
+    // The others must be a quorum, although the first election can precede a founder's start.
+    let script = script("members a b c d leader\nwait leader note BecameLeader\nkill leader");
     let trace = script.run(1, true).recording;
     let elected = Trigger::parse(&["note", "BecameLeader"]).expect("a trigger");
     let elected = trace.iter().find(|entry| elected.matches(&entry.event)).expect("an election");
