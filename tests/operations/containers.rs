@@ -134,6 +134,7 @@ fn chart_checks_its_values_and_renders_custom_resources() {
         ("replicas=0", "replicas"),
         ("replica=3", "replica"),
         ("auth.secretName=a", "needs tls"),
+        ("image.tag=0.9.6", "this chart needs"),
         ("restore.from=/backups", "needs backup.claimName"),
         ("backup.to=s3://b/p", "needs backup.recipients"),
         ("backup.to=gs://b/p", "/backup/to"),

@@ -20,9 +20,10 @@ data: {password: {{ quote $password }}}
 {{- $jobPod := include "quorate.clientPod" (dict "root" $ "args" $args "addsBackupUser" true) }}
 {{- $jobMetadata := include "quorate.podMetadata" (list $ (dict "app.kubernetes.io/name" (print (include "quorate.name" $) "-job"))) }}
 # Only this job has root's password. A job cannot be changed, so its name depends on its pod.
+# Each upgrade runs it again, because a cluster that has lost all volumes lacks the user.
 apiVersion: batch/v1
 kind: Job
-metadata: {name: {{ include "quorate.name" $ }}-user-{{ print $jobMetadata $jobPod $password | sha256sum | trunc 6 }}}
+metadata: {name: {{ include "quorate.name" $ }}-user-{{ print $jobMetadata $jobPod $password $.Release.Revision | sha256sum | trunc 6 }}}
 spec:
   # A restore may take long, and the members serve only after it.
   backoffLimit: 1000

@@ -2,6 +2,12 @@
 {{- $name := include "quorate.name" . }}
 {{- $live := lookup "apps/v1" "StatefulSet" .Release.Namespace $name }}
 
+{{- /* An older binary lacks commands that the jobs run, and Helm does not wait for all of those. */}}
+{{- $tag := toString .Values.image.tag }}
+{{- if and (regexMatch "^v?\\d+\\.\\d+\\.\\d+$" $tag) (semverCompare (print "<" .Chart.AppVersion) $tag) }}
+{{- fail (printf "image.tag is %s, but this chart needs %s: add --set image.tag=%[2]s, or use the chart of that release" $tag .Chart.AppVersion) }}
+{{- end }}
+
 {{- if and .Values.auth.secretName (not (include "quorate.tlsSecret" .)) }}
 {{- fail "auth needs tls.secretName or tls.issuerRef: with auth, a member joins only with a peer certificate" }}
 {{- end }}
