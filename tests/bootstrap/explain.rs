@@ -10,7 +10,7 @@ use crate::support::QUORATE;
 use crate::support::address::unique_address;
 use crate::support::cluster::copy_dir;
 use crate::support::cluster::{Cluster, clean_command, dir_contents};
-use crate::support::membership::{id_of, list_members, remove};
+use crate::support::membership::{id_of, join, list_members, remove};
 use crate::support::process::Process;
 use crate::support::refusal::{explained_refusal, refusal_lines, run_explain, succeed};
 use crate::support::rng::SplitMix64;
@@ -249,6 +249,8 @@ fn explain_uses_the_flags_that_a_waiting_founder_remembers() {
     assert_eq!(dir_contents(&cluster.data_dir(0)), before);
 }
 
+const NO_RULES: [&str; 0] = [];
+
 /// The names of the stricter rules in a report. One that is unknown ends in `?`.
 fn stricter_rules(report: &serde_json::Value) -> Vec<String> {
     let rules = report["stricter"].as_array().unwrap_or_else(|| panic!("{report:#}"));
@@ -267,28 +269,53 @@ fn explain_predicts_the_next_start_of_a_running_member() {
     };
     let report = explain(&[]);
     assert_eq!(report["decision"], "restart", "{report:#}");
-    assert_eq!(stricter_rules(&report), ["local-browsers"]);
+    assert_eq!(stricter_rules(&report), NO_RULES);
     assert_eq!(explain(&["-listen-client-urls", "http://192.0.2.1:2379"])["decision"], "refuse");
     let report = explain(&["-auto-compaction-mode=revision", "-auto-compaction-retention=1h"]);
-    assert_eq!(stricter_rules(&report), ["local-browsers", "retention-unit"]);
+    assert_eq!(stricter_rules(&report), ["retention-unit"]);
 
     cluster.put(0, "/k", "v");
     enable_auth(&cluster);
-    assert_eq!(
-        stricter_rules(&explain(&["-host-whitelist=*"])),
-        ["v2-keys-need-root", "passwords", "peer-secret"]
-    );
-    assert_eq!(
-        stricter_rules(&explain(&["-host-whitelist=*", "-enable-v2"])),
-        ["passwords", "peer-secret"]
-    );
+    assert_eq!(stricter_rules(&explain(&[])), ["v2-keys-need-root", "peer-secret"]);
+    assert_eq!(stricter_rules(&explain(&["-enable-v2"])), ["peer-secret"]);
     // This refusal precedes the reading of the data.
-    let report = explain(&["-host-whitelist=*", "-ca-file=ca.pem"]);
+    let report = explain(&["-ca-file=ca.pem"]);
     assert_eq!(report["decision"], "refuse", "{report:#}");
     assert_eq!(
         stricter_rules(&report),
-        ["v2-keys-need-root?", "guest-recursion?", "passwords?", "peer-secret?"]
+        ["v2-keys-need-root?", "guest-recursion?", "peer-secret?", "learner-member-list?"]
     );
+}
+
+#[test]
+fn explain_lists_a_rule_only_for_the_learner() {
+    let mut cluster = Cluster::new(2).with_initial(&[0]);
+    cluster.start(0);
+    cluster.await_ready();
+    let body = serde_json::json!({"peerURLs": [cluster.peer_url(1)], "isLearner": true});
+    cluster.post_v3(0, "cluster/member/add", &body).ok();
+    join(&mut cluster, 1, &[0, 1]);
+    let rules = |member, flags: &[&str]| {
+        stricter_rules(&run_explain(cluster.command(member).args(flags)).expect("a report"))
+    };
+    wait_until("the learner's log lists it", || rules(1, &[]) == ["learner-member-list"]);
+    assert_eq!(rules(1, &["-learner-serves"]), NO_RULES);
+    assert_eq!(rules(0, &[]), NO_RULES);
+}
+
+#[test]
+fn explain_predicts_a_start_by_join_and_adds_no_member() {
+    let mut cluster = Cluster::new(2).with_initial(&[0]);
+    cluster.start(0);
+    cluster.await_ready();
+    for (member, decision) in [(0, "restart"), (1, "join")] {
+        let start = cluster.command(member);
+        let mut join = clean_command(start.get_program());
+        join.args(["join", "-endpoints", &cluster.url(0, "")]).args(start.get_args());
+        let report = run_explain(&join).expect("explain prints a report");
+        assert_eq!(report["decision"], decision, "{report:#}");
+    }
+    assert_eq!(list_members(&cluster, 0).len(), 1);
 }
 
 #[test]
@@ -308,7 +335,7 @@ fn explain_lists_the_peer_secret_for_one_ca_in_two_files_and_for_plain_peers() {
     fs::copy(cluster.dir().join("ca.pem"), &copy).expect("the CA exists");
     enable_auth(&cluster);
     let report = run_explain(cluster.command(0).arg("-trusted-ca-file").arg(copy));
-    assert_eq!(stricter_rules(&report.expect("a report")), ["passwords", "peer-secret"]);
+    assert_eq!(stricter_rules(&report.expect("a report")), ["peer-secret"]);
 
     let cluster = Cluster::new(1).with_tls().with_plain_peers().launch();
     let report = run_explain(&cluster.command(0));
@@ -321,7 +348,7 @@ fn explain_lists_the_restrictions_that_apply_beside_a_configuration_file() {
     let [file, password] = ["config.yaml", "password"].map(|name| cluster.dir().join(name));
     let (data_dir, client, peer) = (cluster.data_dir(0), cluster.url(0, ""), cluster.peer_url(0));
     let settings = format!(
-        "{{name: infra0, data-dir: {data_dir:?}, host-whitelist: '*', bcrypt-cost: 4,
+        "{{name: infra0, data-dir: {data_dir:?}, bcrypt-cost: 4,
           listen-client-urls: '{client}', advertise-client-urls: '{client}',
           listen-peer-urls: '{peer}', initial-advertise-peer-urls: '{peer}'}}"
     );

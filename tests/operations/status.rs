@@ -151,6 +151,18 @@ fn slow_requests_of_each_protocol_are_logged_as_text_and_rate_limited() {
 }
 
 #[test]
+fn status_names_a_whitelist_that_lacks_the_endpoint() {
+    let mut cluster = Cluster::new(1).with_flags(&["-host-whitelist=kv.example.com"]);
+    cluster.start(0);
+    wait_until("the status names the flag", || {
+        let mut status = clean_command(QUORATE);
+        let output = status.args(["status", "--endpoints", &cluster.url(0, "")]).output();
+        String::from_utf8_lossy(&output.expect("the binary runs").stdout)
+            .contains("-host-whitelist")
+    });
+}
+
+#[test]
 fn tracing_can_be_turned_off() {
     let mut cluster = start(1, &[ALL_SLOW[0], ALL_SLOW[1], "-trace-requests=false"]);
     put(&cluster, 0, "", b"/a/b", 1).ok();

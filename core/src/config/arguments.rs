@@ -81,6 +81,9 @@ pub fn read(
     Ok(Arguments::Flags(given))
 }
 
+/// The hint that points to the flags of a member. A subcommand replaces it by its own.
+pub const HELP_HINT: &str = "'quorate --help' lists the flags";
+
 fn positional_error(arg: &str) -> Result<Arguments, Refusal> {
     let arg = redact(arg);
     let refusal = Refusal::new(format!("error verifying flags, '{arg}' is not a valid flag"));
@@ -104,5 +107,5 @@ fn syntax_error(message: String) -> Refusal {
 }
 
 fn with_help_hint(refusal: Refusal) -> Refusal {
-    refusal.hint("'quorate --help' lists the flags")
+    refusal.hint(HELP_HINT)
 }

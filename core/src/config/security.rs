@@ -289,7 +289,11 @@ impl TlsConfig {
         let TlsFlags { certificate, key, ca, listen, .. } = names;
         Err(flag_error(&format!("{setting} needs an https URL in -{listen}"))
             .hint(format!("without TLS, {url} would serve callers that have no certificate"))
-            .hint(format!("use https:// in -{listen}, with -{certificate} and -{key}"))
+            .hint(format!(
+                "use https:// in -{listen} and in the advertised URLs, with -{certificate} and \
+                 -{key}. A running cluster would stop serving that way: follow \
+                 docs/runbooks/enable-tls.md instead, which sets {setting} last"
+            ))
             .hint(format!(
                 "to serve this port without certificates, as behind a TLS proxy, remove {setting}; \
                  -{ca} alone still verifies outgoing connections"

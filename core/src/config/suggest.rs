@@ -10,10 +10,16 @@ pub fn closest<'a>(word: &str, known: impl Iterator<Item = &'a str>) -> Option<&
     let word = Vec::from_iter(word.chars().map(normalize));
     let allowed = word.len() / 4;
     let letters = letter_set(&word);
+    // The flags of the peer port have a prefix, so users give those of the client port one too.
+    // By distance alone, such a word would be taken for the peer port's flag.
+    let client_flag = word.strip_prefix(&['c', 'l', 'i', 'e', 'n', 't', '-']);
     let mut other = Vec::new();
     let mut rank = |text: &str| {
         other.clear();
         other.extend(text.chars().map(normalize));
+        if client_flag == Some(&other) {
+            return Some(1);
+        }
         // The distance is at least this, and equals it for a prefix. So a long word costs little.
         let length_difference = word.len().abs_diff(other.len());
         let is_prefix = other.starts_with(&word) || word.starts_with(&other);
@@ -110,6 +116,10 @@ mod tests {
             ("Name", Some("name")),
             ("nmae", Some("name")),
             ("election-timeuot", Some("election-timeout")),
+            ("CLIENT_TRUSTED_CA_FILE", Some("trusted-ca-file")),
+            ("client-ca-file", Some("ca-file")),
+            ("CLIENT_CERT_FILE", Some("client-cert-file")),
+            ("client-cert-fil", Some("client-cert-file")),
             ("no-such-flag", None),
             ("x", None),
             ("", None),

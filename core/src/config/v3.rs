@@ -137,8 +137,8 @@ pub(super) fn check_password_cost(settings: &Settings) -> Result<(), Refusal> {
     }
     let setting = settings.location("bcrypt-cost");
     Err(flag_error(&format!("{setting} is {cost}, but the highest cost is {COST_MAX}"))
-        .hint(format!("set it to at most {COST_MAX}; each step doubles the time of a login"))
-        .hint(format!("to use the default of {DEFAULT_COST}, remove {setting}")))
+        .hint(format!("to use the default of {DEFAULT_COST}, remove {setting}"))
+        .hint(format!("or set it to at most {COST_MAX}; each step doubles the time of a login")))
 }
 
 impl Default for V3Config {

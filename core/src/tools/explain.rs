@@ -50,7 +50,7 @@ use crate::peer::members::OWN_URL_QUERY;
 use crate::proto::call::GrpcCall;
 use crate::state::cluster::Cluster;
 use crate::storage::{disk_state, etcd_files};
-use findings::BootState;
+use findings::{BootState, ObservedStart};
 use progress::DryRunProgress;
 use survey::DryRunSurvey;
 
@@ -87,6 +87,7 @@ impl Explainer {
     pub fn new(config: Config, seed: [u8; 32], now: Now) -> Self {
         let mut findings = Findings::empty(config.name.clone(), config.data_dir.clone());
         findings.observed.migrates = config.role.migrates_from_etcd;
+        findings.observed.has_endpoints = !config.endpoints.is_empty();
         Self {
             node: Node::new(config.clone(), seed, now),
             progress: DryRunProgress::new(now.mono, config.peer_slack()),
@@ -239,7 +240,8 @@ impl Explainer {
             findings.refuse(refusal);
             findings.reason = "auth is off as of the last entry in this member's log".into();
         }
-        findings.stricter = stricter::rules(config, *access, observed.earlier_role, state.as_ref());
+        let ObservedStart { earlier_role: role, member, .. } = observed;
+        findings.stricter = stricter::rules(config, *access, role, member, state.as_ref());
     }
 
     /// Passes an input to the node, followed by the faked results of the outputs that it causes.

@@ -32,7 +32,7 @@ pub(crate) fn resolve(cli: &mut CommandLine) -> Result<(), Refusal> {
     }
     let (role, variables) = match cli.command {
         Command::Backup => (TlsRole::Client, variables("backup")),
-        Command::Join => (TlsRole::Client, variables("join")),
+        _ if cli.joins() => (TlsRole::Client, variables("join")),
         // A stray variable must not move the service's tokens to another store.
         Command::Discovery => (TlsRole::Public, Vec::new()),
         _ => return Ok(()),
@@ -134,7 +134,7 @@ fn login(
     let flag = cli.subcommand_flag("user");
     // `join` cannot log in at a Unix socket.
     let ignores_variable = endpoints.contains('@')
-        || cli.command == Command::Join && endpoints.starts_with("unix")
+        || cli.joins() && endpoints.starts_with("unix")
         || cli.command == Command::Backup && read_variable(backup::USER_VARIABLE).is_some();
     let Some((name, password)) = connection.user().filter(|_| flag.is_some() || !ignores_variable)
     else {
@@ -159,10 +159,7 @@ fn tls_files(cli: &CommandLine, mut files: TlsFiles) -> TlsFiles {
     if is_overridden("cacert", "trusted-ca-file") {
         files.ca.clear();
     }
-    if is_overridden(
-        "cert",
-        if cli.command == Command::Join { "client-cert-file" } else { "cert-file" },
-    ) {
+    if is_overridden("cert", if cli.joins() { "client-cert-file" } else { "cert-file" }) {
         files.certificate.clear();
         files.key.clear();
     }

@@ -103,6 +103,11 @@ impl CommandLine {
         self.subcommand_flag(flag).is_some_and(is_true)
     }
 
+    /// Whether the member's start is that of `quorate join`, also if it is only explained.
+    pub(crate) fn joins(&self) -> bool {
+        self.subcommand == Some("join")
+    }
+
     /// Returns the value of a flag that belongs to the subcommand and not to a member.
     pub(crate) fn subcommand_flag(&self, flag: &str) -> Option<&str> {
         self.subcommand_flags
@@ -211,7 +216,10 @@ pub(crate) fn parse(
         ("restore", _) => |_| Command::Restore,
         ("reset-root", _) => |_| Command::ResetRoot,
         ("discovery", _) => |_| Command::Discovery,
-        ("explain", _) => |_| Command::Explain,
+        ("explain", _) => match split_at_join(rest) {
+            Some((explain, join)) => return explain_join(explain, join, environment),
+            None => |_| Command::Explain,
+        },
         ("join", _) => |_| Command::Join,
         (name, _) if quorate_ctl::is_binary_command(name) => {
             return Ok(CommandLine::new(Command::Client));
@@ -246,6 +254,28 @@ pub(crate) fn parse(
         });
     }
     merge_settings(parsed, environment, subcommand.accepts)
+}
+
+/// Splits the arguments of `explain` into its own flags and a member's command line that begins with `join`.
+fn split_at_join(args: &[String]) -> Option<(CommandLine, &[String])> {
+    let (own, join) = args.split_at(args.iter().position(|arg| arg == "join")?);
+    let explain = parse_subcommand(command::find("explain")?, |_| Command::Explain, own).ok()?;
+    let has_member_flags = explain.settings.iter().next().is_some();
+    (explain.command == Command::Explain && !has_member_flags).then_some((explain, join))
+}
+
+/// Parses the command line of `quorate join`, for a dry run with the flags of `explain`.
+fn explain_join(
+    explain: CommandLine,
+    join: &[String],
+    environment: impl IntoIterator<Item = (OsString, OsString)>,
+) -> Result<CommandLine, Refusal> {
+    let mut parsed = parse(Vec::from_iter(join.iter().map(OsString::from)), environment)?;
+    if parsed.command == Command::Join {
+        parsed.command = Command::Explain;
+        parsed.subcommand_flags.extend(explain.subcommand_flags);
+    }
+    Ok(parsed)
 }
 
 /// Takes what a restore needs of a member's settings. A flag overrides the configuration file, so that the

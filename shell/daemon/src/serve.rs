@@ -127,16 +127,14 @@ pub(crate) fn config(cli: &CommandLine) -> Result<Config, Refusal> {
         let working_dir = std::env::current_dir().unwrap_or_default();
         check_image_volume(&cli.settings, &volume, &working_dir.to_string_lossy(), &LocalHost)?;
     }
-    match cli.command {
-        Command::Join => {
-            let endpoints = cli.subcommand_flag("endpoints").unwrap_or_default();
-            let config = config.joining(endpoints, cli.is_subcommand_flag_set("replace"))?;
-            match cli.subcommand_flag("user").filter(|user| !user.is_empty()) {
-                Some(user) => config.joining_as(user),
-                None => Ok(config),
-            }
-        }
-        _ => Ok(config),
+    if !cli.joins() {
+        return Ok(config);
+    }
+    let endpoints = cli.subcommand_flag("endpoints").unwrap_or_default();
+    let config = config.joining(endpoints, cli.is_subcommand_flag_set("replace"))?;
+    match cli.subcommand_flag("user").filter(|user| !user.is_empty()) {
+        Some(user) => config.joining_as(user),
+        None => Ok(config),
     }
 }
 

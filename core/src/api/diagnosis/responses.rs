@@ -16,6 +16,7 @@ use crate::api::status::LogReport;
 use crate::api::usage::{self, Usage};
 use crate::base::http::CallResponse;
 use crate::base::http::call_error::{CallError, CallErrorKind};
+use crate::base::http::gate::is_host_refusal;
 use crate::base::id::{ClusterId, MemberId};
 use crate::base::log_summary::LogSummary;
 use crate::base::status::WaitReport;
@@ -415,6 +416,9 @@ fn port_mismatch(replies: &[Result<CallResponse, CallError>]) -> Option<CallErro
             CallErrorKind::WrongScheme,
             "it responds with status 400, as a TLS port does to plain HTTP",
         ),
+        (421, true) if replies.iter().flatten().all(is_host_refusal) => {
+            (CallErrorKind::Other, "it runs, but its -host-whitelist lacks the host of this URL")
+        }
         (421, true) => (CallErrorKind::GrpcOnly, "this port serves only gRPC"),
         // A metrics port serves some of the paths. A failed call may hide a member's `/version`.
         (404, _) if replies.iter().all(Result::is_ok) => {

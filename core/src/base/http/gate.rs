@@ -15,7 +15,7 @@ use alloc::string::String;
 use alloc::vec::Vec;
 use core::net::IpAddr;
 
-use super::{Reply, RequestHead, reply, websocket};
+use super::{CallResponse, Reply, RequestHead, reply, websocket};
 
 /// The list element that matches every origin or host.
 const WILDCARD: &str = "*";
@@ -122,8 +122,8 @@ impl OriginPolicy {
         }
         let message = format!(
             "this member does not accept a browser's requests for the host name {name:?}\n\
-             hint: use localhost or an address; behind a reverse proxy, list all host names in \
-             -host-whitelist\n"
+             hint: use localhost or an address; behind a reverse proxy, list all names and \
+             addresses that clients use in -host-whitelist\n"
         );
         Err(reply::text(421, message))
     }
@@ -144,6 +144,13 @@ impl OriginPolicy {
         let named = |known: &String| known == WILDCARD || known.eq_ignore_ascii_case(name);
         self.hosts.is_empty() || self.hosts.iter().any(named)
     }
+}
+
+/// Whether a server of Quorate or etcd has refused a call's host name. A port that serves only gRPC
+/// has the same status, but responds in JSON.
+pub(crate) fn is_host_refusal(response: &CallResponse) -> bool {
+    let body = serde_json::from_slice::<serde_json::Value>(&response.body);
+    response.status == 421 && !body.is_ok_and(|body| body["message"].is_string())
 }
 
 /// A page reads from its own origin without `Origin`, and may replace `User-Agent`. But it cannot

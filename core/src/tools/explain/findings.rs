@@ -104,10 +104,13 @@ pub(super) struct ObservedStart {
     pub(super) has_etcd_data: bool,
     /// Whether `-migrate-from-etcd` is set.
     pub(super) migrates: bool,
+    /// Whether the start is that of `quorate join`.
+    pub(super) has_endpoints: bool,
     pub(super) is_beside_etcd: bool,
     /// Whether a file has seemed damaged or missing.
     pub(super) has_unusable_file: bool,
     pub(super) earlier_role: EarlierRole,
+    pub(super) member: Option<MemberId>,
     /// Why the node becomes a proxy, if it does.
     proxy: Option<&'static str>,
     /// Whether the proxy has completed a poll of the members, successful or not.
@@ -194,6 +197,7 @@ impl Findings {
     }
 
     pub(super) fn set_identity(&mut self, member: MemberId, cluster: ClusterId) {
+        self.observed.member = Some(member);
         self.member = member.to_string();
         self.cluster = cluster.to_string();
     }
@@ -305,6 +309,9 @@ impl Findings {
             (Some(reason), ..) => (Proxy, reason.into()),
             (_, BootState::Waiting, _) => (Wait, empty("others are missing")),
             (.., Some(Decision::Apply(_))) => return self.mark_applying(),
+            (_, BootState::Writing, _) if self.observed.has_endpoints => {
+                (Join, empty("it would ask -endpoints to add it, which may still be refused"))
+            }
             (_, BootState::Writing, _) => {
                 (Register, empty("the discovery token has room for this member"))
             }

@@ -2,13 +2,16 @@
 //!
 //! A rule that stops a member needs no row: the dry run predicts its refusal. The exception is a
 //! refusal that depends on which peers will run at the next start.
+//!
+//! A row needs a cause in the flags or the data. A rule that depends only on what clients do would be
+//! listed for every member, and operators would learn to skip the list. The changelog has such rules.
 
 use alloc::vec::Vec;
 
 use serde::Serialize;
 
 use crate::api::peer::access::PeerAccess;
-use crate::base::url::Scheme;
+use crate::base::id::MemberId;
 use crate::config::{Config, ProxyMode, V2Keys};
 use crate::node::boot::listed_peer_urls;
 use crate::state::machine::State;
@@ -47,6 +50,7 @@ struct Subject<'a> {
     config: &'a Config,
     access: PeerAccess,
     is_proxy: bool,
+    member: Option<MemberId>,
     /// `None` if the data could not be read.
     state: Option<&'a State>,
 }
@@ -136,14 +140,6 @@ const RULES: &[Rule] = &[
         remedy: "give them users, or grant guest a pattern that ends in *",
     },
     Rule {
-        name: "passwords",
-        applies: |it| it.data(|state| state.auth.enabled || state.users.as_image().enabled()),
-        rule: "a changed password ends its open watches, and a new one has at most 72 bytes",
-        locks_out: "clients that keep an old password after a rotation, and jobs that set longer \
-                    passwords",
-        remedy: "give clients the new password at each rotation, and generate shorter passwords",
-    },
-    Rule {
         name: "peer-secret",
         applies: |it| match it.access.admits_strangers() {
             true if it.config.has_stricter_client_port() => Some(!it.is_proxy),
@@ -157,16 +153,18 @@ const RULES: &[Rule] = &[
                  no client can have make the secret unnecessary",
     },
     Rule {
-        name: "local-browsers",
+        name: "learner-member-list",
         applies: |it| {
-            let is_plain =
-                it.config.client_listeners().iter().any(|url| url.scheme() == Scheme::Http);
-            Some(is_plain && it.config.gate.hosts.is_empty())
+            if it.config.role.learner_serves {
+                return Some(false);
+            }
+            it.data(|state| {
+                it.member.and_then(|id| state.cluster.members.get(&id)).is_some_and(|it| it.learner)
+            })
         },
-        rule: "without TLS, a browser on this machine must use an address, localhost or the host of \
-               a client URL",
-        locks_out: "browsers behind a reverse proxy or tunnel on this machine that has another name",
-        remedy: "list all host names of the clients in -host-whitelist",
+        rule: "a learner refuses MemberList",
+        locks_out: "clients that list the members at this learner, as for an automatic sync",
+        remedy: "give them the voters' endpoints, or add -learner-serves with the upgrade",
     },
     Rule {
         name: "lone-member",
@@ -213,6 +211,7 @@ pub(super) fn rules(
     config: &Config,
     access: PeerAccess,
     role: EarlierRole,
+    member: Option<MemberId>,
     state: Option<&State>,
 ) -> Vec<StricterRule> {
     let is_proxy = match role {
@@ -221,7 +220,7 @@ pub(super) fn rules(
         EarlierRole::Unknown => config.proxying.mode != ProxyMode::Off,
         role => role == EarlierRole::Proxy,
     };
-    let subject = Subject { config, access, is_proxy, state };
+    let subject = Subject { config, access, is_proxy, member, state };
     let report = |&Rule { name, applies, rule, locks_out, remedy }: &Rule| {
         let applies = applies(&subject);
         let is_certain = applies.is_some();

@@ -10,6 +10,7 @@ use super::settings::EtcdSettings;
 use crate::api::capacity::Capacity;
 use crate::api::migration::{MigratingMember, MigrationReport, Software};
 use crate::base::http::CallResponse;
+use crate::base::http::gate::is_host_refusal;
 use crate::base::id::MemberId;
 use crate::interface::condition::MemberCondition;
 use crate::proto::cluster::Member;
@@ -98,11 +99,7 @@ impl ObservedMember {
     pub fn record(&mut self, path: &str, response: &CallResponse) {
         let text = String::from_utf8_lossy(&response.body);
         match (path, response.status) {
-            // A host whitelist responds with 421 too, in etcd and in Quorate, but in plain text.
-            (_, 421) => {
-                let body = serde_json::from_str::<serde_json::Value>(&text);
-                self.is_quorate_grpc_port = body.is_ok_and(|body| body["message"].is_string());
-            }
+            (_, 421) => self.is_quorate_grpc_port = !is_host_refusal(response),
             ("/debug/vars", 200) => self.vars = serde_json::from_str(&text).unwrap_or_default(),
             ("/metrics", 200) => {
                 let metric = "etcd_debugging_mvcc_compact_revision ";

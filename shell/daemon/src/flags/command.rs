@@ -591,9 +591,9 @@ static GRPC_PROXY: Subcommand = Subcommand {
 static EXPLAIN: Subcommand = Subcommand {
     name: "explain",
     about: "Show what a member with these flags would do if it was started now, and why. Takes \
-            the flags and variables of a member. Opens no port, writes no file, and registers \
-            nothing. Beside the running member, it predicts the next start. It also lists the rules \
-            that may lock out clients after an upgrade.",
+            the flags and variables of a member, which may begin with 'join'. Opens no port, writes \
+            no file, and registers nothing. Beside the running member, it predicts the next start. \
+            It also lists the settings that may lock out clients after an upgrade.",
     own_flags: &EXPLAIN_FLAGS,
     // These two flags start no member.
     accepts: |name| !matches!(name, "print-config" | "version"),
@@ -747,7 +747,7 @@ pub(super) fn describe(flag: &Flag) -> String {
     let mut help = flag.help.to_owned();
     match flag.scope {
         Scope::FirstStart if flag.is_ignored_with_data() => {
-            help.push_str(" Ignored once the data directory holds a member.");
+            help.push_str(" Ignored once the data directory holds a member, except by -auto-join.");
         }
         Scope::Missing { .. } => help.push_str(" Not supported yet."),
         Scope::NoEffect { .. } => help.push_str(" Has no effect in Quorate."),

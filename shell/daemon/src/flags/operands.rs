@@ -34,8 +34,7 @@ pub(super) fn read(
     };
     let (words, mut operands) = split(subcommand, &Vec::from_iter(args.iter().map(expand)));
     let read = arguments::read(&words, subcommand.flags()).map_err(|mut refusal| {
-        // The first hint points to the flags of a member.
-        refusal.hints.remove(0);
+        refusal.hints.retain(|hint| hint != arguments::HELP_HINT);
         refusal
     });
     let Arguments::Flags(mut flags) = read? else { return Ok(None) };

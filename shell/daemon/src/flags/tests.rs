@@ -417,3 +417,19 @@ fn gateway_collects_repeated_endpoints() {
     let args = ["gateway", "start", "--endpoints=a:1,b:1", "--endpoints", "c:1", "-endpoints=d:1"];
     assert_eq!(parse_args(&args).unwrap().subcommand_flag("endpoints"), Some("a:1,b:1,c:1,d:1"));
 }
+
+#[test]
+fn explain_takes_a_command_line_that_begins_with_join() {
+    let parsed = parse_args(&["explain", "-json", "join", "-endpoints=a:1", "-name=b"]).unwrap();
+    assert_eq!(parsed.command, Command::Explain);
+    assert!(parsed.joins() && parsed.is_subcommand_flag_set("json"));
+    assert!(!parse_args(&["explain", "-name", "join"]).unwrap().joins());
+    assert!(parse_args(&["explain", "-name=b", "join"]).is_err());
+}
+
+#[test]
+fn subcommand_names_a_typographic_dash() {
+    let hints = parse_args(&["explain", "\u{2013}name=a"]).unwrap_err().hints;
+    assert!(hints[0].contains("U+2013"), "{hints:?}");
+    assert!(!hints.iter().any(|hint| hint == arguments::HELP_HINT), "{hints:?}");
+}
