@@ -44,6 +44,9 @@ pub(crate) const FIXED_DELAY_US: u64 = 1000;
 pub(crate) enum Reply {
     /// With a result, or with an error that belongs to the request.
     Served,
+    /// With the leader's response about a lease. A follower repeats such a request once per heartbeat
+    /// while a low limit at the leader refuses it.
+    Forwarded,
     /// With auth enabled. That response waits up to an election timeout for the peer ports to close.
     AuthEnabled,
     /// With a refusal that a low limit may explain.
@@ -73,6 +76,7 @@ impl Reply {
             v3::Outcome::Refused(Some(NodeError::NoLeader)) | v3::Outcome::Unknown => {
                 Some(Self::Failed)
             }
+            v3::Outcome::Lease(_) => Some(Self::Forwarded),
             _ if enables_auth(op) => Some(Self::AuthEnabled),
             _ => Some(Self::Served),
         }
@@ -231,16 +235,16 @@ impl Service {
             return Ok(());
         }
         let limit = if self.is_prompt { PROMPT } else { self.liveness_ms * MS };
-        // A follower repeats a renewal that a low limit at the leader has refused, once per heartbeat.
-        let may_wait = reply == Reply::AuthEnabled || self.has_low_limits;
+        let may_wait =
+            reply == Reply::AuthEnabled || reply == Reply::Forwarded && self.has_low_limits;
         let limit = limit + if may_wait { self.election_timeout } else { 0 };
         let is_expected = match reply {
-            Reply::Served | Reply::AuthEnabled => true,
+            Reply::Served | Reply::Forwarded | Reply::AuthEnabled => true,
             Reply::Refused => self.has_low_limits,
             Reply::Failed => false,
         };
         if is_expected && now - called <= limit {
-            self.served += u64::from(reply == Reply::Served);
+            self.served += u64::from(matches!(reply, Reply::Served | Reply::Forwarded));
             return Ok(());
         }
         if self.has_tiny_retention && self.installs.get(&host).is_some_and(|at| *at >= called) {
@@ -285,6 +289,15 @@ mod tests {
         assert!(!passes(service, 0, 6 * SECOND, SECOND, Reply::Served));
         assert!(!passes(service, 1, 6 * SECOND, MS, Reply::Refused));
         assert!(!passes(service, 1, 6 * SECOND, MS, Reply::Failed));
+    }
+
+    #[test]
+    fn low_limit_may_delay_only_a_forwarded_request() {
+        let service = &mut service();
+        assert!(!passes(service, 0, 6 * SECOND, SECOND, Reply::Forwarded));
+        service.demand(vec![0, 1], &Options { waiting_requests: 1, ..Options::default() }, SECOND);
+        assert!(passes(service, 0, 6 * SECOND, SECOND, Reply::Forwarded));
+        assert!(!passes(service, 0, 6 * SECOND, SECOND, Reply::Served));
     }
 
     #[test]
