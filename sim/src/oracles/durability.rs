@@ -302,9 +302,10 @@ impl Durability {
         let voted = promises.votes.keys().next_back().copied().unwrap_or(0);
         let min_term = promises.min_term.max(voted);
         // The member still held its last acknowledged entry when it exited: no later leader had
-        // overwritten it.
+        // overwritten it. But a member may restart to load a later leader's snapshot, which replaces the log.
         if let Some((index, entry)) = promises.acknowledged.last_key_value()
             && !has_entry(machine, *index, entry.term)
+            && machine.base().term <= entry.leader_term
         {
             let actual = machine.entry(*index).map(|entry| entry.term);
             let AckedEntry { term, leader_term: to } = entry;

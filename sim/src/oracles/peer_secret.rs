@@ -75,14 +75,14 @@ impl PeerSecrets {
         let Some(SecretRecord { hash, is_enforced: true }) = record else { return Ok(()) };
         let fail =
             |detail: &str| Err(Violation::safety(NAME, node, detail.to_owned()).at(view.applied));
-        // A sole member that crashes before it has saved the secret locks nobody out, and draws another.
-        if !std::mem::replace(&mut self.was_enforced, true) && view.cluster.members.len() > 1 {
-            let mut early = self
-                .early_members
-                .iter()
-                .flatten()
-                .filter(|id| view.cluster.members.contains_key(id));
-            if let Some(id) = early.find(|id| !self.holders.contains(&(**id, hash))) {
+        if !std::mem::replace(&mut self.was_enforced, true) {
+            let early = self.early_members.iter().flatten();
+            let early = Vec::from_iter(early.filter(|id| view.cluster.members.contains_key(id)));
+            // The only member that has started may crash before it has saved the secret. That locks no
+            // peer out, and it draws another.
+            if early.len() > 1
+                && let Some(id) = early.iter().find(|id| !self.holders.contains(&(***id, hash)))
+            {
                 return fail(&format!("enforces a secret that member {id} has never had"));
             }
         }

@@ -75,15 +75,16 @@ pub(crate) fn verify(
     // words if an injected fault of another file has made the directory unusable.
     let has_other_damage = files.corrupt_files().next().is_some() || files.has_lost_files();
     // Such a log names a removed snapshot as its fallback, until the next snapshot is saved. A power
-    // loss can bring that file back without its segments.
-    let may_have_lost_marks = files.was_damaged() || files.misreads() > 0;
+    // loss can bring that file back without its segments, or only some of the log files that a repair
+    // has replaced.
+    let may_have_leftovers = files.was_damaged() || files.misreads() > 0;
     let is_true = |line: &&String| {
         let is_unused = line.starts_with("damaged, not needed") || has_other_damage;
         let is_unused_download = is_unused && names_download(line);
         files.corrupt_files().any(|path| names(line, path))
             || awaits_restore(files) && line.ends_with("no leader has restored them")
             || is_unused_download && promises.may_have_bad_downloads
-            || may_have_lost_marks && is_unused && line.ends_with(": it is missing")
+            || may_have_leftovers && is_unused && line.ends_with(" is missing")
             || files.has_lost_files() && (line.ends_with("is missing") || line.contains(wal::DIR))
     };
     match lines.iter().find(|line| !is_true(line)) {

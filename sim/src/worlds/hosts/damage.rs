@@ -109,7 +109,12 @@ fn corrupt(world: &mut impl Hosts, host: usize, rot: &Rot, is_spare: bool) -> bo
             let has_no_entries = files.intact_entries().is_empty();
             data::roll_back(world, host, files, 0);
             if has_no_writes {
-                world.parts().oracles.on_blank_log(host);
+                let WorldParts { host_states, oracles, .. } = world.parts();
+                oracles.on_blank_log(host);
+                // Its first start is refused if a peer lists it as started.
+                if host_states[host].published {
+                    host_states[host].permanent_loss.get_or_insert(DataLoss::Corrupted);
+                }
             } else if has_no_entries && !has_current_roster(world, host) {
                 // A snapshot beside an empty log reveals the loss, and the member has no peers to ask.
                 world.parts().host_states[host].permanent_loss.get_or_insert(DataLoss::Corrupted);

@@ -11,6 +11,10 @@ pub(crate) const ORIGIN: &str = "quorate/origin";
 /// Deletes all data of a host.
 pub(super) fn wipe(world: &mut impl Hosts, host: usize, down_us: u64) {
     let WorldParts { options, host_states, oracles, .. } = world.parts();
+    // An empty process would rightly join as that member, but the oracles follow one member on each host.
+    if host_states.has_misplaced_member(host) {
+        return;
+    }
     let may_lose_cluster = options.wipe_most > 0 && host_states.may_lose_quorum(host, oracles);
     if world.may_lose_data(host) || may_lose_cluster {
         erase(world, host, down_us);

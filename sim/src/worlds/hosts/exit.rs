@@ -262,7 +262,9 @@ impl ExitReasons {
         is_swapped: bool,
         files: &FileSystem,
     ) -> Option<RefusalCause> {
-        let is_wiped = host_state.permanent_loss == Some(DataLoss::Wiped);
+        // A member whose whole log is zeroed continues its first start.
+        let is_wiped = host_state.permanent_loss == Some(DataLoss::Wiped)
+            || host_state.data_lost && files.has_no_writes();
         let is_impostor = host_state.impersonates.is_some();
         // A member with data reads no bootstrap flag.
         let may_be_empty = !host_state.formed || is_wiped || is_impostor || is_swapped;

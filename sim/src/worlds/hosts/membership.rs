@@ -404,16 +404,17 @@ impl HostStates {
         (host + 1) % self.count()
     }
 
+    /// Whether an operator has added another host's member at the URL of this one.
+    pub(super) fn has_misplaced_member(&self, host: usize) -> bool {
+        let is_misplaced = |other| self.next_host(other) == host && !self[other].is_added_at_home();
+        (0..self.count()).any(is_misplaced)
+    }
+
     /// Whether the log would have two new members at one URL. A process there would run as
     /// whichever member it learns of first.
     fn is_url_claimed(&self, host: usize, at: AddUrl) -> bool {
-        let elsewhere = |host_state: &HostState| {
-            host_state.join.as_ref().is_some_and(|j| j.url_kind == AddUrl::Elsewhere)
-        };
         match at {
-            AddUrl::Home => {
-                (0..self.count()).any(|h| self.next_host(h) == host && elsewhere(&self[h]))
-            }
+            AddUrl::Home => self.has_misplaced_member(host),
             AddUrl::Elsewhere => !self[self.next_host(host)].formed,
             AddUrl::Nowhere => false,
         }

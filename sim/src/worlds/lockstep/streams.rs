@@ -71,7 +71,7 @@ impl World {
             self.install_firewall();
             self.check(self.check_links());
         } else {
-            self.refuse_removed_learners();
+            self.refuse_removed_members();
         }
         self.lend_by_dials(UPDATE_INTERVAL);
         for (host, open) in self.open_streams().into_iter().enumerate() {
@@ -127,8 +127,9 @@ impl World {
 
     /// The driver keeps dialing its streams, and so learns of a removal. This world relies on refused
     /// messages for that, but a learner sends them only to the last leader that it knows. So does a new
-    /// member that has not yet applied its own addition.
-    fn refuse_removed_learners(&mut self) {
+    /// member that has not yet applied its own addition. A voter without a leader sends none while it
+    /// may not campaign, as after a loss of data.
+    fn refuse_removed_members(&mut self) {
         for host in 0..self.hosts.len() {
             let Some((process, view)) = self.process_on(host).zip(self.hosts[host].view()) else {
                 continue;
@@ -137,7 +138,7 @@ impl World {
                 Some(member) => member.learner,
                 None => !view.cluster.removed.contains(id),
             };
-            let Some(own) = view.member.filter(is_learner) else {
+            let Some(own) = view.member.filter(|id| is_learner(id) || view.leader.is_none()) else {
                 continue;
             };
             let mut links = self.hosts[host].running.iter().flat_map(|it| &it.peers);
