@@ -657,6 +657,30 @@ fn source_paths_in_the_docs_exist() {
     }
 }
 
+/// The journeys run only before a release, so a renamed heading would otherwise go unnoticed until then.
+#[test]
+fn journeys_name_headings_that_exist() {
+    let script = read(".ci/journeys");
+    let (mut variable, mut checked) = ("", 0);
+    for line in script.lines() {
+        let Some((before, after)) = line.split_once(".md ").or_else(|| line.split_once("$page "))
+        else {
+            continue;
+        };
+        let name = before.rsplit(' ').next().unwrap_or_default();
+        if let Some(page) = name.strip_prefix("page=") {
+            variable = page;
+            continue;
+        }
+        let page = read(format!("docs/{}.md", if name.is_empty() { variable } else { name }));
+        let end = if after.starts_with('"') { '"' } else { ' ' };
+        let heading = after.trim_start_matches('"').split(end).next().unwrap_or_default();
+        assert!(page.contains(&format!("# {heading}\n")), "no such heading: {line}");
+        checked += 1;
+    }
+    assert!(checked > 0);
+}
+
 /// The anchor that GitHub gives to a heading.
 fn anchor_of(heading: &str) -> String {
     let text = heading.trim_start_matches(['#', ' ']).to_lowercase();
