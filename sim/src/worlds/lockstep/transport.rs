@@ -157,9 +157,11 @@ impl World {
     }
 
     fn has_retired_url(&self, from: usize, to: usize) -> bool {
-        let mut links = self.hosts[from].running.iter().flat_map(|running| &running.peers);
-        links
-            .any(|link| link.host == Some(to) && !self.host_states[to].is_addressable(link.by_name))
+        let state = &self.host_states[to];
+        let links = self.hosts[from].running.iter().flat_map(|running| &running.peers);
+        // Another member may have been added at this host's old URL by mistake.
+        let mut links = links.filter(|link| state.member.is_none_or(|it| it == link.peer));
+        links.any(|link| link.host == Some(to) && !state.is_addressable(link.by_name))
     }
 
     /// Opens a new connection, with a handshake if members use TLS.
